@@ -130,7 +130,7 @@ def cluster():
         yield cluster
 
 
-def stored(cluster):
+def stored_values(cluster):
     return [record.value for record in cluster.records("orders")]
 
 
@@ -152,7 +152,7 @@ def test_a_lost_or_failed_response_duplicates_a_record_unless_the_producer_is_id
         with cluster.intercept(api="Produce", error="NOT_ENOUGH_REPLICAS", times=1) as rejected:
             app.send(b"rejected")
     assert (lost.count, failed.count, rejected.count) == (1, 1, 1)
-    assert stored(cluster) == [b"lost"] * copies + [b"failed"] * copies + [b"rejected"]
+    assert stored_values(cluster) == [b"lost"] * copies + [b"failed"] * copies + [b"rejected"]
 
 
 def test_only_the_selected_client_and_partition_fail(cluster, client):
@@ -169,7 +169,7 @@ def test_only_the_selected_client_and_partition_fail(cluster, client):
     assert [(request.api, request.client_id, request.topics) for request in failed.requests] == [
         ("Produce", "shop", ["orders"])
     ]
-    assert stored(cluster) == [b"other partition", b"skipped", b"other client"]
+    assert stored_values(cluster) == [b"other partition", b"skipped", b"other client"]
 
 
 def test_a_consumer_reads_each_record_once_despite_lost_and_failed_responses(cluster, client):
@@ -203,9 +203,9 @@ def test_a_producer_delivers_after_an_outage_while_other_clients_continue(cluste
             outage.wait(2, timeout=SECONDS)
             audit.send(b"meanwhile")
             assert not delivery.done()
-            assert stored(cluster) == [b"before", b"meanwhile"]
+            assert stored_values(cluster) == [b"before", b"meanwhile"]
         delivery.result()
-    assert stored(cluster) == [b"before", b"meanwhile", b"delayed"]
+    assert stored_values(cluster) == [b"before", b"meanwhile", b"delayed"]
 
 
 def test_clients_reconnect_after_a_disconnect(cluster, client):

@@ -31,7 +31,7 @@ def write(cluster: chronik.Cluster, values: list[bytes]) -> None:
     produce("confluent-kafka", cluster.bootstrap_servers, "orders", [(b"key", value) for value in values])
 
 
-def stored(node: chronik.Node) -> list[bytes]:
+def stored_values(node: chronik.Node) -> list[bytes]:
     wait_for(lambda: fetch_at(node, "orders", wait_ms=0).error_code == 0, SECONDS)
     values: list[bytes] = []
     while more := fetch_at(node, "orders", len(values), wait_ms=0).values:
@@ -49,7 +49,7 @@ def test_a_deleted_partition_directory_is_repaired_from_the_other_nodes(tmp_path
         cluster.create_topic("orders")
         write(cluster, [b"before"])
         victim = cluster.followers("orders")[0]
-        assert stored(victim) == [b"before"]
+        assert stored_values(victim) == [b"before"]
         if not is_running:
             victim.stop()
         (directory,) = partition_directories(tmp_path / f"node-{victim.id}")
@@ -58,7 +58,7 @@ def test_a_deleted_partition_directory_is_repaired_from_the_other_nodes(tmp_path
             victim.restart()
         write(cluster, [b"after"])
         wait_for(lambda: victim.stats()["replicas_replaced"] == 1, SECONDS)
-        assert stored(victim) == [b"before", b"after"]
+        assert stored_values(victim) == [b"before", b"after"]
 
 
 def test_a_single_node_reports_lost_replicas_and_continues_once_the_loss_is_accepted(tmp_path: Path):
@@ -87,7 +87,7 @@ def test_a_single_node_reports_lost_replicas_and_continues_once_the_loss_is_acce
         (tmp_path / "node-1/node/accept-data-loss").touch()
         node.restart()
         write(cluster, [b"new"])
-        assert stored(node) == [b"new"]
+        assert stored_values(node) == [b"new"]
         assert commit(1) < 0
 
 
@@ -101,7 +101,7 @@ def test_a_hard_link_copy_keeps_a_topic_that_is_deleted_later(tmp_path: Path):
         cluster.delete_topic("orders")
         wait_for(lambda: not partition_directories(data / "node-1"), SECONDS)
     with chronik.Cluster(1, data_dir=backup) as cluster:
-        assert stored(cluster.nodes[0]) == values
+        assert stored_values(cluster.nodes[0]) == values
 
 
 def value(number: int) -> bytes:
@@ -163,9 +163,9 @@ def test_a_copy_of_a_node_under_load_has_all_records_acknowledged_before_it(tmp_
             wait_for(lambda: len(acknowledged) >= goal, SECONDS)
     (backup / "node-1/node/accept-data-loss").touch()
     with chronik.Cluster(1, data_dir=backup) as cluster:
-        values = stored(cluster.nodes[0])
+        values = stored_values(cluster.nodes[0])
         assert len(values) >= before
         assert values == [value(number) for number in range(len(values))]
         assert method != "state-last" or has_logged(cluster.nodes[0], "accepting data loss")
         write(cluster, [b"next"])
-        assert stored(cluster.nodes[0]) == [*values, b"next"]
+        assert stored_values(cluster.nodes[0]) == [*values, b"next"]

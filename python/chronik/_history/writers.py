@@ -17,7 +17,7 @@ ACKS_LEADER = 1
 LEADER_ACKS_SHARE = 0.05
 NO_IDENTITY = ProducerIdentity(0, -1, -1)
 OUT_OF_ORDER_SEQUENCE = 45
-NOT_NOW = {3, 5, 6, 19, 56} | SENT_AND_UNKNOWN
+RETRIABLE_ERRORS = {3, 5, 6, 19, 56} | SENT_AND_UNKNOWN
 """Codes after which the same batch is sent again."""
 
 
@@ -194,7 +194,9 @@ class IdempotentWriter(Writer):
                 self.acknowledged(partition, response.base_offset + len(batch.values))
                 continue
             # Behind a batch that was refused the next one is out of order; the first one never is.
-            if response.error_code not in NOT_NOW and (is_first or response.error_code != OUT_OF_ORDER_SEQUENCE):
+            if response.error_code not in RETRIABLE_ERRORS and (
+                is_first or response.error_code != OUT_OF_ORDER_SEQUENCE
+            ):
                 raise IdempotenceBrokenError(self.client, batch.sequence, response.error_code)
             is_first = False
         if not is_first:

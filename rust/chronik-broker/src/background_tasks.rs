@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 /// Work that takes long.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum WorkKind {
+pub enum BackgroundTaskKind {
     /// A node that starts opens its logs.
     Opening,
     /// A replica that a reassignment adds gets the log.
@@ -20,41 +20,46 @@ pub enum WorkKind {
     Compacting,
 }
 
-impl WorkKind {
+impl BackgroundTaskKind {
     /// Every kind.
-    pub const ALL: [WorkKind; 4] =
-        [WorkKind::Opening, WorkKind::Moving, WorkKind::CatchingUp, WorkKind::Compacting];
+    pub const ALL: [BackgroundTaskKind; 4] = [
+        BackgroundTaskKind::Opening,
+        BackgroundTaskKind::Moving,
+        BackgroundTaskKind::CatchingUp,
+        BackgroundTaskKind::Compacting,
+    ];
 
     /// Its name in answers, metrics and the log.
     pub fn name(self) -> &'static str {
         match self {
-            WorkKind::Opening => "opening",
-            WorkKind::Moving => "moving",
-            WorkKind::CatchingUp => "catching_up",
-            WorkKind::Compacting => "compacting",
+            BackgroundTaskKind::Opening => "opening",
+            BackgroundTaskKind::Moving => "moving",
+            BackgroundTaskKind::CatchingUp => "catching_up",
+            BackgroundTaskKind::Compacting => "compacting",
         }
     }
 
     /// What its progress is counted in.
     pub fn unit(self) -> &'static str {
         match self {
-            WorkKind::Opening => "replicas",
-            WorkKind::Moving | WorkKind::CatchingUp => "entries",
-            WorkKind::Compacting => "bytes",
+            BackgroundTaskKind::Opening => "replicas",
+            BackgroundTaskKind::Moving | BackgroundTaskKind::CatchingUp => "entries",
+            BackgroundTaskKind::Compacting => "bytes",
         }
     }
 
     /// How many of these are of this kind, how much of them is done, and how much there is in all.
-    pub fn sums(self, all: &[WorkProgress]) -> (usize, i64, i64) {
-        let own = all.iter().filter(|work| work.kind == self.name());
-        own.fold((0, 0, 0), |(count, done, total), work| (count + 1, done + work.done, total + work.total))
+    pub fn summarize(self, all: &[WorkProgress]) -> (usize, i64, i64) {
+        let of_this_kind = all.iter().filter(|work| work.kind == self.name());
+        of_this_kind
+            .fold((0, 0, 0), |(count, done, total), work| (count + 1, done + work.done, total + work.total))
     }
 
     pub(crate) fn progress(
         self,
         node: NodeId,
         (topic, partition): (&str, i32),
-        (done, total): DoneOf,
+        (done, total): DoneAndTotal,
     ) -> WorkProgress {
         WorkProgress {
             node: node.0,
@@ -69,18 +74,18 @@ impl WorkKind {
 }
 
 /// How much is done, of how much.
-type DoneOf = (u64, u64);
+type DoneAndTotal = (u64, u64);
 
 /// What a node does to its own logs; of each kind a shard has one piece of work at most.
 #[derive(Debug, Default)]
-pub struct LongWork {
-    opening: Mutex<BTreeMap<usize, DoneOf>>,
+pub struct BackgroundTasks {
+    opening: Mutex<BTreeMap<usize, DoneAndTotal>>,
     /// Shards whose logs are being read.
     reading: Mutex<BTreeSet<usize>>,
-    compactions: Mutex<BTreeMap<PartitionKey, DoneOf>>,
+    compactions: Mutex<BTreeMap<PartitionKey, DoneAndTotal>>,
 }
 
-impl LongWork {
+impl BackgroundTasks {
     /// A shard has found so many replicas on the disk.
     pub(crate) fn begin_opening(&self, shard: usize, replicas: u64) {
         self.opening.lock().insert(shard, (0, replicas));
@@ -94,7 +99,7 @@ impl LongWork {
     }
 
     /// How many of the replicas on the disk are open, and how many there are; `None` when all are.
-    pub fn opening(&self) -> Option<DoneOf> {
+    pub fn opening_progress(&self) -> Option<DoneAndTotal> {
         let (done, total) =
             self.opening.lock().values().fold((0, 0), |sum, shard| (sum.0 + shard.0, sum.1 + shard.1));
         (done < total).then_some((done, total))
@@ -111,12 +116,12 @@ impl LongWork {
     }
 
     /// Whether the opening waits for the disk. Else what is not open waits for metadata that names it.
-    pub fn reads_logs(&self) -> bool {
+    pub fn is_reading_logs(&self) -> bool {
         !self.reading.lock().is_empty()
     }
 
     /// How far the compaction of a partition is; `None` when it is over.
-    pub fn note_compaction(&self, key: PartitionKey, progress: Option<DoneOf>) {
+    pub fn note_compaction(&self, key: PartitionKey, progress: Option<DoneAndTotal>) {
         let mut compactions = self.compactions.lock();
         match progress {
             Some(progress) => compactions.insert(key, progress),
@@ -126,10 +131,12 @@ impl LongWork {
 
     /// All that is under way.
     pub fn progress(&self, node: NodeId, image: &MetaImage) -> Vec<WorkProgress> {
-        let opening = self.opening().map(|progress| WorkKind::Opening.progress(node, ("", -1), progress));
+        let opening = self
+            .opening_progress()
+            .map(|progress| BackgroundTaskKind::Opening.progress(node, ("", -1), progress));
         let compactions = self.compactions.lock();
         let compactions = compactions.iter().filter_map(|(key, progress)| {
-            Some(WorkKind::Compacting.progress(
+            Some(BackgroundTaskKind::Compacting.progress(
                 node,
                 (&image.topic_by_id(key.topic)?.name, key.partition.0),
                 *progress,

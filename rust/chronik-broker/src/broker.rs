@@ -11,7 +11,7 @@ use chronik_wire::level::Level;
 use chronik_wire::messages::describe_log_dirs::WorkProgress;
 use chronik_wire::types::{DirectoryId, NodeId, Offset, TopicId};
 
-use crate::admin::topics::Created;
+use crate::admin::topics::CreateTopicResults;
 use crate::cluster::levels::RaiseError;
 use crate::cluster::membership;
 use crate::cluster::registration::Registration;
@@ -25,11 +25,11 @@ use crate::inspection::{self, Inventory};
 use crate::internal_rpc::controller::ControllerError;
 use crate::internal_rpc::incoming;
 use crate::internal_rpc::message::{ForwardedClient, NodeMessage};
-use crate::internal_rpc::peer_requests::ServeHere;
+use crate::internal_rpc::peer_requests::LocalRequestHandler;
 use crate::metadata::replica;
 use crate::node_state::NodeState;
 use crate::parts::BrokerParts;
-use crate::request::Outcome;
+use crate::request::DispatchResult;
 use crate::runtime::{Runtime, random_u128};
 use crate::shard_context::ShardContext;
 
@@ -47,19 +47,19 @@ impl Broker {
         runtime: Rc<dyn Runtime>,
         hosts: Hosts,
     ) -> Result<Rc<Broker>, ReplicaError> {
-        membership::await_voter_status(&node.membership, &mut hosts.own().borrow_mut());
+        membership::start_as_learner_unless_member(&node.membership, &mut hosts.own().borrow_mut());
         hosts.own().borrow_mut().set_level(node.membership.level());
         if shard == 0 {
             let NodeState { config, membership, metadata, undecodable, replicas, .. } = &*node;
             let disk = Arc::clone(hosts.own().borrow().disk());
             data_directory::check_identity(&disk).map_err(|source| ReplicaError::Identity { source })?;
-            membership::open(config.node, membership, &hosts, DirectoryId(random_u128(&*runtime)))?;
+            membership::open_identity(config.node, membership, &hosts, DirectoryId(random_u128(&*runtime)))?;
             let sync = hosts.own().borrow().config().sync;
             replicas.set_registry(data_directory::open(config.node, membership, &disk, sync)?);
-            rollback::open(config, membership, &hosts)?;
+            rollback::load_disk_history(config, membership, &hosts)?;
             replica::open(config, membership, metadata, undecodable, &mut hosts.own().borrow_mut())?;
         }
-        let parts = BrokerParts::new(ShardContext { node, hosts, runtime }, shard, serve_here);
+        let parts = BrokerParts::new(ShardContext { node, hosts, runtime }, shard, local_dispatcher);
         Ok(Rc::new(Broker { parts, shard }))
     }
 
@@ -85,15 +85,15 @@ impl Broker {
             let (node, hosts, runtime) = (Arc::clone(node), hosts.clone(), Rc::clone(runtime));
             let context = ShardContext { node, hosts, runtime: Rc::clone(&runtime) };
             let registration = Registration::new(context, Rc::clone(cluster), Rc::clone(controller));
-            runtime.spawn(Box::pin(Rc::clone(&registration).register_forever()));
+            runtime.spawn(Box::pin(Rc::clone(&registration).register_with_retries()));
             runtime.spawn(Box::pin(registration.record_level_forever()));
-            runtime.spawn(Box::pin(Rc::clone(cluster).warn_without_vote()));
+            runtime.spawn(Box::pin(Rc::clone(cluster).warn_if_disk_unadmitted()));
         }
     }
 
     /// Serves one request frame (without its length prefix). The answer is the response frame in pieces, without its
     /// length prefix, or nothing for a produce with `acks=0`.
-    pub fn handle(&self, connection: &Connection, frame: Bytes) -> impl Future<Output = Outcome> {
+    pub fn handle(&self, connection: &Connection, frame: Bytes) -> impl Future<Output = DispatchResult> {
         dispatch::handle(Rc::clone(&self.parts), connection, frame)
     }
 
@@ -106,7 +106,10 @@ impl Broker {
         frame: Bytes,
         wait_ms: u64,
     ) -> Option<Bytes> {
-        self.parts.peers.frame_served_by(node, client, frame, self.parts.runtime.now_ms() + wait_ms).await
+        self.parts
+            .peers
+            .call_node_with_frame(node, client, frame, self.parts.runtime.now_ms() + wait_ms)
+            .await
     }
 
     /// The replicas of this node, and its disk.
@@ -131,7 +134,7 @@ impl Broker {
         topics: Vec<NewTopic>,
         validate_only: bool,
         deadline_ms: u64,
-    ) -> Created {
+    ) -> CreateTopicResults {
         self.parts.topics.create(topics, validate_only, deadline_ms).await
     }
 
@@ -174,7 +177,7 @@ impl Broker {
     }
 
     /// Has the controller apply `action` and returns what it replied.
-    pub async fn controller_call(
+    pub async fn call_controller(
         &self,
         action: Action,
         deadline_ms: u64,
@@ -190,7 +193,7 @@ impl Broker {
 
     /// Every heartbeat interval, on shard 0: says "alive", and notices who does not.
     pub fn on_heartbeat(&self, now_ms: u64) {
-        self.parts.cluster.on_interval(now_ms);
+        self.parts.cluster.on_heartbeat_interval(now_ms);
         self.parts.cluster.maintain_disk_history();
     }
 
@@ -201,12 +204,12 @@ impl Broker {
 
     /// It is known for certain that a node has died or was stopped.
     pub fn on_peer_stopped(&self, node: NodeId) {
-        self.parts.cluster.on_stopped(node);
+        self.parts.cluster.on_peer_stopped(node);
     }
 
     /// Takes a message from another node; runs on shard 0.
     pub fn on_node_message(&self, from: NodeId, message: NodeMessage) {
-        incoming::receive(&self.parts, from, message);
+        incoming::dispatch_node_message(&self.parts, from, message);
     }
 
     /// A task on a log of this shard ended. If it found damage, the replica has stopped and is to be replaced.
@@ -216,12 +219,12 @@ impl Broker {
 
     /// After a turn: announces what this shard's replicas have come to lead, or lead no longer.
     pub fn announce_leader_changes(&self) {
-        self.parts.cluster.note_disk_activity();
+        self.parts.cluster.check_disk_activity();
         if !self.parts.hosts.own().borrow().has_reports() {
             return;
         }
-        self.parts.damaged_replicas.collect();
-        self.parts.reassignment_reports.report();
+        self.parts.damaged_replicas.replace_newly_corrupt();
+        self.parts.reassignment_reports.report_completed();
         let changes = self.parts.hosts.own().borrow_mut().take_leader_changes();
         if changes.is_empty() {
             return;
@@ -230,18 +233,18 @@ impl Broker {
         if let Some(timeline) = &node.config.timeline {
             timeline.note_leaders(runtime.now_us(), node.config.node, &node.image(), &changes);
         }
-        cluster.announce(&changes);
+        cluster.announce_leader_changes(&changes);
         changes.iter().for_each(|change| self.parts.own_coordinators.on_leadership(change));
     }
 }
 
 /// The way from a request of another node to this broker's handlers, for as long as they are there.
-fn serve_here(parts: Weak<BrokerParts>) -> ServeHere {
+fn local_dispatcher(parts: Weak<BrokerParts>) -> LocalRequestHandler {
     Box::new(move |client, frame| {
         let parts = parts.upgrade();
         Box::pin(async move {
-            let served = dispatch::handle(parts?, &Connection::between_nodes(client), frame).await;
-            served.ok()?.map(|chunks| Bytes::from(chunks.concat()))
+            let result = dispatch::handle(parts?, &Connection::for_forwarded_request(client), frame).await;
+            result.ok()?.map(|chunks| Bytes::from(chunks.concat()))
         })
     })
 }

@@ -68,7 +68,7 @@ pub struct BrokerConfig {
 }
 
 /// What the directory of a node is called that keeps everything in memory.
-const IN_MEMORY: &str = "memory";
+const IN_MEMORY_LOG_DIR: &str = "memory";
 
 impl BrokerConfig {
     /// The broker settings that result from this configuration and the dynamic configuration in `image`.
@@ -81,6 +81,6 @@ impl BrokerConfig {
     pub(crate) fn log_dir(&self) -> String {
         let configured = ["log.dirs", "log.dir"].iter().find_map(|name| self.broker_config.get(*name));
         let first = configured.and_then(|dirs| dirs.split(',').map(str::trim).find(|dir| !dir.is_empty()));
-        first.unwrap_or(IN_MEMORY).to_owned()
+        first.unwrap_or(IN_MEMORY_LOG_DIR).to_owned()
     }
 }

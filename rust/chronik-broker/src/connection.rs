@@ -12,7 +12,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use crate::authentication::AuthenticationState;
 use crate::internal_rpc::message::ForwardedClient;
 use crate::runtime::Runtime;
-use crate::share_groups::SessionTies;
+use crate::share_groups::ConnectionShareSessions;
 
 /// One client connection, as the I/O layer accepted it. Its clones are the same connection.
 #[derive(Debug, Clone)]
@@ -26,24 +26,24 @@ pub struct Connection {
     /// The named listener it came through: Metadata gives the addresses of the same listener at every node.
     pub listener: Option<Arc<str>>,
     /// No client's connection: another node passes a client's request on.
-    pub(crate) between_nodes: bool,
+    pub(crate) is_forwarded: bool,
     /// It may do everything: the program that runs the node asks, or another node that has looked at the rights.
     pub(crate) is_trusted: bool,
     /// Held by the produce that is about to append; fair, so that produces append in the order in which they came.
-    produce_turn: Arc<Mutex<()>>,
-    mute: Arc<Mute>,
+    produce_order: Arc<Mutex<()>>,
+    mute: Arc<MuteState>,
     /// Who speaks on it.
     pub(crate) auth: Arc<AuthenticationState>,
     /// The share sessions opened over it.
-    pub(crate) share_sessions: Arc<SessionTies>,
+    pub(crate) share_sessions: Arc<ConnectionShareSessions>,
 }
 
 /// When the connection's next request may be looked at.
 #[derive(Debug, Default)]
-struct Mute {
+struct MuteState {
     until_ms: AtomicU64,
     /// Held by the first request that waits; fair, so that requests go on in the order in which they came.
-    turn: Mutex<()>,
+    wait_order: Mutex<()>,
 }
 
 impl Connection {
@@ -54,9 +54,9 @@ impl Connection {
             peer,
             pinned,
             listener: None,
-            between_nodes: false,
+            is_forwarded: false,
             is_trusted: false,
-            produce_turn: Arc::default(),
+            produce_order: Arc::default(),
             mute: Arc::default(),
             auth: Arc::default(),
             share_sessions: Arc::default(),
@@ -69,33 +69,33 @@ impl Connection {
     }
 
     /// A connection whose client has shown by a certificate that it is `principal`.
-    pub fn of_principal(self, principal: &str) -> Connection {
-        Connection { auth: Arc::new(AuthenticationState::known(principal, true)), ..self }
+    pub fn with_certificate_principal(self, principal: &str) -> Connection {
+        Connection { auth: Arc::new(AuthenticationState::authenticated(principal, true)), ..self }
     }
 
     /// Whether the client may ask for more than its login.
     pub fn is_authenticated(&self) -> bool {
-        self.auth.is_done()
+        self.auth.is_complete()
     }
 
     /// True for the connection of an application: not that of another node or of the program that runs this node.
     pub fn is_client(&self) -> bool {
-        !self.between_nodes && !self.is_trusted
+        !self.is_forwarded && !self.is_trusted
     }
 
     /// What a request comes over of the program that runs the node, which may do everything.
-    pub fn of_the_process() -> Connection {
-        let nowhere = SocketAddr::from(([0, 0, 0, 0], 0));
-        Connection { is_trusted: true, ..Connection::new(0, nowhere, false) }
+    pub fn in_process() -> Connection {
+        let unspecified_address = SocketAddr::from(([0, 0, 0, 0], 0));
+        Connection { is_trusted: true, ..Connection::new(0, unspecified_address, false) }
     }
 
     /// What a request comes over that another node passes on.
-    pub(crate) fn between_nodes(client: Option<ForwardedClient>) -> Connection {
-        let connection = client.map_or_else(Connection::of_the_process, |client| {
-            let auth = Arc::new(AuthenticationState::known(&client.principal, false));
+    pub(crate) fn for_forwarded_request(client: Option<ForwardedClient>) -> Connection {
+        let connection = client.map_or_else(Connection::in_process, |client| {
+            let auth = Arc::new(AuthenticationState::authenticated(&client.principal, false));
             Connection { auth, ..Connection::new(0, SocketAddr::new(client.address, 0), false) }
         });
-        Connection { between_nodes: true, ..connection }
+        Connection { is_forwarded: true, ..connection }
     }
 
     /// Leaves further requests of this connection alone until `until_ms`: its client is over a quota.
@@ -104,12 +104,12 @@ impl Connection {
     }
 
     /// Waits until the connection is not muted. Does not suspend if it is not and nobody waits.
-    pub(crate) async fn unmuted(&self, runtime: &dyn Runtime) {
+    pub(crate) async fn wait_until_unmuted(&self, runtime: &dyn Runtime) {
         if self.mute.until_ms.load(Ordering::Relaxed) == 0 {
             // Never muted, so that nobody waits whom this request could overtake.
             return;
         }
-        let _turn = self.mute.turn.lock().await;
+        let _guard = self.mute.wait_order.lock().await;
         let until_ms = self.mute.until_ms.load(Ordering::Relaxed);
         if runtime.now_ms() < until_ms {
             runtime.sleep_until(until_ms).await;
@@ -117,8 +117,8 @@ impl Connection {
     }
 
     /// Waits until every produce that came before on this connection has appended. Does not suspend if they have.
-    pub(crate) async fn produce_turn(&self) -> MutexGuard<'_, ()> {
-        self.produce_turn.lock().await
+    pub(crate) async fn lock_produce_order(&self) -> MutexGuard<'_, ()> {
+        self.produce_order.lock().await
     }
 }
 
@@ -157,7 +157,7 @@ pub enum CloseReason {
     },
     /// A request that only a client may send that has logged in, and whose login still counts.
     #[error("{0} request without a valid SASL session; authenticate first")]
-    NotLoggedIn(ApiKey),
+    NotAuthenticated(ApiKey),
     /// Users and rights may have changed while the node was down.
     #[error(
         "this node has not caught up with the cluster's users and ACLs since it started; use another node"

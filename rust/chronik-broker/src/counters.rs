@@ -123,7 +123,7 @@ counters! {
 
 impl BrokerCounters {
     /// Counts a partition's answer by its error code, as far as there is a counter for it.
-    pub(crate) fn count_code(&self, code: ErrorCode) {
+    pub(crate) fn count_partition_error(&self, code: ErrorCode) {
         let counter = match code {
             ErrorCode::FENCED_LEADER_EPOCH => &self.epochs_fenced,
             ErrorCode::UNKNOWN_LEADER_EPOCH => &self.epochs_unknown,
@@ -141,6 +141,6 @@ pub(crate) fn count(counter: &AtomicU64) {
     add(counter, 1);
 }
 
-pub(crate) fn add(counter: &AtomicU64, more: usize) {
-    counter.fetch_add(more as u64, Ordering::Relaxed);
+pub(crate) fn add(counter: &AtomicU64, amount: usize) {
+    counter.fetch_add(amount as u64, Ordering::Relaxed);
 }

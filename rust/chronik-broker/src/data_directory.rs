@@ -19,8 +19,8 @@ use chronik_wire::types::{NodeId, Offset, PartitionKey};
 use crate::cluster::node_membership::NodeMembership;
 use crate::limits::ACCEPT_DATA_LOSS_BYTES_MAX;
 use crate::partitions::corrupt_replicas::REPLICAS_MIN;
-use crate::partitions::reconcile::{directory_of, partition_of};
-use crate::stored::metadata_on;
+use crate::partitions::reconcile::{directory_name, parse_directory_name};
+use crate::stored::read_metadata;
 
 /// The operator creates this file to have the next start discard whatever is corrupt.
 const ACCEPT_DATA_LOSS: (&str, &str) = ("node", "accept-data-loss");
@@ -52,7 +52,10 @@ pub fn check_identity(disk: &Arc<dyn Disk>) -> Result<(), LogError> {
         Err(error) => return Err(error),
     }
     if !replicas.is_empty() {
-        return Err(missing("node/identity", "the file is missing, but a node has used this data directory"));
+        return Err(missing_file_error(
+            "node/identity",
+            "the file is missing, but a node has used this data directory",
+        ));
     }
     ReplicaRegistry::new(Arc::clone(disk), replicas).store()
 }
@@ -96,7 +99,7 @@ impl DataDirectory<'_> {
         if registry.contains(METADATA) {
             self.require_metadata()?;
         } else {
-            registry.add(&[(METADATA, directory_of(PartitionKey::META, 0))])?;
+            registry.add(&[(METADATA, directory_name(PartitionKey::META, 0))])?;
         }
         if let Some(accepted) = accepted {
             self.salvage_partitions(&registry, accepted)?;
@@ -139,7 +142,7 @@ impl DataDirectory<'_> {
     /// The number of nodes in the cluster, according to the identity and the readable part of the metadata log.
     fn node_count(&self) -> Result<usize, LogError> {
         let mut nodes: BTreeSet<_> = self.membership.initial_members().into_keys().collect();
-        match metadata_on(self.disk) {
+        match read_metadata(self.disk) {
             Ok(image) => {
                 nodes.extend(image.brokers.keys().copied());
                 nodes.retain(|node| !image.has_left(*node));
@@ -151,7 +154,7 @@ impl DataDirectory<'_> {
     }
 
     fn is_at_level_1(&self) -> bool {
-        self.membership.bootstrap(|bootstrap| bootstrap.levels().active) == Level::V1
+        self.membership.with_bootstrap(|bootstrap| bootstrap.levels().active) == Level::V1
     }
 
     /// The level alone is no sufficient reason to rebuild the registry: a replica that was assigned just before a crash
@@ -160,7 +163,7 @@ impl DataDirectory<'_> {
         if !self.is_at_level_1() || self.sync == SyncMode::Never {
             return Ok(false);
         }
-        match lacks_last_segment_record(&**self.disk, &directory_of(PartitionKey::META, 0)) {
+        match lacks_last_segment_record(&**self.disk, &directory_name(PartitionKey::META, 0)) {
             // Opening the metadata log reports the corruption.
             Err(error) if error.corrupt_file().is_some() => Ok(false),
             result => result,
@@ -168,9 +171,9 @@ impl DataDirectory<'_> {
     }
 
     fn require_metadata(&self) -> Result<(), LogError> {
-        let dir = directory_of(PartitionKey::META, 0);
+        let dir = directory_name(PartitionKey::META, 0);
         if self.disk.list(&dir)?.is_empty() {
-            return Err(missing(&dir, "the directory of the metadata log is missing or empty"));
+            return Err(missing_file_error(&dir, "the directory of the metadata log is missing or empty"));
         }
         Ok(())
     }
@@ -181,26 +184,26 @@ impl DataDirectory<'_> {
         mut replicas: BTreeSet<ReplicaId>,
         cause: &str,
     ) -> Result<ReplicaRegistry, LogError> {
-        let own = self.node;
+        let local_node = self.node;
         // A disk that has not learned the members of its cluster has never voted.
-        if !self.membership.bootstrap(|bootstrap| bootstrap.initial_members().is_empty()) {
+        if !self.membership.with_bootstrap(|bootstrap| bootstrap.initial_members().is_empty()) {
             self.require_metadata()?;
-            let image = metadata_on(self.disk)?;
+            let image = read_metadata(self.disk)?;
             let is_at_level_1 = self.is_at_level_1();
-            for (key, _, assignment) in image.partitions_of(own) {
-                let Some(member) = assignment.member(own) else { continue };
+            for (key, _, assignment) in image.partitions_of(local_node) {
+                let Some(member) = assignment.member(local_node) else { continue };
                 // Release 0.1 creates a directory only at the first write, so a missing one proves no loss. Assume a
                 // loss only where the cluster can replace the replica.
                 if !is_at_level_1
                     || assignment.target_members().count() >= REPLICAS_MIN
-                    || !self.disk.list(&directory_of(key, member.generation))?.is_empty()
+                    || !self.disk.list(&directory_name(key, member.generation))?.is_empty()
                 {
                     replicas.insert((key, member.generation));
                 }
             }
             replicas.insert(METADATA);
         }
-        tracing::info!(node = own.0, %cause, "rebuilding the list of this node's replicas from its metadata log");
+        tracing::info!(node = local_node.0, %cause, "rebuilding the list of this node's replicas from its metadata log");
         let registry = ReplicaRegistry::new(Arc::clone(self.disk), replicas);
         match registry.store() {
             // A node must start on a full disk. The next change stores the registry.
@@ -214,14 +217,14 @@ impl DataDirectory<'_> {
         replicas.remove(&METADATA);
         if accepted == AcceptedLoss::Irreplaceable {
             // A salvaged replica votes as the same member, so leave the others to be replaced.
-            let image = metadata_on(self.disk)?;
+            let image = read_metadata(self.disk)?;
             replicas.retain(|(key, _)| {
                 image.assignment(*key).is_some_and(|known| known.target_members().count() < REPLICAS_MIN)
             });
         }
         let mut lost = Vec::new();
         for (key, generation) in replicas {
-            let dir = directory_of(key, generation);
+            let dir = directory_name(key, generation);
             if !self.disk.list(&dir)?.is_empty() {
                 self.salvage((key, generation))?;
             } else if registry.contains((key, generation)) {
@@ -234,7 +237,7 @@ impl DataDirectory<'_> {
 
     /// Discards what is corrupt in a replica's log.
     fn salvage(&self, (key, generation): ReplicaId) -> Result<(), LogError> {
-        let dir = directory_of(key, generation);
+        let dir = directory_name(key, generation);
         // A diverged log is intact, and its partition has a majority without it.
         if self.disk.list(&dir)?.is_empty() || is_marked_diverged(&**self.disk, &dir)? {
             return Ok(());
@@ -257,9 +260,9 @@ impl DataDirectory<'_> {
 }
 
 fn replicas_with_directory(disk: &dyn Disk) -> Result<BTreeSet<ReplicaId>, LogError> {
-    Ok(disk.list_dirs()?.iter().filter_map(|dir| partition_of(dir)).collect())
+    Ok(disk.list_dirs()?.iter().filter_map(|dir| parse_directory_name(dir)).collect())
 }
 
-fn missing(file: &str, reason: &str) -> LogError {
+fn missing_file_error(file: &str, reason: &str) -> LogError {
     LogError::Corrupt { file: file.to_owned(), position: 0, reason: reason.to_owned() }
 }

@@ -10,23 +10,23 @@ use chronik_wire::codec::Reader;
 use chronik_wire::header::{HeaderError, RequestHeader, unsupported_version_chunks};
 
 use crate::apis::fallback_versions;
-use crate::authentication::take_bare_token;
+use crate::authentication::process_raw_token;
 use crate::authorization::Permissions;
 use crate::connection::{CloseReason, Connection, RequestClass};
 use crate::counters::{BrokerCounters, count};
-use crate::execution::{Encoded, UNENCODABLE, malformed, run, run_intercepted};
+use crate::execution::{EncodedResponse, UNENCODABLE, report_malformed, run, run_intercepted};
 use crate::handlers;
 use crate::interception::check_reachable;
 use crate::parts::BrokerParts;
 use crate::release::Release;
-use crate::request::{Context, Outcome};
-use crate::runtime::{LocalFuture, until};
+use crate::request::{Context, DispatchResult};
+use crate::runtime::{LocalFuture, timeout_at};
 use crate::timeline::InFlightRequest;
 
 /// One row of the table: a key and what serves it. The versions are those of [`ApiKey::versions`].
 struct Api {
     key: ApiKey,
-    run: fn(Context, RequestHeader, Reader) -> LocalFuture<Encoded>,
+    run: fn(Context, RequestHeader, Reader) -> LocalFuture<EncodedResponse>,
 }
 
 macro_rules! apis {
@@ -113,11 +113,11 @@ apis! {
     ShareGroupDescribe => share_group_describe;
     ShareFetch => share_fetch;
     ShareAcknowledge => share_acknowledge;
-    InitializeShareGroupState => share_group_state of InitializeShareGroupStateRequest;
-    ReadShareGroupState => share_group_state of ReadShareGroupStateRequest;
-    WriteShareGroupState => share_group_state of WriteShareGroupStateRequest;
-    DeleteShareGroupState => share_group_state of DeleteShareGroupStateRequest;
-    ReadShareGroupStateSummary => share_group_state of ReadShareGroupStateSummaryRequest;
+    InitializeShareGroupState => share_group_state for_connection InitializeShareGroupStateRequest;
+    ReadShareGroupState => share_group_state for_connection ReadShareGroupStateRequest;
+    WriteShareGroupState => share_group_state for_connection WriteShareGroupStateRequest;
+    DeleteShareGroupState => share_group_state for_connection DeleteShareGroupStateRequest;
+    ReadShareGroupStateSummary => share_group_state for_connection ReadShareGroupStateSummaryRequest;
     StreamsGroupHeartbeat => streams_group_heartbeat;
     StreamsGroupDescribe => streams_group_describe;
     DescribeShareGroupOffsets => describe_share_group_offsets;
@@ -127,11 +127,11 @@ apis! {
 
 /// Serves one request frame (without its length prefix). The answer is the response frame in pieces, without its
 /// length prefix, or nothing for a produce with `acks=0`.
-pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, frame: Bytes) -> Outcome {
+pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, frame: Bytes) -> DispatchResult {
     count(&broker.node.counters.requests);
-    connection.unmuted(&*broker.runtime).await;
-    if connection.auth.awaits_bare_token() {
-        return take_bare_token(&broker.node.credentials, &*broker.runtime, connection, frame).await;
+    connection.wait_until_unmuted(&*broker.runtime).await;
+    if connection.auth.expects_raw_token() {
+        return process_raw_token(&broker.node.credentials, &*broker.runtime, connection, frame).await;
     }
     let frame_bytes = frame.len();
     let arrived_ms = broker.runtime.now_ms();
@@ -148,19 +148,19 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     let Some(api) = APIS.iter().find(|api| api.key == header.api) else {
         return Err(CloseReason::Unsupported { api_key: header.api as i16, version: header.version });
     };
-    if !connection.auth.admits(header.api, arrived_ms) {
-        return Err(CloseReason::NotLoggedIn(header.api));
+    if !connection.auth.allows_request(header.api, arrived_ms) {
+        return Err(CloseReason::NotAuthenticated(header.api));
     }
-    let needs_access_check =
-        !connection.is_authenticated() || !Permissions::are_full_on(&broker.node.access, connection);
+    let needs_access_check = !connection.is_authenticated()
+        || !Permissions::is_connection_unrestricted(&broker.node.access, connection);
     if needs_access_check && !broker.node.membership.has_caught_up() {
         // Boxed, as it is rare and every request's future would have room for it.
-        Box::pin(catch_up(&broker, header.api)).await?;
+        Box::pin(await_security_metadata(&broker, header.api)).await?;
     }
     let arrived_us = broker.runtime.now_us();
     let in_flight = begin_trace(&broker, connection, &header, arrived_us);
     let context = Context {
-        permissions: Permissions::of(&broker.node.access, connection, header.api),
+        permissions: Permissions::for_connection(&broker.node.access, connection, header.api),
         broker: Rc::clone(&broker),
         connection: connection.clone(),
         version: header.version,
@@ -202,7 +202,7 @@ fn begin_trace<'a>(
     at_us: u64,
 ) -> Option<InFlightRequest<'a>> {
     let config = &broker.node.config;
-    let timeline = config.timeline.as_ref().filter(|_| !connection.between_nodes)?;
+    let timeline = config.timeline.as_ref().filter(|_| !connection.is_forwarded)?;
     if !connection.is_client() && is_lookup(header.api) {
         return None;
     }
@@ -233,7 +233,7 @@ fn is_lookup(api: ApiKey) -> bool {
 
 /// Waits until the node knows the users and rights of the time of its start. By older ones it would let in who has been
 /// removed, and refuse for good who has been added.
-async fn catch_up(broker: &BrokerParts, api: ApiKey) -> Result<(), CloseReason> {
+async fn await_security_metadata(broker: &BrokerParts, api: ApiKey) -> Result<(), CloseReason> {
     if is_injected(Mutant::AuthorizedBeforeCatchingUp) {
         return Ok(());
     }
@@ -242,9 +242,11 @@ async fn catch_up(broker: &BrokerParts, api: ApiKey) -> Result<(), CloseReason> 
         return Err(CloseReason::NotCaughtUp);
     }
     let deadline_ms = broker.runtime.now_ms() + broker.node.config.gate_cap_ms;
-    let registered = until(&*broker.runtime, deadline_ms, broker.node.membership.start.registered_at()).await;
-    let at = registered.flatten().ok_or(CloseReason::NotCaughtUp)?;
-    let has_caught_up = broker.controller.await_image(deadline_ms, |image| image.offset >= at).await;
+    let registered =
+        timeout_at(&*broker.runtime, deadline_ms, broker.node.membership.startup.await_registration()).await;
+    let registered_offset = registered.flatten().ok_or(CloseReason::NotCaughtUp)?;
+    let has_caught_up =
+        broker.controller.await_image(deadline_ms, |image| image.offset >= registered_offset).await;
     has_caught_up.then_some(()).ok_or(CloseReason::NotCaughtUp)
 }
 
@@ -257,7 +259,7 @@ pub(crate) fn request_class(frame: &Bytes) -> RequestClass {
 }
 
 /// Only ApiVersions can say "unsupported" in a layout that every client reads; the rest is closed.
-fn respond_to_bad_header(counters: &BrokerCounters, release: Release, error: &HeaderError) -> Outcome {
+fn respond_to_bad_header(counters: &BrokerCounters, release: Release, error: &HeaderError) -> DispatchResult {
     match *error {
         HeaderError::UnsupportedVersion { api: ApiKey::ApiVersions, correlation_id, .. } => {
             unsupported_api_versions(release, correlation_id)
@@ -268,12 +270,12 @@ fn respond_to_bad_header(counters: &BrokerCounters, release: Release, error: &He
         HeaderError::UnknownApi { key, version, .. } => {
             Err(CloseReason::Unsupported { api_key: key, version })
         }
-        HeaderError::Malformed(error) => Err(malformed(counters, &error)),
+        HeaderError::Malformed(error) => Err(report_malformed(counters, &error)),
     }
 }
 
 /// The response that makes a client retry ApiVersions with a lower version.
-fn unsupported_api_versions(release: Release, correlation_id: i32) -> Outcome {
+fn unsupported_api_versions(release: Release, correlation_id: i32) -> DispatchResult {
     unsupported_version_chunks(correlation_id, fallback_versions(release)).map(Some).map_err(|_| UNENCODABLE)
 }
 
@@ -284,7 +286,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_api_that_is_offered_has_one_handler() {
+    fn every_advertised_api_has_exactly_one_handler() {
         let handled: BTreeSet<i16> = APIS.iter().map(|api| api.key as i16).collect();
         assert_eq!(handled, ApiKey::ALL.iter().map(|key| *key as i16).collect());
         assert_eq!(handled.len(), APIS.len());

@@ -48,7 +48,7 @@ pub(crate) fn for_release(code: ErrorCode, release: Release) -> ErrorCode {
 }
 
 /// A gate that a Fetch could not pass. Up to version 10 every failure is 6: refresh the metadata.
-pub(crate) fn fetch_gate(kind: GateErrorKind, version: i16) -> ErrorCode {
+pub(crate) fn from_fetch_gate_error(kind: GateErrorKind, version: i16) -> ErrorCode {
     match kind {
         GateErrorKind::Stopped => ErrorCode::KAFKA_STORAGE_ERROR,
         GateErrorKind::Behind if version >= FETCH_KNOWS_OFFSET_NOT_AVAILABLE => {
@@ -62,7 +62,7 @@ pub(crate) fn fetch_gate(kind: GateErrorKind, version: i16) -> ErrorCode {
 
 /// A gate that ListOffsets could not pass: OFFSET_NOT_AVAILABLE from version 5, LEADER_NOT_AVAILABLE below, as Kafka
 /// does.
-pub(crate) fn list_offsets_gate(kind: GateErrorKind, version: i16) -> ErrorCode {
+pub(crate) fn from_list_offsets_gate_error(kind: GateErrorKind, version: i16) -> ErrorCode {
     match kind {
         GateErrorKind::Stopped => ErrorCode::KAFKA_STORAGE_ERROR,
         GateErrorKind::Removed => ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -77,7 +77,7 @@ pub(crate) fn list_offsets_gate(kind: GateErrorKind, version: i16) -> ErrorCode 
 
 /// What was true of the replica that passed a gate must be true of the one that answers: a node that leaves a group and
 /// joins it again has another one in its place, which begins with nothing.
-pub(crate) fn check_pass(pass: Index, view: &ReadView) -> Result<(), ErrorCode> {
+pub(crate) fn check_gate_pass(pass: Index, view: &ReadView) -> Result<(), ErrorCode> {
     // These bugs let readers pass too early, which would be made good here.
     let is_early_pass_mutant =
         is_injected(Mutant::ApplyNotAwaited) || is_injected(Mutant::CommittedNotApplied);
@@ -85,7 +85,7 @@ pub(crate) fn check_pass(pass: Index, view: &ReadView) -> Result<(), ErrorCode> 
 }
 
 /// A gate that OffsetForLeaderEpoch could not pass.
-pub(crate) fn epoch_gate(kind: GateErrorKind) -> ErrorCode {
+pub(crate) fn from_leader_epoch_gate_error(kind: GateErrorKind) -> ErrorCode {
     match kind {
         GateErrorKind::Stopped => ErrorCode::KAFKA_STORAGE_ERROR,
         GateErrorKind::Removed => ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -94,7 +94,7 @@ pub(crate) fn epoch_gate(kind: GateErrorKind) -> ErrorCode {
 }
 
 /// A gate that DescribeProducers could not pass: what the replica has may be old.
-pub(crate) fn producers_gate(kind: GateErrorKind) -> ErrorCode {
+pub(crate) fn from_describe_producers_gate_error(kind: GateErrorKind) -> ErrorCode {
     match kind {
         GateErrorKind::Stopped => ErrorCode::KAFKA_STORAGE_ERROR,
         GateErrorKind::Removed | GateErrorKind::Behind | GateErrorKind::NoLeader => {
@@ -105,7 +105,7 @@ pub(crate) fn producers_gate(kind: GateErrorKind) -> ErrorCode {
 
 /// What a transaction's coordinator objected to, as a Produce of this version says it. Where the coordinator could not
 /// answer, the batch is to be repeated as it is: clients do so on 19, and ask for no metadata in vain.
-pub(crate) fn verification(code: ErrorCode, version: i16) -> ErrorCode {
+pub(crate) fn from_verification_error(code: ErrorCode, version: i16) -> ErrorCode {
     match code {
         ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
         | ErrorCode::COORDINATOR_NOT_AVAILABLE
@@ -124,7 +124,7 @@ pub(crate) fn verification(code: ErrorCode, version: i16) -> ErrorCode {
 }
 
 /// A replica that cannot be asked.
-pub(crate) fn replica(error: &ReplicaError) -> ErrorCode {
+pub(crate) fn from_replica_error(error: &ReplicaError) -> ErrorCode {
     match error {
         ReplicaError::Stopped { .. } => ErrorCode::KAFKA_STORAGE_ERROR,
         _ => ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -132,7 +132,7 @@ pub(crate) fn replica(error: &ReplicaError) -> ErrorCode {
 }
 
 /// Records that cannot be read although the range was checked: the bytes are damaged or the disk fails.
-pub(crate) fn read(error: &ReadError) -> ErrorCode {
+pub(crate) fn from_read_error(error: &ReadError) -> ErrorCode {
     match error {
         ReadError::OutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
         ReadError::NotHosted { .. } => ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -142,7 +142,7 @@ pub(crate) fn read(error: &ReadError) -> ErrorCode {
 
 /// A batch that was not appended, or whose fate is open. NOT_LEADER_OR_FOLLOWER only when nothing of it can ever
 /// commit.
-pub(crate) fn append(error: &AppendError) -> ErrorCode {
+pub(crate) fn from_append_error(error: &AppendError) -> ErrorCode {
     match error {
         AppendError::NotLeader { .. } | AppendError::NotHosted(_) | AppendError::Overloaded(_) => {
             ErrorCode::NOT_LEADER_OR_FOLLOWER
@@ -162,7 +162,7 @@ pub(crate) fn append(error: &AppendError) -> ErrorCode {
 }
 
 /// A command that the controller did not carry out, or whose fate is open.
-pub(crate) fn controller(error: &ControllerError) -> ErrorCode {
+pub(crate) fn from_controller_error(error: &ControllerError) -> ErrorCode {
     match error {
         // Every version of every request knows this code, and clients retry it. Only recent versions of three requests
         // know THROTTLING_QUOTA_EXCEEDED.
@@ -174,15 +174,15 @@ pub(crate) fn controller(error: &ControllerError) -> ErrorCode {
 
 /// The same with its text, for answers that have one.
 pub(crate) fn to_item_error(error: &ControllerError) -> ItemError {
-    ItemError { code: controller(error), message: error.to_string() }
+    ItemError { code: from_controller_error(error), message: error.to_string() }
 }
 
 /// A client that names the leader's epoch is told when it lags (FENCED_LEADER_EPOCH) or is ahead of this replica
 /// (UNKNOWN_LEADER_EPOCH).
-pub(crate) fn check_epoch(client_epoch: i32, own: LeaderEpoch) -> Result<(), ErrorCode> {
-    if client_epoch == LeaderEpoch::NONE.0 || client_epoch == own.0 {
+pub(crate) fn check_leader_epoch(client_epoch: i32, replica_epoch: LeaderEpoch) -> Result<(), ErrorCode> {
+    if client_epoch == LeaderEpoch::NONE.0 || client_epoch == replica_epoch.0 {
         Ok(())
-    } else if client_epoch < own.0 {
+    } else if client_epoch < replica_epoch.0 {
         Err(ErrorCode::FENCED_LEADER_EPOCH)
     } else {
         Err(ErrorCode::UNKNOWN_LEADER_EPOCH)
@@ -194,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_code_is_replaced_only_below_the_first_version_that_knows_it() {
+    fn error_code_is_replaced_only_in_versions_that_predate_it() {
         for (code, api, first, older) in [
             (ErrorCode::KAFKA_STORAGE_ERROR, ApiKey::Produce, 4, ErrorCode::NOT_LEADER_OR_FOLLOWER),
             (ErrorCode::KAFKA_STORAGE_ERROR, ApiKey::Fetch, 6, ErrorCode::NOT_LEADER_OR_FOLLOWER),
@@ -219,6 +219,6 @@ mod tests {
 
     #[test]
     fn an_overloaded_controller_client_reports_a_code_that_every_version_knows() {
-        assert_eq!(controller(&ControllerError::Overloaded(1)), ErrorCode::REQUEST_TIMED_OUT);
+        assert_eq!(from_controller_error(&ControllerError::Overloaded(1)), ErrorCode::REQUEST_TIMED_OUT);
     }
 }

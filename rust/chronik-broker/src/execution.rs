@@ -12,7 +12,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::Named;
 use chronik_wire::header::{RequestHeader, decode_request, response_chunks};
 
-use crate::authorization::{Authorized, authorize_and_handle};
+use crate::authorization::{AuthorizableRequest, authorize_and_handle};
 use crate::connection::CloseReason;
 use crate::counters::{BrokerCounters, count};
 use crate::interception::Interceptor;
@@ -20,7 +20,7 @@ use crate::request::{Context, HandlerResult};
 use crate::timeline::RequestTrace;
 
 /// The pieces of an answer, if there is one, and the first error that it tells of.
-pub(crate) type Encoded = Result<(Option<Vec<Bytes>>, ErrorCode), CloseReason>;
+pub(crate) type EncodedResponse = Result<(Option<Vec<Bytes>>, ErrorCode), CloseReason>;
 
 pub(crate) const UNENCODABLE: CloseReason = CloseReason::CannotRespond("the response cannot be encoded");
 
@@ -31,13 +31,13 @@ pub(crate) async fn run<Q, F>(
     header: RequestHeader,
     reader: Reader,
     handler: impl FnOnce(Context, Q) -> F,
-) -> Encoded
+) -> EncodedResponse
 where
-    Q: Authorized<Response: 'static> + 'static,
+    Q: AuthorizableRequest<Response: 'static> + 'static,
     F: Future<Output = HandlerResult<Q::Response>>,
 {
     let request = decode::<Q>(&context, &header, reader)?;
-    let observer = Observer::of(&context, &request, &|| request.topics_named(header.version));
+    let observer = TimelineObserver::start(&context, &request, &|| request.topics_named(header.version));
     encode(&header, observer, authorize_and_handle(context, request, handler).await?)
 }
 
@@ -47,14 +47,14 @@ pub(crate) async fn run_intercepted<Q, F>(
     header: RequestHeader,
     reader: Reader,
     handler: impl FnOnce(Context, Q) -> F,
-) -> Encoded
+) -> EncodedResponse
 where
-    Q: Authorized<Response: 'static> + 'static,
+    Q: AuthorizableRequest<Response: 'static> + 'static,
     F: Future<Output = HandlerResult<Q::Response>>,
 {
     let mut interceptor = Interceptor::new(&context, &reader);
     let request = decode::<Q>(&context, &header, reader)?;
-    let observer = Observer::of(&context, &request, &|| request.topics_named(header.version));
+    let observer = TimelineObserver::start(&context, &request, &|| request.topics_named(header.version));
     let is_rejected = match &mut interceptor {
         Some(active) => {
             active.rejects(&mut context, Q::KEY, &request, request.topics_named(header.version)).await
@@ -73,34 +73,41 @@ where
 }
 
 fn decode<Q: Request>(context: &Context, header: &RequestHeader, reader: Reader) -> Result<Q, CloseReason> {
-    decode_request(reader, header.version).map_err(|error| malformed(&context.broker.node.counters, &error))
+    decode_request(reader, header.version)
+        .map_err(|error| report_malformed(&context.broker.node.counters, &error))
 }
 
-fn encode<R: Message + 'static>(header: &RequestHeader, observer: Observer, response: Option<R>) -> Encoded {
+fn encode<R: Message + 'static>(
+    header: &RequestHeader,
+    observer: TimelineObserver,
+    response: Option<R>,
+) -> EncodedResponse {
     let Some(response) = response else { return Ok((None, ErrorCode::NONE)) };
     observer.note_response(&response);
     let chunks = response_chunks(header.api, header.version, header.correlation_id, &response);
-    chunks.map(|(chunks, error)| (Some(chunks), error)).map_err(|error| unencodable(header, &error))
+    chunks.map(|(chunks, error)| (Some(chunks), error)).map_err(|error| report_encode_error(header, &error))
 }
 
-fn unencodable(header: &RequestHeader, error: &EncodeError) -> CloseReason {
+fn report_encode_error(header: &RequestHeader, error: &EncodeError) -> CloseReason {
     tracing::error!(api = %header.api, version = header.version, %error, "cannot encode response");
     UNENCODABLE
 }
 
-pub(crate) fn malformed(counters: &BrokerCounters, error: &dyn std::fmt::Display) -> CloseReason {
+pub(crate) fn report_malformed(counters: &BrokerCounters, error: &dyn std::fmt::Display) -> CloseReason {
     count(&counters.requests_malformed);
     CloseReason::Malformed(error.to_string())
 }
 
 /// Shows a request and its response to the timeline, where there is one, with the metadata that names their topics.
-struct Observer(Option<(RequestTrace, Arc<MetaImage>)>);
+struct TimelineObserver(Option<(RequestTrace, Arc<MetaImage>)>);
 
-impl Observer {
+impl TimelineObserver {
     #[inline(never)]
-    fn of(context: &Context, request: &dyn Any, named: &dyn Fn() -> Named) -> Observer {
-        let observing = context.trace.clone().map(|trace| (trace, context.broker.node.image()));
-        Observer(observing.inspect(|(trace, image)| trace.note_request(image, request, named)))
+    fn start(context: &Context, request: &dyn Any, requested_topics: &dyn Fn() -> Named) -> TimelineObserver {
+        let trace_and_image = context.trace.clone().map(|trace| (trace, context.broker.node.image()));
+        TimelineObserver(
+            trace_and_image.inspect(|(trace, image)| trace.note_request(image, request, requested_topics)),
+        )
     }
 
     #[inline(never)]

@@ -36,9 +36,9 @@ pub struct Hosts {
 #[derive(Debug)]
 pub enum HostReply<R> {
     /// The task ran on this shard.
-    Here(Option<R>),
+    Local(Option<R>),
     /// The task runs on another shard.
-    There(oneshot::Receiver<R>),
+    Remote(oneshot::Receiver<R>),
 }
 
 impl<R> Unpin for HostReply<R> {}
@@ -48,8 +48,8 @@ impl<R> Future for HostReply<R> {
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         match self.get_mut() {
-            HostReply::Here(result) => Poll::Ready(result.take().ok_or(ShardGone)),
-            HostReply::There(result) => Pin::new(result).poll(context).map_err(|_| ShardGone),
+            HostReply::Local(result) => Poll::Ready(result.take().ok_or(ShardGone)),
+            HostReply::Remote(result) => Pin::new(result).poll(context).map_err(|_| ShardGone),
         }
     }
 }
@@ -97,7 +97,7 @@ impl Hosts {
         F: FnOnce(&mut Host) -> R + Send + 'static,
     {
         if shard == self.own_shard {
-            return HostReply::Here(Some(task(&mut self.own.borrow_mut())));
+            return HostReply::Local(Some(task(&mut self.own.borrow_mut())));
         }
         let (result_sender, result) = oneshot::channel();
         if let Some(sender) = self.senders.get(shard) {
@@ -109,11 +109,11 @@ impl Hosts {
                 }
             }));
         }
-        HostReply::There(result)
+        HostReply::Remote(result)
     }
 
     /// Runs `task` against the host of every shard of this node; does not wait for the others.
-    pub fn each<F>(&self, task: F)
+    pub fn for_each<F>(&self, task: F)
     where
         F: FnOnce(&mut Host) + Clone + Send + 'static,
     {
@@ -151,9 +151,9 @@ mod tests {
     use super::*;
 
     #[derive(Default)]
-    struct Sent(Mutex<Vec<HostTask>>);
+    struct RecordingSender(Mutex<Vec<HostTask>>);
 
-    impl ShardSender for Sent {
+    impl ShardSender for RecordingSender {
         fn send(&self, task: HostTask) {
             self.0.lock().unwrap().push(task);
         }
@@ -165,14 +165,14 @@ mod tests {
     }
 
     #[test]
-    fn a_task_that_panics_on_another_shard_ends_alone() {
-        let sent = Arc::new(Sent::default());
+    fn panic_in_a_task_on_another_shard_fails_only_that_task() {
+        let sent = Arc::new(RecordingSender::default());
         let senders: Vec<Arc<dyn ShardSender>> = vec![sent.clone(), sent.clone()];
         // The metadata is on shard 0.
         let hosts = Hosts::sharded(Rc::new(RefCell::new(host())), 1, senders);
         let reply = hosts.with(PartitionKey::META, |host| assert!(host.is_dirty(), "nothing is there"));
         sent.0.lock().unwrap().drain(..).for_each(|task| task(&mut host()));
-        let HostReply::There(mut reply) = reply else { panic!("the other shard was asked") };
+        let HostReply::Remote(mut reply) = reply else { panic!("the other shard was asked") };
         assert!(reply.try_recv().is_err());
     }
 }

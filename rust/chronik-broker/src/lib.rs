@@ -52,9 +52,9 @@ mod timings;
 mod undecodable;
 
 pub use admin::features::CLUSTER_LEVEL_FEATURE;
-pub use admin::topics::{Created, Deleted};
+pub use admin::topics::{CreateTopicResults, DeleteTopicResults};
 pub use authorization::{AccessControl, required_permissions};
-pub use background_tasks::{LongWork, WorkKind};
+pub use background_tasks::{BackgroundTaskKind, BackgroundTasks};
 pub use broker::Broker;
 pub use chronik_coordinator::groups::{GroupControl, GroupControlError};
 pub use chronik_security as security;

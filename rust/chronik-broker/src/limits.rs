@@ -129,7 +129,7 @@ pub const REPAIRS_PER_COMMAND_MAX: usize = 1_000;
 /// groups hear of it one after the other.
 pub const REPAIR_DELAY_PEER_TIMEOUTS: u64 = 20;
 /// Pause before it is looked again whether the peers of a damaged replica do without it.
-pub const REPAIR_PAUSE_MS: u64 = 1_000;
+pub const REPAIR_POLL_MS: u64 = 1_000;
 /// Bytes that are read of the file `node/accept-data-loss`.
 pub const ACCEPT_DATA_LOSS_BYTES_MAX: usize = 64;
 /// Reassignments whose end is reported in one command.

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use crate::admin::quotas::ClientQuotas;
 use crate::authentication::CredentialStore;
 use crate::authorization::AccessControl;
-use crate::background_tasks::LongWork;
+use crate::background_tasks::BackgroundTasks;
 use crate::cluster::node_membership::NodeMembership;
 use crate::cluster::shared_view::SharedView;
 use crate::cluster::view::ClusterView;
@@ -33,7 +33,7 @@ pub struct NodeState {
     /// Counters of this node.
     pub counters: Arc<BrokerCounters>,
     /// The progress of opening and compacting its logs.
-    pub background_tasks: Arc<LongWork>,
+    pub background_tasks: Arc<BackgroundTasks>,
     /// Whether it has stopped at a metadata command or coordinator record.
     pub undecodable: Undecodable,
     /// Its disk identity, registration and cluster level.

@@ -4,23 +4,23 @@ use std::cell::RefCell;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
-use crate::admin::configs::Configs;
-use crate::admin::topics::Topics;
+use crate::admin::configs::ConfigAdmin;
+use crate::admin::topics::TopicAdmin;
 use crate::cluster::Cluster;
 use crate::cluster::removal::Removal;
 use crate::coordinators::{CoordinatorFinder, Coordinators};
 use crate::fetch::cold_reads::LogReader;
-use crate::fetch::session::SessionCache;
+use crate::fetch::session::FetchSessionCache;
 use crate::hosts::Hosts;
 use crate::internal_rpc::controller::ControllerClient;
-use crate::internal_rpc::peer_requests::{PeerRequests, ServeHere};
+use crate::internal_rpc::peer_requests::{LocalRequestHandler, PeerRequests};
 use crate::metadata::lookup::TopicLookup;
 use crate::metadata::topic_configs::TopicConfigs;
 use crate::node_state::NodeState;
 use crate::partitions::Partitions;
 use crate::partitions::corrupt_replicas::CorruptReplicas;
 use crate::partitions::reassignment_reports::ReassignmentReports;
-use crate::produce::producer_ids::ProducerIds;
+use crate::produce::producer_ids::ProducerIdAllocator;
 use crate::produce::verification::TransactionVerifier;
 use crate::runtime::Runtime;
 use crate::shard_context::ShardContext;
@@ -45,15 +45,15 @@ pub(crate) struct BrokerParts {
     /// Settings of topics.
     pub(crate) topic_configs: TopicConfigs,
     /// Creates and deletes topics.
-    pub(crate) topics: Rc<Topics>,
+    pub(crate) topics: Rc<TopicAdmin>,
     /// Changes configuration.
-    pub(crate) configs: Configs,
+    pub(crate) configs: ConfigAdmin,
     /// Reads logs.
     pub(crate) logs: Rc<LogReader>,
     /// Fetch sessions (KIP-227).
-    pub(crate) fetch_sessions: RefCell<SessionCache>,
+    pub(crate) fetch_sessions: RefCell<FetchSessionCache>,
     /// Ids for idempotent producers.
-    pub(crate) producer_ids: ProducerIds,
+    pub(crate) producer_ids: ProducerIdAllocator,
     /// Finds coordinators.
     pub(crate) coordinators: Rc<CoordinatorFinder>,
     /// Asks whether partitions belong to transactions.
@@ -75,16 +75,16 @@ pub(crate) struct BrokerParts {
 }
 
 impl BrokerParts {
-    /// The parts of shard `shard`. `serve_here` makes the way back from a request of another node to the handlers.
+    /// The parts of shard `shard`. `local_dispatcher` makes the way back from a request of another node to the handlers.
     pub(crate) fn new(
         context: ShardContext,
         shard: usize,
-        serve_here: impl FnOnce(Weak<BrokerParts>) -> ServeHere,
+        local_dispatcher: impl FnOnce(Weak<BrokerParts>) -> LocalRequestHandler,
     ) -> Rc<BrokerParts> {
-        Rc::new_cyclic(|parts| BrokerParts::compose(context, shard, serve_here(parts.clone())))
+        Rc::new_cyclic(|parts| BrokerParts::compose(context, shard, local_dispatcher(parts.clone())))
     }
 
-    fn compose(context: ShardContext, shard: usize, serve_here: ServeHere) -> BrokerParts {
+    fn compose(context: ShardContext, shard: usize, local_dispatcher: LocalRequestHandler) -> BrokerParts {
         let ShardContext { node, hosts, runtime } = context.clone();
         let cluster = Cluster::new(context.clone());
         let controller = ControllerClient::new(context.clone(), Rc::clone(&cluster));
@@ -93,9 +93,9 @@ impl BrokerParts {
             Arc::clone(&node.view),
             Arc::clone(&node.rpc),
             Rc::clone(&runtime),
-            serve_here,
+            local_dispatcher,
         ));
-        let topics = Rc::new(Topics::new(
+        let topics = Rc::new(TopicAdmin::new(
             Arc::clone(&node.config),
             Arc::clone(&node.metadata),
             Arc::clone(&node.view),
@@ -127,13 +127,13 @@ impl BrokerParts {
         BrokerParts {
             lookup: TopicLookup::new(Arc::clone(&node.metadata), Rc::clone(&controller)),
             topic_configs: TopicConfigs::default(),
-            configs: Configs::new(
+            configs: ConfigAdmin::new(
                 Arc::clone(&node.config),
                 Arc::clone(&node.metadata),
                 Rc::clone(&controller),
             ),
-            fetch_sessions: RefCell::new(SessionCache::new(runtime.random_u64())),
-            producer_ids: ProducerIds::new(Arc::clone(&node.config), Rc::clone(&controller)),
+            fetch_sessions: RefCell::new(FetchSessionCache::new(runtime.random_u64())),
+            producer_ids: ProducerIdAllocator::new(Arc::clone(&node.config), Rc::clone(&controller)),
             transactions: TransactionVerifier::new(
                 Arc::clone(&node.config),
                 Arc::clone(&node.metadata),

@@ -33,7 +33,7 @@ pub(crate) struct Context {
 }
 
 /// What comes back for a frame: the pieces of the answer, if there is one.
-pub(crate) type Outcome = Result<Option<Vec<Bytes>>, CloseReason>;
+pub(crate) type DispatchResult = Result<Option<Vec<Bytes>>, CloseReason>;
 
 /// A response, no response (`acks=0`), or a connection to close.
 pub(crate) type HandlerResult<T> = Result<Option<T>, CloseReason>;
@@ -45,7 +45,7 @@ impl Context {
     }
 
     /// Tells the timeline what the request does or waits for from now on.
-    pub(crate) fn step(&self, text: &'static str) {
+    pub(crate) fn trace_step(&self, text: &'static str) {
         if let Some(trace) = &self.trace {
             trace.step(self.broker.runtime.now_us(), text);
         }

@@ -47,7 +47,7 @@ pub trait Runtime {
 
 /// Waits for `future` until `at_ms`; `None` when the time came first. The future is polled first, so an answer that
 /// is already there always wins.
-pub(crate) async fn until<T>(
+pub(crate) async fn timeout_at<T>(
     runtime: &dyn Runtime,
     at_ms: u64,
     future: impl Future<Output = T>,
@@ -60,7 +60,7 @@ pub(crate) async fn until<T>(
 }
 
 /// Runs a future as a task of its own. False if it panicked.
-pub(crate) async fn has_ended(runtime: &dyn Runtime, future: impl Future<Output = ()> + 'static) -> bool {
+pub(crate) async fn run_in_task(runtime: &dyn Runtime, future: impl Future<Output = ()> + 'static) -> bool {
     let (end, ended) = oneshot::channel();
     runtime.spawn(Box::pin(async move {
         future.await;
@@ -71,18 +71,18 @@ pub(crate) async fn has_ended(runtime: &dyn Runtime, future: impl Future<Output 
 }
 
 /// Completes when the clock of time-outs shows `at_ms`; never without one.
-pub(crate) async fn clock_reaches(runtime: &dyn Runtime, at_ms: Option<i64>) {
+pub(crate) async fn sleep_until_clock(runtime: &dyn Runtime, at_ms: Option<i64>) {
     let Some(at_ms) = at_ms else { return std::future::pending().await };
     loop {
         let advanced = runtime.clock_advanced();
-        let ahead_ms = at_ms.saturating_sub(runtime.clock_ms());
-        let Ok(ahead_ms) = u64::try_from(ahead_ms) else { return };
-        if ahead_ms == 0 {
+        let remaining_ms = at_ms.saturating_sub(runtime.clock_ms());
+        let Ok(remaining_ms) = u64::try_from(remaining_ms) else { return };
+        if remaining_ms == 0 {
             return;
         }
         tokio::select! {
             biased;
-            () = runtime.sleep_until(runtime.now_ms().saturating_add(ahead_ms)) => {}
+            () = runtime.sleep_until(runtime.now_ms().saturating_add(remaining_ms)) => {}
             () = advanced => {}
         }
     }
@@ -105,12 +105,12 @@ mod tests {
     use crate::testing::SteppedTime;
 
     #[test]
-    fn whoever_waits_for_a_task_learns_that_it_panicked() {
+    fn run_in_task_returns_false_if_the_task_panics() {
         let time = Rc::new(SteppedTime::default());
         let runtime = time.runtime(NodeId(1));
         let mut context = Context::from_waker(Waker::noop());
         for panics in [false, true] {
-            let mut ended = Box::pin(has_ended(&*runtime, async move { assert!(!panics) }));
+            let mut ended = Box::pin(run_in_task(&*runtime, async move { assert!(!panics) }));
             assert_eq!(ended.as_mut().poll(&mut context), Poll::Pending);
             for (_, mut task) in time.take_tasks() {
                 let polled = catch_unwind(AssertUnwindSafe(|| task.as_mut().poll(&mut context).is_ready()));

@@ -10,12 +10,12 @@ use chronik_replica::{StateMachine, state_machine_snapshot};
 use chronik_wire::level::Level;
 use chronik_wire::types::PartitionKey;
 
-use crate::metadata::state::{MetadataMachine, MetadataState};
-use crate::partitions::reconcile::{directory_of, partition_of};
+use crate::metadata::state::{MetadataState, MetadataStateMachine};
+use crate::partitions::reconcile::{directory_name, parse_directory_name};
 
 /// The partition, and which of its replicas on this disk, whose directory has this name; `None` for any other name.
 pub fn partition_of_directory(directory: &str) -> Option<(PartitionKey, u32)> {
-    partition_of(directory)
+    parse_directory_name(directory)
 }
 
 /// The cluster's metadata as far as this disk has it: the newest snapshot that can be read, and the log behind it.
@@ -26,25 +26,25 @@ pub fn partition_of_directory(directory: &str) -> Option<(PartitionKey, u32)> {
 ///
 /// # Errors
 /// The disk fails.
-pub fn metadata_on(disk: &Arc<dyn Disk>) -> Result<Arc<MetaImage>, LogError> {
-    let files = LogFiles::open(disk, &directory_of(PartitionKey::META, 0))?;
+pub fn read_metadata(disk: &Arc<dyn Disk>) -> Result<Arc<MetaImage>, LogError> {
+    let files = LogFiles::open(disk, &directory_name(PartitionKey::META, 0))?;
     let metadata = Arc::new(MetadataState::default());
-    let mut machine = MetadataMachine { state: Arc::clone(&metadata), max_level: Level::LATEST };
+    let mut state_machine = MetadataStateMachine { state: Arc::clone(&metadata), max_level: Level::LATEST };
     let mut restored = files.snapshots().iter().rev().filter_map(|index| {
         let snapshot = files.snapshot(*index).ok()?;
         let state = state_machine_snapshot(&snapshot).ok()??;
-        machine.restore(&state).ok().map(|()| snapshot.next_offset)
+        state_machine.restore(&state).ok().map(|()| snapshot.next_offset)
     });
     let from = restored.next().unwrap_or(Offset::ZERO);
-    for at in 0..files.segment_count() {
-        if files.segment(at)?.is_none_or(|segment| segment.end_offset <= from) {
+    for position in 0..files.segment_count() {
+        if files.segment(position)?.is_none_or(|segment| segment.end_offset <= from) {
             continue;
         }
-        for found in files.entries(at, from)?.into_iter().flatten().flatten() {
+        for found in files.entries(position, from)?.into_iter().flatten().flatten() {
             // The controller takes commands in the order of their offsets only.
             if found.entry.kind == EntryKind::Batch && found.entry.base_offset > metadata.image().offset {
                 // Unlike a replica, an offline reader shows whatever it can decode.
-                let _ = machine.apply(&found.entry.data, found.entry.base_offset, found.entry.index);
+                let _ = state_machine.apply(&found.entry.data, found.entry.base_offset, found.entry.index);
             }
         }
     }
@@ -63,22 +63,23 @@ mod tests {
     const IDS: [&str; 2] = ["MkU3OEVBNTcwNTJENDM2Qg", "NkU3OEVBNTcwNTJENDM2Qg"];
 
     #[test]
-    fn metadata_is_read_from_the_log_around_damage() {
+    fn reading_metadata_skips_corrupt_entries() {
         let disk = MemDisk::new();
-        let dir = directory_of(PartitionKey::META, 0);
+        let dir = directory_name(PartitionKey::META, 0);
         let mut log =
             PartitionLog::open(Arc::new(disk.clone()), &dir, Arc::new(LogConfig::default())).unwrap();
-        for (at, cluster_id) in IDS.into_iter().enumerate() {
-            let id = CommandId { node: NodeId(1), incarnation: 1, sequence: at as u64 };
+        for (position, cluster_id) in IDS.into_iter().enumerate() {
+            let id = CommandId { node: NodeId(1), incarnation: 1, sequence: position as u64 };
             let action = Action::SetClusterId { cluster_id: cluster_id.to_owned() };
             let command = Command { id, action }.encode().unwrap();
-            let batch = BatchBuilder::new().base_offset(Offset(at as i64)).record(5, None, Some(&command));
+            let batch =
+                BatchBuilder::new().base_offset(Offset(position as i64)).record(5, None, Some(&command));
             let data = batch.build().unwrap();
-            log.append(&[Entry::new(Index(at as u64 + 1), Term(1), EntryKind::Batch, data)]).unwrap();
+            log.append(&[Entry::new(Index(position as u64 + 1), Term(1), EntryKind::Batch, data)]).unwrap();
         }
         log.set_hard_state(log.hard_state(), true).unwrap();
         let dyn_disk: Arc<dyn Disk> = Arc::new(disk.clone());
-        let image = metadata_on(&dyn_disk).unwrap();
+        let image = read_metadata(&dyn_disk).unwrap();
         assert_eq!(
             (image.offset, image.cluster_id.as_deref()),
             (Offset(1), Some(IDS[0])),
@@ -87,6 +88,6 @@ mod tests {
 
         let name = disk.list(&dir).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
         assert!(disk.flip_bit(&dir, &name, 48 + 64 + 70, 1), "in the first batch");
-        assert_eq!(metadata_on(&dyn_disk).unwrap().cluster_id.as_deref(), Some(IDS[1]));
+        assert_eq!(read_metadata(&dyn_disk).unwrap().cluster_id.as_deref(), Some(IDS[1]));
     }
 }

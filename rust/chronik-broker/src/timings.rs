@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bound_belongs_to_its_bucket() {
+    fn bucket_upper_bounds_are_inclusive() {
         let histogram = Histogram::default();
         [0, 100, 101, 30_000_001].into_iter().for_each(|duration_us| histogram.add(duration_us));
         let buckets: Vec<u64> = histogram.buckets().collect();

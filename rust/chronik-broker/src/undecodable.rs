@@ -19,7 +19,7 @@ impl Undecodable {
 
     /// Wraps a state machine so that its errors are remembered here.
     pub(crate) fn watch(&self, state_machine: Box<dyn StateMachine>) -> Box<dyn StateMachine> {
-        Box::new(WatchedMachine { state_machine, undecodable: self.clone() })
+        Box::new(WatchedStateMachine { state_machine, undecodable: self.clone() })
     }
 
     fn note(&self, error: &StateMachineError) {
@@ -27,12 +27,12 @@ impl Undecodable {
     }
 }
 
-struct WatchedMachine {
+struct WatchedStateMachine {
     state_machine: Box<dyn StateMachine>,
     undecodable: Undecodable,
 }
 
-impl StateMachine for WatchedMachine {
+impl StateMachine for WatchedStateMachine {
     fn apply(&mut self, batch: &Bytes, base_offset: Offset, index: Index) -> Result<(), StateMachineError> {
         self.state_machine.apply(batch, base_offset, index).inspect_err(|error| self.undecodable.note(error))
     }

@@ -1,6 +1,6 @@
 //! What is advertised is served: every key in every version, and nothing else.
 
-use crate::harness::client::{fetch_request, one, produce_request};
+use crate::harness::client::{fetch_request, produce_request, single_record};
 use crate::harness::{Options, TestCluster};
 use bytes::Bytes;
 use chronik_broker::{CloseReason, Connection};
@@ -20,123 +20,134 @@ fn cluster() -> TestCluster {
 }
 
 /// Sends a request in every advertised version that has a layout; the answer has to decode in the same version.
-fn walk<R: Request>(cluster: &mut TestCluster, walked: &mut Vec<i16>, request: impl Fn(i16) -> R) {
-    for version in R::KEY.layouts() {
+fn call_every_version<R: Request>(
+    cluster: &mut TestCluster,
+    called_keys: &mut Vec<i16>,
+    request: impl Fn(i16) -> R,
+) {
+    for version in R::KEY.decodable_versions() {
         let outcome = cluster.start_request(NODE, false, version, &request(version));
         let outcome = cluster.run(outcome);
         assert!(matches!(outcome, Ok(Some(_))), "{} version {version}: {outcome:?}", R::KEY);
     }
-    walked.push(R::KEY as i16);
+    called_keys.push(R::KEY as i16);
 }
 
 #[test]
-fn every_advertised_key_and_version_is_answered() {
+fn every_advertised_api_version_is_served() {
     let mut cluster = cluster();
     let topic = cluster.key("t", 0).topic;
-    let mut walked = Vec::new();
-    let all = &mut walked;
-    walk(&mut cluster, all, |_| {
-        let mut request = produce_request("t", 0, one("v"), -1, 1_000);
+    let mut called_keys = Vec::new();
+    let keys = &mut called_keys;
+    call_every_version(&mut cluster, keys, |_| {
+        let mut request = produce_request("t", 0, single_record("v"), -1, 1_000);
         request.topic_data[0].topic_id = topic;
         request
     });
-    walk(&mut cluster, all, |_| {
+    call_every_version(&mut cluster, keys, |_| {
         let mut request = fetch_request("t", 0, 0);
         request.topics[0].topic_id = topic;
         request
     });
-    walk(&mut cluster, all, |_| ListOffsetsRequest::default());
-    walk(&mut cluster, all, |_| MetadataRequest::default());
-    walk(&mut cluster, all, |_| FindCoordinatorRequest::default());
-    walk(&mut cluster, all, |_| ApiVersionsRequest::default());
-    walk(&mut cluster, all, |_| CreateTopicsRequest { timeout_ms: 1_000, ..CreateTopicsRequest::default() });
-    walk(&mut cluster, all, |_| DeleteTopicsRequest { timeout_ms: 1_000, ..DeleteTopicsRequest::default() });
-    walk(&mut cluster, all, |_| InitProducerIdRequest::default());
-    walk(&mut cluster, all, |_| OffsetForLeaderEpochRequest::default());
-    walk(&mut cluster, all, |_| WriteTxnMarkersRequest::default());
-    walk(&mut cluster, all, |_| DescribeProducersRequest::default());
-    walk(&mut cluster, all, |_| DescribeConfigsRequest::default());
-    walk(&mut cluster, all, |_| DescribeClusterRequest {
+    call_every_version(&mut cluster, keys, |_| ListOffsetsRequest::default());
+    call_every_version(&mut cluster, keys, |_| MetadataRequest::default());
+    call_every_version(&mut cluster, keys, |_| FindCoordinatorRequest::default());
+    call_every_version(&mut cluster, keys, |_| ApiVersionsRequest::default());
+    call_every_version(&mut cluster, keys, |_| CreateTopicsRequest {
+        timeout_ms: 1_000,
+        ..CreateTopicsRequest::default()
+    });
+    call_every_version(&mut cluster, keys, |_| DeleteTopicsRequest {
+        timeout_ms: 1_000,
+        ..DeleteTopicsRequest::default()
+    });
+    call_every_version(&mut cluster, keys, |_| InitProducerIdRequest::default());
+    call_every_version(&mut cluster, keys, |_| OffsetForLeaderEpochRequest::default());
+    call_every_version(&mut cluster, keys, |_| WriteTxnMarkersRequest::default());
+    call_every_version(&mut cluster, keys, |_| DescribeProducersRequest::default());
+    call_every_version(&mut cluster, keys, |_| DescribeConfigsRequest::default());
+    call_every_version(&mut cluster, keys, |_| DescribeClusterRequest {
         endpoint_type: 1,
         ..DescribeClusterRequest::default()
     });
-    walk(&mut cluster, all, |_| DescribeTopicPartitionsRequest::default());
-    walk(&mut cluster, all, |_| DeleteRecordsRequest::default());
-    walk(&mut cluster, all, |_| AlterConfigsRequest::default());
-    walk(&mut cluster, all, |_| AlterReplicaLogDirsRequest::default());
-    walk(&mut cluster, all, |_| DescribeLogDirsRequest::default());
-    walk(&mut cluster, all, |_| CreatePartitionsRequest::default());
-    walk(&mut cluster, all, |_| ElectLeadersRequest::default());
-    walk(&mut cluster, all, |_| IncrementalAlterConfigsRequest::default());
-    walk(&mut cluster, all, |_| DescribeClientQuotasRequest::default());
-    walk(&mut cluster, all, |_| AlterClientQuotasRequest::default());
-    walk(&mut cluster, all, |_| DescribeQuorumRequest::default());
-    walk(&mut cluster, all, |_| DescribeAclsRequest::default());
-    walk(&mut cluster, all, |_| CreateAclsRequest::default());
-    walk(&mut cluster, all, |_| DeleteAclsRequest::default());
-    walk(&mut cluster, all, |_| DescribeUserScramCredentialsRequest::default());
-    walk(&mut cluster, all, |_| AlterUserScramCredentialsRequest::default());
-    walk(&mut cluster, all, |_| CreateDelegationTokenRequest::default());
-    walk(&mut cluster, all, |_| RenewDelegationTokenRequest::default());
-    walk(&mut cluster, all, |_| ExpireDelegationTokenRequest::default());
-    walk(&mut cluster, all, |_| DescribeDelegationTokenRequest::default());
-    walk(&mut cluster, all, |_| SaslHandshakeRequest::default());
-    walk(&mut cluster, all, |_| SaslAuthenticateRequest::default());
-    walk(&mut cluster, all, |_| UpdateFeaturesRequest::default());
-    walk(&mut cluster, all, |_| UnregisterBrokerRequest::default());
-    walk(&mut cluster, all, |_| ListConfigResourcesRequest::default());
-    walk(&mut cluster, all, |_| OffsetCommitRequest::default());
-    walk(&mut cluster, all, |_| OffsetFetchRequest::default());
-    walk(&mut cluster, all, |_| JoinGroupRequest::default());
-    walk(&mut cluster, all, |_| HeartbeatRequest::default());
-    walk(&mut cluster, all, |_| LeaveGroupRequest::default());
-    walk(&mut cluster, all, |_| SyncGroupRequest::default());
-    walk(&mut cluster, all, |_| DescribeGroupsRequest::default());
-    walk(&mut cluster, all, |_| ListGroupsRequest::default());
-    walk(&mut cluster, all, |_| AddPartitionsToTxnRequest::default());
-    walk(&mut cluster, all, |_| AddOffsetsToTxnRequest::default());
-    walk(&mut cluster, all, |_| EndTxnRequest::default());
-    walk(&mut cluster, all, |_| TxnOffsetCommitRequest::default());
-    walk(&mut cluster, all, |_| DeleteGroupsRequest::default());
-    walk(&mut cluster, all, |_| AlterPartitionReassignmentsRequest::default());
-    walk(&mut cluster, all, |_| ListPartitionReassignmentsRequest::default());
-    walk(&mut cluster, all, |_| OffsetDeleteRequest::default());
-    walk(&mut cluster, all, |_| DescribeTransactionsRequest::default());
-    walk(&mut cluster, all, |_| ListTransactionsRequest::default());
-    walk(&mut cluster, all, |_| ConsumerGroupHeartbeatRequest::default());
-    walk(&mut cluster, all, |_| ConsumerGroupDescribeRequest::default());
-    walk(&mut cluster, all, |_| ShareFetchRequest::default());
-    walk(&mut cluster, all, |_| ShareAcknowledgeRequest::default());
-    walk(&mut cluster, all, |_| InitializeShareGroupStateRequest::default());
-    walk(&mut cluster, all, |_| ReadShareGroupStateRequest::default());
-    walk(&mut cluster, all, |_| WriteShareGroupStateRequest::default());
-    walk(&mut cluster, all, |_| DeleteShareGroupStateRequest::default());
-    walk(&mut cluster, all, |_| ReadShareGroupStateSummaryRequest::default());
-    walk(&mut cluster, all, |_| ShareGroupHeartbeatRequest::default());
-    walk(&mut cluster, all, |_| ShareGroupDescribeRequest::default());
-    walk(&mut cluster, all, |_| StreamsGroupHeartbeatRequest::default());
-    walk(&mut cluster, all, |_| StreamsGroupDescribeRequest::default());
-    walk(&mut cluster, all, |_| DescribeShareGroupOffsetsRequest::default());
-    walk(&mut cluster, all, |_| AlterShareGroupOffsetsRequest::default());
-    walk(&mut cluster, all, |_| DeleteShareGroupOffsetsRequest::default());
+    call_every_version(&mut cluster, keys, |_| DescribeTopicPartitionsRequest::default());
+    call_every_version(&mut cluster, keys, |_| DeleteRecordsRequest::default());
+    call_every_version(&mut cluster, keys, |_| AlterConfigsRequest::default());
+    call_every_version(&mut cluster, keys, |_| AlterReplicaLogDirsRequest::default());
+    call_every_version(&mut cluster, keys, |_| DescribeLogDirsRequest::default());
+    call_every_version(&mut cluster, keys, |_| CreatePartitionsRequest::default());
+    call_every_version(&mut cluster, keys, |_| ElectLeadersRequest::default());
+    call_every_version(&mut cluster, keys, |_| IncrementalAlterConfigsRequest::default());
+    call_every_version(&mut cluster, keys, |_| DescribeClientQuotasRequest::default());
+    call_every_version(&mut cluster, keys, |_| AlterClientQuotasRequest::default());
+    call_every_version(&mut cluster, keys, |_| DescribeQuorumRequest::default());
+    call_every_version(&mut cluster, keys, |_| DescribeAclsRequest::default());
+    call_every_version(&mut cluster, keys, |_| CreateAclsRequest::default());
+    call_every_version(&mut cluster, keys, |_| DeleteAclsRequest::default());
+    call_every_version(&mut cluster, keys, |_| DescribeUserScramCredentialsRequest::default());
+    call_every_version(&mut cluster, keys, |_| AlterUserScramCredentialsRequest::default());
+    call_every_version(&mut cluster, keys, |_| CreateDelegationTokenRequest::default());
+    call_every_version(&mut cluster, keys, |_| RenewDelegationTokenRequest::default());
+    call_every_version(&mut cluster, keys, |_| ExpireDelegationTokenRequest::default());
+    call_every_version(&mut cluster, keys, |_| DescribeDelegationTokenRequest::default());
+    call_every_version(&mut cluster, keys, |_| SaslHandshakeRequest::default());
+    call_every_version(&mut cluster, keys, |_| SaslAuthenticateRequest::default());
+    call_every_version(&mut cluster, keys, |_| UpdateFeaturesRequest::default());
+    call_every_version(&mut cluster, keys, |_| UnregisterBrokerRequest::default());
+    call_every_version(&mut cluster, keys, |_| ListConfigResourcesRequest::default());
+    call_every_version(&mut cluster, keys, |_| OffsetCommitRequest::default());
+    call_every_version(&mut cluster, keys, |_| OffsetFetchRequest::default());
+    call_every_version(&mut cluster, keys, |_| JoinGroupRequest::default());
+    call_every_version(&mut cluster, keys, |_| HeartbeatRequest::default());
+    call_every_version(&mut cluster, keys, |_| LeaveGroupRequest::default());
+    call_every_version(&mut cluster, keys, |_| SyncGroupRequest::default());
+    call_every_version(&mut cluster, keys, |_| DescribeGroupsRequest::default());
+    call_every_version(&mut cluster, keys, |_| ListGroupsRequest::default());
+    call_every_version(&mut cluster, keys, |_| AddPartitionsToTxnRequest::default());
+    call_every_version(&mut cluster, keys, |_| AddOffsetsToTxnRequest::default());
+    call_every_version(&mut cluster, keys, |_| EndTxnRequest::default());
+    call_every_version(&mut cluster, keys, |_| TxnOffsetCommitRequest::default());
+    call_every_version(&mut cluster, keys, |_| DeleteGroupsRequest::default());
+    call_every_version(&mut cluster, keys, |_| AlterPartitionReassignmentsRequest::default());
+    call_every_version(&mut cluster, keys, |_| ListPartitionReassignmentsRequest::default());
+    call_every_version(&mut cluster, keys, |_| OffsetDeleteRequest::default());
+    call_every_version(&mut cluster, keys, |_| DescribeTransactionsRequest::default());
+    call_every_version(&mut cluster, keys, |_| ListTransactionsRequest::default());
+    call_every_version(&mut cluster, keys, |_| ConsumerGroupHeartbeatRequest::default());
+    call_every_version(&mut cluster, keys, |_| ConsumerGroupDescribeRequest::default());
+    call_every_version(&mut cluster, keys, |_| ShareFetchRequest::default());
+    call_every_version(&mut cluster, keys, |_| ShareAcknowledgeRequest::default());
+    call_every_version(&mut cluster, keys, |_| InitializeShareGroupStateRequest::default());
+    call_every_version(&mut cluster, keys, |_| ReadShareGroupStateRequest::default());
+    call_every_version(&mut cluster, keys, |_| WriteShareGroupStateRequest::default());
+    call_every_version(&mut cluster, keys, |_| DeleteShareGroupStateRequest::default());
+    call_every_version(&mut cluster, keys, |_| ReadShareGroupStateSummaryRequest::default());
+    call_every_version(&mut cluster, keys, |_| ShareGroupHeartbeatRequest::default());
+    call_every_version(&mut cluster, keys, |_| ShareGroupDescribeRequest::default());
+    call_every_version(&mut cluster, keys, |_| StreamsGroupHeartbeatRequest::default());
+    call_every_version(&mut cluster, keys, |_| StreamsGroupDescribeRequest::default());
+    call_every_version(&mut cluster, keys, |_| DescribeShareGroupOffsetsRequest::default());
+    call_every_version(&mut cluster, keys, |_| AlterShareGroupOffsetsRequest::default());
+    call_every_version(&mut cluster, keys, |_| DeleteShareGroupOffsetsRequest::default());
     let advertised = cluster.call(NODE, 4, &ApiVersionsRequest::default()).api_keys;
     let advertised: Vec<i16> = advertised.iter().map(|api| api.api_key).collect();
-    walked.sort_unstable();
-    assert_eq!(walked, advertised, "one walk per advertised key");
+    called_keys.sort_unstable();
+    assert_eq!(called_keys, advertised, "one walk per advertised key");
 }
 
-fn handle(cluster: &mut TestCluster, frame: Bytes) -> Result<Option<Vec<Bytes>>, CloseReason> {
+fn handle_frame(cluster: &mut TestCluster, frame: Bytes) -> Result<Option<Vec<Bytes>>, CloseReason> {
     let broker = cluster.node(NODE).broker.clone();
     let peer = std::net::SocketAddr::from(([127, 0, 0, 1], 1));
     cluster.run(async move { broker.handle(&Connection::new(1, peer, false), frame).await })
 }
 
 #[test]
-fn api_versions_in_an_unknown_version_is_answered_with_35_in_version_0() {
+fn unknown_api_versions_version_gets_unsupported_version_in_v0_format() {
     let mut cluster = cluster();
     let mut frame = request_frame(4, 77, None, &ApiVersionsRequest::default()).expect("encodes").concat();
     frame[6..8].copy_from_slice(&99_i16.to_be_bytes());
-    let chunks = handle(&mut cluster, Bytes::from(frame).slice(4..)).expect("answered").expect("not silent");
+    let chunks =
+        handle_frame(&mut cluster, Bytes::from(frame).slice(4..)).expect("answered").expect("not silent");
     let (correlation, response) =
         decode_response::<ApiVersionsRequest>(Bytes::from(chunks.concat()), 0).expect("version 0 layout");
     assert_eq!((correlation, response.error_code), (77, ErrorCode::UNSUPPORTED_VERSION));
@@ -149,26 +160,26 @@ fn unknown_keys_and_versions_close_the_connection() {
     let metadata = request_frame(4, 1, None, &MetadataRequest::default()).expect("encodes").concat();
     let mut unknown_version = metadata.clone();
     unknown_version[6..8].copy_from_slice(&99_i16.to_be_bytes());
-    let rejected = handle(&mut cluster, Bytes::from(unknown_version).slice(4..));
+    let rejected = handle_frame(&mut cluster, Bytes::from(unknown_version).slice(4..));
     assert_eq!(rejected, Err(CloseReason::Unsupported { api_key: 3, version: 99 }));
     let mut unknown_key = metadata.clone();
     unknown_key[4..6].copy_from_slice(&999_i16.to_be_bytes());
-    let rejected = handle(&mut cluster, Bytes::from(unknown_key).slice(4..));
+    let rejected = handle_frame(&mut cluster, Bytes::from(unknown_key).slice(4..));
     assert_eq!(rejected, Err(CloseReason::Unsupported { api_key: 999, version: 4 }));
 }
 
 #[test]
-fn what_follows_a_request_in_its_frame_changes_nothing() {
+fn trailing_bytes_in_a_request_frame_are_ignored() {
     let mut cluster = cluster();
     let metadata = request_frame(4, 1, None, &MetadataRequest::default()).expect("encodes").concat();
-    let exact = handle(&mut cluster, Bytes::from(metadata[4..].to_vec()));
-    let surplus = handle(&mut cluster, [&metadata[4..], b"!"].concat().into());
+    let exact = handle_frame(&mut cluster, Bytes::from(metadata[4..].to_vec()));
+    let surplus = handle_frame(&mut cluster, [&metadata[4..], b"!"].concat().into());
     assert!(surplus.is_ok());
     assert_eq!(surplus, exact);
 }
 
 #[test]
-fn the_seven_byte_metadata_bomb_is_malformed() {
+fn metadata_request_with_a_huge_array_length_is_malformed() {
     let mut cluster = cluster();
     let header = request_frame(
         9,
@@ -181,11 +192,11 @@ fn the_seven_byte_metadata_bomb_is_malformed() {
     // Header of a flexible Metadata, then an array that claims almost 2^32 topics.
     let mut frame = header[4..15].to_vec();
     frame.extend([0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0]);
-    assert!(matches!(handle(&mut cluster, frame.into()), Err(CloseReason::Malformed(_))));
+    assert!(matches!(handle_frame(&mut cluster, frame.into()), Err(CloseReason::Malformed(_))));
 }
 
 #[test]
-fn an_unknown_topic_is_told_from_an_unconfirmed_one() {
+fn isolated_node_does_not_report_a_topic_as_unknown() {
     let mut cluster = cluster();
     let unknown = cluster.fetch(NODE, "nope", 0, 0);
     assert_eq!(unknown.error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
@@ -195,7 +206,7 @@ fn an_unknown_topic_is_told_from_an_unconfirmed_one() {
 }
 
 #[test]
-fn a_recreated_topic_never_answers_for_the_old_id() {
+fn fetch_with_the_old_id_of_a_recreated_topic_gets_unknown_topic_id() {
     let mut cluster = cluster();
     let old = cluster.key("t", 0).topic;
     cluster.send("t", "old");
@@ -218,5 +229,5 @@ fn the_scenarios_above_kill_their_bugs() {
     use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
-    assert_mutant_killed(Mutant::MetadataUngated, an_unknown_topic_is_told_from_an_unconfirmed_one);
+    assert_mutant_killed(Mutant::MetadataUngated, isolated_node_does_not_report_a_topic_as_unknown);
 }

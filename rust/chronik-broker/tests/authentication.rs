@@ -17,7 +17,7 @@ use crate::harness::{Options, TestCluster, connection};
 
 const NODE: NodeId = NodeId(1);
 
-pub(crate) fn settings() -> SaslSettings {
+pub(crate) fn sasl_settings() -> SaslSettings {
     SaslSettings {
         mechanisms: vec![Mechanism::Plain, Mechanism::ScramSha256],
         plain_users: BTreeMap::from([("alice".to_owned(), Secret::new("tiger"))]),
@@ -27,11 +27,11 @@ pub(crate) fn settings() -> SaslSettings {
     }
 }
 
-pub(crate) fn client(settings: SaslSettings) -> Connection {
+pub(crate) fn sasl_connection(settings: SaslSettings) -> Connection {
     connection(false).with_sasl(Arc::new(settings))
 }
 
-pub(crate) fn choose(
+pub(crate) fn sasl_handshake(
     cluster: &mut TestCluster,
     client: &Connection,
     mechanism: &str,
@@ -55,19 +55,19 @@ pub(crate) fn is_served(cluster: &mut TestCluster, client: &Connection) -> bool 
     let pending = cluster.start_request_on(client, NODE, 12, &MetadataRequest::default());
     match cluster.run(pending) {
         Ok(_) => true,
-        Err(CloseReason::NotLoggedIn(ApiKey::Metadata)) => false,
+        Err(CloseReason::NotAuthenticated(ApiKey::Metadata)) => false,
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn nothing_but_the_login_is_served_before_it() {
+fn only_api_versions_and_sasl_are_served_before_authentication() {
     let mut cluster = TestCluster::start(3, &Options::default());
-    let client = client(settings());
+    let client = sasl_connection(sasl_settings());
     assert!(!is_served(&mut cluster, &client));
     let versions = cluster.start_request_on(&client, NODE, 4, &ApiVersionsRequest::default());
     assert!(cluster.run(versions).is_ok());
-    assert_eq!(choose(&mut cluster, &client, "PLAIN"), Ok(ErrorCode::NONE));
+    assert_eq!(sasl_handshake(&mut cluster, &client, "PLAIN"), Ok(ErrorCode::NONE));
     assert!(!is_served(&mut cluster, &client));
     assert_eq!(
         sasl_authenticate(&mut cluster, &client, b"\0alice\0tiger").map(|response| response.error_code),
@@ -75,14 +75,14 @@ fn nothing_but_the_login_is_served_before_it() {
     );
     assert!(client.is_authenticated() && is_served(&mut cluster, &client));
     // Once is enough, and for good.
-    assert_eq!(choose(&mut cluster, &client, "PLAIN"), Ok(ErrorCode::ILLEGAL_SASL_STATE));
+    assert_eq!(sasl_handshake(&mut cluster, &client, "PLAIN"), Ok(ErrorCode::ILLEGAL_SASL_STATE));
 }
 
 #[test]
-fn a_refusal_is_slow_says_so_and_ends_the_connection() {
+fn failed_authentication_is_delayed_reported_and_closes_the_connection() {
     let mut cluster = TestCluster::start(3, &Options::default());
-    let unauthenticated = client(settings());
-    choose(&mut cluster, &unauthenticated, "PLAIN").unwrap();
+    let unauthenticated = sasl_connection(sasl_settings());
+    sasl_handshake(&mut cluster, &unauthenticated, "PLAIN").unwrap();
     let began_ms = cluster.now_ms();
     let Err(CloseReason::AuthenticationFailed { response }) =
         sasl_authenticate(&mut cluster, &unauthenticated, b"\0alice\0lion")
@@ -96,15 +96,15 @@ fn a_refusal_is_slow_says_so_and_ends_the_connection() {
         response.error_message.as_deref(),
         Some("Authentication failed: Invalid username or password")
     );
-    let other = client(settings());
-    let rejected = choose(&mut cluster, &other, "GSSAPI");
+    let other = sasl_connection(sasl_settings());
+    let rejected = sasl_handshake(&mut cluster, &other, "GSSAPI");
     assert!(matches!(rejected, Err(CloseReason::AuthenticationFailed { .. })), "{rejected:?}");
 }
 
 #[test]
-fn tokens_may_come_without_headers() {
+fn handshake_v0_is_followed_by_raw_sasl_tokens() {
     let mut cluster = TestCluster::start(3, &Options::default());
-    let old = client(settings());
+    let old = sasl_connection(sasl_settings());
     let handshake = SaslHandshakeRequest { mechanism: "PLAIN".to_owned() };
     let response = cluster.start_request_on(&old, NODE, 0, &handshake);
     assert_eq!(cluster.run(response).unwrap().unwrap().error_code, ErrorCode::NONE);
@@ -116,7 +116,7 @@ fn tokens_may_come_without_headers() {
 }
 
 #[test]
-fn credentials_set_at_one_node_count_at_every_other() {
+fn scram_credentials_set_at_one_node_apply_at_the_others() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let upsertion = |iterations: i32| alter_user_scram_credentials::ScramCredentialUpsertion {
         name: "bob".to_owned(),
@@ -147,17 +147,17 @@ fn credentials_set_at_one_node_count_at_every_other() {
     assert_eq!(alter(&mut cluster, vec![upsertion(4_096)], vec![]), [ErrorCode::NONE]);
     let described = cluster.call(NodeId(2), 0, &DescribeUserScramCredentialsRequest::default()).results;
     assert_eq!((described[0].user.as_str(), described[0].credential_infos[0].iterations), ("bob", 4_096));
-    let bob = client(settings());
-    choose(&mut cluster, &bob, "PLAIN").unwrap();
+    let bob = sasl_connection(sasl_settings());
+    sasl_handshake(&mut cluster, &bob, "PLAIN").unwrap();
     assert!(sasl_authenticate(&mut cluster, &bob, b"\0bob\0lion").is_ok());
     assert_eq!(alter(&mut cluster, vec![], vec![deletion()]), [ErrorCode::NONE]);
-    let late = client(settings());
-    choose(&mut cluster, &late, "PLAIN").unwrap();
+    let late = sasl_connection(sasl_settings());
+    sasl_handshake(&mut cluster, &late, "PLAIN").unwrap();
     assert!(sasl_authenticate(&mut cluster, &late, b"\0bob\0lion").is_err());
 }
 
 #[test]
-fn a_login_by_a_token_counts_for_as_long_as_the_token() {
+fn oauthbearer_session_expires_with_its_token() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let issuer = TokenIssuer::new().expect("random bytes");
     let config = [
@@ -166,47 +166,51 @@ fn a_login_by_a_token_counts_for_as_long_as_the_token() {
         ("sasl.oauthbearer.clock.skew.seconds", "0"),
     ];
     let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-    let by_token = SaslSettings::read(&config, "X", &|_| Ok(Arc::new(KeySet::read(&issuer.key_set())?)))
-        .expect("settings");
-    let client = client(by_token);
-    let log_in = |cluster: &mut TestCluster, seconds: i64| {
+    let oauth_settings =
+        SaslSettings::read(&config, "X", &|_| Ok(Arc::new(KeySet::read(&issuer.key_set())?)))
+            .expect("settings");
+    let client = sasl_connection(oauth_settings);
+    let authenticate = |cluster: &mut TestCluster, seconds: i64| {
         // The wall clock of these clusters, at a full second since tokens know no others.
         let now_ms = (1_700_000_000_000 + cluster.now_ms() as i64) / 1_000 * 1_000;
         let token = issuer.issue_token("alice", now_ms, now_ms + seconds * 1_000).expect("a token");
-        assert_eq!(choose(cluster, &client, "OAUTHBEARER"), Ok(ErrorCode::NONE));
+        assert_eq!(sasl_handshake(cluster, &client, "OAUTHBEARER"), Ok(ErrorCode::NONE));
         let auth_bytes = format!("n,,\u{1}auth=Bearer {token}\u{1}\u{1}").into();
         let pending = cluster.start_request_on(&client, NODE, 2, &SaslAuthenticateRequest { auth_bytes });
         cluster.run(pending).expect("open").expect("an answer").session_lifetime_ms
     };
-    let lifetime_ms = log_in(&mut cluster, 10);
+    let lifetime_ms = authenticate(&mut cluster, 10);
     assert!((9_000..=10_000).contains(&lifetime_ms), "{lifetime_ms}");
     assert!(is_served(&mut cluster, &client));
-    cluster.pass_ms(lifetime_ms as u64);
+    cluster.advance_ms(lifetime_ms as u64);
     assert!(!is_served(&mut cluster, &client));
-    log_in(&mut cluster, 10);
+    authenticate(&mut cluster, 10);
     assert!(is_served(&mut cluster, &client));
 }
 
 #[test]
-fn a_login_that_has_run_out_is_repeated_by_the_same_user() {
+fn expired_session_can_reauthenticate_only_as_the_same_user() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let users = [("alice", "tiger"), ("carol", "bear")];
     let plain_users = users.map(|(user, password)| (user.to_owned(), Secret::new(password))).into();
-    let brief =
-        SaslSettings { reauthentication_ms: [(Mechanism::Plain, 1_000)].into(), plain_users, ..settings() };
-    let client = client(brief);
-    choose(&mut cluster, &client, "PLAIN").unwrap();
+    let short_sessions = SaslSettings {
+        reauthentication_ms: [(Mechanism::Plain, 1_000)].into(),
+        plain_users,
+        ..sasl_settings()
+    };
+    let client = sasl_connection(short_sessions);
+    sasl_handshake(&mut cluster, &client, "PLAIN").unwrap();
     assert_eq!(
         sasl_authenticate(&mut cluster, &client, b"\0alice\0tiger").unwrap().session_lifetime_ms,
         1_000
     );
     assert!(is_served(&mut cluster, &client));
-    cluster.pass_ms(1_000);
+    cluster.advance_ms(1_000);
     assert!(!is_served(&mut cluster, &client));
-    choose(&mut cluster, &client, "PLAIN").unwrap();
+    sasl_handshake(&mut cluster, &client, "PLAIN").unwrap();
     sasl_authenticate(&mut cluster, &client, b"\0alice\0tiger").unwrap();
     assert!(is_served(&mut cluster, &client));
-    choose(&mut cluster, &client, "PLAIN").unwrap();
+    sasl_handshake(&mut cluster, &client, "PLAIN").unwrap();
     assert!(matches!(
         sasl_authenticate(&mut cluster, &client, b"\0carol\0bear"),
         Err(CloseReason::AuthenticationFailed { .. })

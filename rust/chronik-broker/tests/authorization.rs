@@ -9,7 +9,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::*;
 use chronik_wire::types::NodeId;
 
-use crate::harness::client::{fetch_request, one, produce_request};
+use crate::harness::client::{fetch_request, produce_request, single_record};
 use crate::harness::{Options, TestCluster, connection, each_request};
 
 use Operation::{Create, Describe, Read, Write};
@@ -35,15 +35,15 @@ fn cluster(config: &[(&str, &str)]) -> TestCluster {
 }
 
 fn mallory() -> Connection {
-    connection(false).of_principal("User:mallory")
+    connection(false).with_certificate_principal("User:mallory")
 }
 
 /// Adds an entry for everything of a kind, as somebody who may.
-fn enter(cluster: &mut TestCluster, permission: Permission, name: &str, permission_type: i8) {
-    enter_for(cluster, "User:mallory", permission, name, permission_type);
+fn add_acl(cluster: &mut TestCluster, permission: Permission, name: &str, permission_type: i8) {
+    add_acl_for(cluster, "User:mallory", permission, name, permission_type);
 }
 
-fn enter_for(
+fn add_acl_for(
     cluster: &mut TestCluster,
     principal: &str,
     (operation, kind): Permission,
@@ -63,7 +63,7 @@ fn enter_for(
     assert_eq!(added.results[0].error_code, ErrorCode::NONE);
 }
 
-fn remove_all(cluster: &mut TestCluster) {
+fn delete_all_acls(cluster: &mut TestCluster) {
     let everything = delete_acls::DeleteAclsFilter {
         resource_type_filter: ANY,
         pattern_type_filter: ANY,
@@ -90,7 +90,7 @@ fn has_authorization_error(response: impl std::fmt::Debug) -> bool {
 
 /// Whether mallory is refused.
 fn is_denied<R: Request>(cluster: &mut TestCluster, request: &R) -> bool {
-    has_authorization_error(call_as(cluster, &mallory(), *R::KEY.layouts().end(), request))
+    has_authorization_error(call_as(cluster, &mallory(), *R::KEY.decodable_versions().end(), request))
 }
 
 /// Asks without each right that the broker's table has for an API, and with all; the rights that were missed.
@@ -100,16 +100,16 @@ fn enforced_permissions(
     is_denied: &dyn Fn(&mut TestCluster) -> bool,
 ) -> Vec<(ApiKey, Permission)> {
     let mut is_denied_without = |missing: Option<&Permission>| {
-        remove_all(cluster);
+        delete_all_acls(cluster);
         for permission in required_permissions(api).iter().filter(|permission| Some(*permission) != missing) {
-            enter(cluster, *permission, "*", ALLOW);
+            add_acl(cluster, *permission, "*", ALLOW);
         }
         is_denied(cluster)
     };
-    let missed = required_permissions(api).iter().filter(|permission| is_denied_without(Some(permission)));
-    let missed = missed.map(|permission| (api, *permission)).collect();
+    let enforced = required_permissions(api).iter().filter(|permission| is_denied_without(Some(permission)));
+    let enforced = enforced.map(|permission| (api, *permission)).collect();
     assert!(!is_denied_without(None), "{api} is refused with all it needs");
-    missed
+    enforced
 }
 
 fn key_of<R: Request>(_: &R) -> ApiKey {
@@ -117,14 +117,14 @@ fn key_of<R: Request>(_: &R) -> ApiKey {
 }
 
 #[test]
-fn every_api_is_refused_without_each_right_of_the_table_and_served_with_all() {
+fn every_api_requires_exactly_the_permissions_in_the_table() {
     let mut cluster = cluster(&[("delegation.token.secret.key", "tiger")]);
     let topic_id = cluster.key("orders", 0).topic;
-    let mut missed = BTreeSet::new();
+    let mut enforced = BTreeSet::new();
     macro_rules! act {
         ($request:expr) => {{
             let request = $request;
-            missed.extend(enforced_permissions(&mut cluster, key_of(&request), &|cluster| {
+            enforced.extend(enforced_permissions(&mut cluster, key_of(&request), &|cluster| {
                 is_denied(cluster, &request)
             }));
         }};
@@ -132,7 +132,7 @@ fn every_api_is_refused_without_each_right_of_the_table_and_served_with_all() {
     // First the resources that the requests of the harness do not name: those delete the topic.
     let (name, id) = (|| "orders".to_owned(), || Some("x".to_owned()));
     let mut transactional =
-        produce_request("orders", 0, one("v").producer(1, 0, 0).transactional(), -1, 1_000);
+        produce_request("orders", 0, single_record("v").producer(1, 0, 0).transactional(), -1, 1_000);
     (transactional.transactional_id, transactional.topic_data[0].topic_id) = (id(), topic_id);
     act!(transactional);
     act!(InitProducerIdRequest { transactional_id: id(), ..Default::default() });
@@ -151,26 +151,28 @@ fn every_api_is_refused_without_each_right_of_the_table_and_served_with_all() {
     act!(ConsumerGroupHeartbeatRequest { subscribed_topic_names: Some(vec![name()]), ..Default::default() });
     act!(ShareGroupHeartbeatRequest { subscribed_topic_names: Some(vec![name()]), ..Default::default() });
     let mut streams = StreamsGroupHeartbeatRequest::default();
-    first(&mut streams.topology.get_or_insert_default().subtopologies).source_topics.push(name());
+    push_default(&mut streams.topology.get_or_insert_default().subtopologies).source_topics.push(name());
     act!(streams);
     let mut offsets = OffsetFetchRequest::default();
-    first(&mut first(offsets.topics.get_or_insert_default()).partition_indexes);
-    missed.extend(enforced_permissions(&mut cluster, ApiKey::OffsetFetch, &|cluster| {
+    push_default(&mut push_default(offsets.topics.get_or_insert_default()).partition_indexes);
+    enforced.extend(enforced_permissions(&mut cluster, ApiKey::OffsetFetch, &|cluster| {
         has_authorization_error(call_as(cluster, &mallory(), 7, &offsets))
     }));
     let mut deleted = OffsetDeleteRequest::default();
-    first(&mut first(&mut deleted.topics).partitions);
+    push_default(&mut push_default(&mut deleted.topics).partitions);
     act!(deleted);
     let mut shared = DescribeShareGroupOffsetsRequest::default();
-    first(&mut first(first(&mut shared.groups).topics.get_or_insert_default()).partitions);
+    push_default(
+        &mut push_default(push_default(&mut shared.groups).topics.get_or_insert_default()).partitions,
+    );
     act!(shared);
     let mut moved = AlterShareGroupOffsetsRequest::default();
-    first(&mut first(&mut moved.topics).partitions);
+    push_default(&mut push_default(&mut moved.topics).partitions);
     act!(moved);
     act!(DeleteShareGroupOffsetsRequest { topics: vec![Default::default()], ..Default::default() });
     let mut fetch =
         ShareFetchRequest { group_id: id(), member_id: id(), max_records: 1, ..Default::default() };
-    first(&mut first(&mut fetch.topics).partitions);
+    push_default(&mut push_default(&mut fetch.topics).partitions);
     fetch.topics[0].topic_id = topic_id;
     act!(fetch.clone());
     let mut acknowledge = ShareAcknowledgeRequest {
@@ -179,61 +181,61 @@ fn every_api_is_refused_without_each_right_of_the_table_and_served_with_all() {
         share_session_epoch: 1,
         ..Default::default()
     };
-    first(&mut first(&mut acknowledge.topics).partitions);
+    push_default(&mut push_default(&mut acknowledge.topics).partitions);
     acknowledge.topics[0].topic_id = topic_id;
-    missed.extend(enforced_permissions(&mut cluster, ApiKey::ShareAcknowledge, &|cluster| {
+    enforced.extend(enforced_permissions(&mut cluster, ApiKey::ShareAcknowledge, &|cluster| {
         let member = mallory();
         call_as(cluster, &member, 1, &fetch);
         has_authorization_error(call_as(cluster, &member, 1, &acknowledge))
     }));
     // Later versions are for brokers.
     let mut added = AddPartitionsToTxnRequest::default();
-    first(&mut first(&mut added.v3_and_below_topics).partitions);
-    missed.extend(enforced_permissions(&mut cluster, ApiKey::AddPartitionsToTxn, &|cluster| {
+    push_default(&mut push_default(&mut added.v3_and_below_topics).partitions);
+    enforced.extend(enforced_permissions(&mut cluster, ApiKey::AddPartitionsToTxn, &|cluster| {
         has_authorization_error(call_as(cluster, &mallory(), 3, &added))
     }));
     each_request!(act, topic_id);
     let table = ApiKey::ALL
         .iter()
         .flat_map(|api| required_permissions(*api).iter().map(|permission| (*api, *permission)));
-    let unasked: Vec<_> = table.filter(|entry| !missed.contains(entry)).collect();
-    assert_eq!(unasked, [], "requests were served without these");
+    let unenforced: Vec<_> = table.filter(|entry| !enforced.contains(entry)).collect();
+    assert_eq!(unenforced, [], "requests were served without these");
 }
 
 /// Gives an empty list its first item.
-fn first<T: Default>(items: &mut Vec<T>) -> &mut T {
+fn push_default<T: Default>(items: &mut Vec<T>) -> &mut T {
     items.push(T::default());
     &mut items[0]
 }
 
 #[test]
-fn a_request_about_several_topics_loses_those_that_are_refused() {
+fn produce_to_several_topics_fails_only_for_unauthorized_topics() {
     let mut cluster = cluster(&[]);
-    enter(&mut cluster, (Write, Topic), "orders", ALLOW);
-    let mut request = produce_request("orders", 0, one("mine"), -1, 1_000);
-    request.topic_data.extend(produce_request("plans", 0, one("not mine"), -1, 1_000).topic_data);
+    add_acl(&mut cluster, (Write, Topic), "orders", ALLOW);
+    let mut request = produce_request("orders", 0, single_record("mine"), -1, 1_000);
+    request.topic_data.extend(produce_request("plans", 0, single_record("not mine"), -1, 1_000).topic_data);
     let leaders = ["orders", "plans"].map(|topic| cluster.leader(cluster.key(topic, 0)).expect("a leader"));
     for leader in leaders {
         let response = cluster.start_request_on(&mallory(), leader, 12, &request);
         let response = cluster.run(response).expect("open").expect("an answer");
-        let of = |name: &str| {
+        let error_code_of = |name: &str| {
             let topic =
                 response.responses.iter().find(|topic| topic.name == name).expect("every topic is answered");
             topic.partition_responses[0].error_code
         };
-        assert_eq!(of("plans"), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
-        let mine = if leader == leaders[0] { ErrorCode::NONE } else { of("orders") };
-        assert_eq!(of("orders"), mine);
+        assert_eq!(error_code_of("plans"), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+        let expected = if leader == leaders[0] { ErrorCode::NONE } else { error_code_of("orders") };
+        assert_eq!(error_code_of("orders"), expected);
     }
     let stored = cluster.call(leaders[1], 12, &fetch_request("plans", 0, 0));
     assert!(stored.responses[0].partitions[0].records.is_empty(), "a refused batch was stored");
 }
 
 #[test]
-fn a_transactional_id_is_not_authorized_without_a_transactional_batch() {
+fn transactional_id_is_not_checked_without_a_transactional_batch() {
     let mut cluster = cluster(&[]);
-    enter(&mut cluster, (Write, Topic), "orders", ALLOW);
-    let mut request = produce_request("orders", 0, one("v"), -1, 1_000);
+    add_acl(&mut cluster, (Write, Topic), "orders", ALLOW);
+    let mut request = produce_request("orders", 0, single_record("v"), -1, 1_000);
     request.transactional_id = Some("not mine".to_owned());
     assert!(!has_authorization_error(call_as(&mut cluster, &mallory(), 12, &request)));
 }
@@ -242,15 +244,15 @@ fn a_transactional_id_is_not_authorized_without_a_transactional_batch() {
 fn a_streams_group_needs_describe_on_every_topic_and_create_to_create_one() {
     use streams_common::{Subtopology, TopicInfo, Topology};
     let mut cluster = cluster(&[("offsets.topic.num.partitions", "1")]);
-    enter(&mut cluster, (Read, Group), "*", ALLOW);
-    enter(&mut cluster, (Describe, Topic), "orders", ALLOW);
-    let joining = |part: Subtopology| StreamsGroupHeartbeatRequest {
+    add_acl(&mut cluster, (Read, Group), "*", ALLOW);
+    add_acl(&mut cluster, (Describe, Topic), "orders", ALLOW);
+    let join_request = |subtopology: Subtopology| StreamsGroupHeartbeatRequest {
         group_id: "app".to_owned(),
         member_id: "member".to_owned(),
         rebalance_timeout_ms: 60_000,
         topology: Some(Topology {
             epoch: 0,
-            subtopologies: vec![Subtopology { source_topics: vec!["orders".to_owned()], ..part }],
+            subtopologies: vec![Subtopology { source_topics: vec!["orders".to_owned()], ..subtopology }],
         }),
         active_tasks: Some(Vec::new()),
         standby_tasks: Some(Vec::new()),
@@ -259,16 +261,16 @@ fn a_streams_group_needs_describe_on_every_topic_and_create_to_create_one() {
         ..Default::default()
     };
     let changelog = vec![TopicInfo { name: "changelog".to_owned(), ..Default::default() }];
-    let join = joining(Subtopology { state_changelog_topics: changelog, ..Default::default() });
+    let join = join_request(Subtopology { state_changelog_topics: changelog, ..Default::default() });
     let with_sink =
-        joining(Subtopology { repartition_sink_topics: vec!["plans".to_owned()], ..Default::default() });
+        join_request(Subtopology { repartition_sink_topics: vec!["plans".to_owned()], ..Default::default() });
     assert!(is_denied(&mut cluster, &with_sink) && is_denied(&mut cluster, &join));
 
     // On a pinned address, requests are forwarded to the coordinator.
-    let client = connection(true).of_principal("User:mallory");
+    let client = connection(true).with_certificate_principal("User:mallory");
     let find = FindCoordinatorRequest { coordinator_keys: vec!["app".to_owned()], ..Default::default() };
     cluster.call(NODE, 4, &find);
-    enter(&mut cluster, (Describe, Topic), "changelog", ALLOW);
+    add_acl(&mut cluster, (Describe, Topic), "changelog", ALLOW);
     let joined = call_as(&mut cluster, &client, 0, &join);
     assert_eq!(joined.error_code, ErrorCode::NONE);
     assert!(
@@ -279,7 +281,7 @@ fn a_streams_group_needs_describe_on_every_topic_and_create_to_create_one() {
         |cluster: &TestCluster| cluster.node(NODE).broker.node().image().topic("changelog").is_some();
     assert!(!exists(&cluster));
 
-    enter(&mut cluster, (Create, Topic), "changelog", ALLOW);
+    add_acl(&mut cluster, (Create, Topic), "changelog", ALLOW);
     let heartbeat = StreamsGroupHeartbeatRequest {
         group_id: join.group_id,
         member_id: join.member_id,
@@ -289,7 +291,7 @@ fn a_streams_group_needs_describe_on_every_topic_and_create_to_create_one() {
     assert_eq!(call_as(&mut cluster, &client, 0, &heartbeat).error_code, ErrorCode::NONE);
     let describe = StreamsGroupDescribeRequest { group_ids: vec!["app".to_owned()], ..Default::default() };
     assert!(!has_authorization_error(call_as(&mut cluster, &client, 0, &describe)));
-    enter(&mut cluster, (Describe, Topic), "changelog", DENY);
+    add_acl(&mut cluster, (Describe, Topic), "changelog", DENY);
     assert!(exists(&cluster) && has_authorization_error(call_as(&mut cluster, &client, 0, &describe)));
 }
 
@@ -303,7 +305,7 @@ fn acls_in_the_form_of_release_0_1_apply_at_every_node() {
         let request = HeartbeatRequest { group_id: group.to_owned(), ..Default::default() };
         [1, 2, 3].map(|node| {
             let pending = cluster.start_request_on(
-                &connection(true).of_principal(principal),
+                &connection(true).with_certificate_principal(principal),
                 NodeId(node),
                 4,
                 &request,
@@ -317,19 +319,19 @@ fn acls_in_the_form_of_release_0_1_apply_at_every_node() {
         [("User:2.5.4.5=#13023432", "User:SERIALNUMBER=42"), (r"User:team\#1", "User:team#1")]
     {
         assert_eq!(denials(&mut cluster, principal, "g"), [true; 3]);
-        enter_for(&mut cluster, legacy, (Read, Group), "g", ALLOW);
+        add_acl_for(&mut cluster, legacy, (Read, Group), "g", ALLOW);
         assert_eq!(denials(&mut cluster, principal, "g"), [false; 3]);
-        enter_for(&mut cluster, principal, (Read, Group), "*", ALLOW);
-        enter_for(&mut cluster, legacy, (Read, Group), "g", DENY);
+        add_acl_for(&mut cluster, principal, (Read, Group), "*", ALLOW);
+        add_acl_for(&mut cluster, legacy, (Read, Group), "g", DENY);
         assert_eq!(denials(&mut cluster, principal, "g"), [true; 3]);
         assert_eq!(denials(&mut cluster, principal, "other"), [false; 3]);
     }
 }
 
 #[test]
-fn a_fetch_session_ends_with_the_right_to_read() {
+fn incremental_fetch_is_denied_after_read_permission_is_revoked() {
     let mut cluster = cluster(&[]);
-    enter(&mut cluster, (Read, Topic), "orders", ALLOW);
+    add_acl(&mut cluster, (Read, Topic), "orders", ALLOW);
     let (client, leader) = (mallory(), cluster.leader(cluster.key("orders", 0)).expect("a leader"));
     let mut request = fetch_request("orders", 0, 0);
     (request.session_epoch, request.max_wait_ms) = (0, 0);
@@ -339,7 +341,7 @@ fn a_fetch_session_ends_with_the_right_to_read() {
     };
     let first = fetch(&mut cluster, &request);
     assert_eq!(first.responses[0].partitions[0].error_code, ErrorCode::NONE);
-    remove_all(&mut cluster);
+    delete_all_acls(&mut cluster);
     (request.session_id, request.session_epoch) = (first.session_id, 1);
     request.topics.clear();
     let second = fetch(&mut cluster, &request);
@@ -347,9 +349,9 @@ fn a_fetch_session_ends_with_the_right_to_read() {
 }
 
 #[test]
-fn metadata_shows_what_may_be_described_and_creates_what_may_be_created() {
+fn metadata_needs_describe_to_list_a_topic_and_create_to_auto_create_it() {
     let mut cluster = cluster(&[("auto.create.topics.enable", "true")]);
-    enter(&mut cluster, (Read, Topic), "orders", ALLOW);
+    add_acl(&mut cluster, (Read, Topic), "orders", ALLOW);
     let request_metadata = |cluster: &mut TestCluster, names: Option<&[&str]>| {
         let topic = |name: &&str| metadata::MetadataRequestTopic {
             name: Some((*name).to_owned()),
@@ -366,23 +368,23 @@ fn metadata_shows_what_may_be_described_and_creates_what_may_be_created() {
             .map(|topic| (topic.name.unwrap_or_default(), topic.error_code))
             .collect::<Vec<_>>()
     };
-    let (fine, denied) = (ErrorCode::NONE, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
-    assert_eq!(request_metadata(&mut cluster, None), [("orders".to_owned(), fine)]);
+    let (allowed, denied) = (ErrorCode::NONE, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    assert_eq!(request_metadata(&mut cluster, None), [("orders".to_owned(), allowed)]);
     let named = request_metadata(&mut cluster, Some(&["orders", "plans", "new"]));
-    let expected = [("orders", fine), ("plans", denied), ("new", denied)];
+    let expected = [("orders", allowed), ("plans", denied), ("new", denied)];
     assert_eq!(named, expected.map(|(name, code)| (name.to_owned(), code)));
     assert!(cluster.node(NODE).broker.node().image().topic("new").is_none());
-    enter(&mut cluster, (Create, Topic), "new", ALLOW);
+    add_acl(&mut cluster, (Create, Topic), "new", ALLOW);
     assert_eq!(request_metadata(&mut cluster, Some(&["new"])), [("new".to_owned(), denied)]);
     assert!(cluster.node(NODE).broker.node().image().topic("new").is_none(), "created and refused");
-    enter(&mut cluster, (Describe, Topic), "new", ALLOW);
-    assert_eq!(request_metadata(&mut cluster, Some(&["new"])), [("new".to_owned(), fine)]);
+    add_acl(&mut cluster, (Describe, Topic), "new", ALLOW);
+    assert_eq!(request_metadata(&mut cluster, Some(&["new"])), [("new".to_owned(), allowed)]);
 }
 
 #[test]
-fn a_page_of_topics_ends_where_those_do_that_may_be_described() {
+fn describe_topic_partitions_cursor_does_not_reveal_unauthorized_topics() {
     let mut cluster = cluster(&[]);
-    enter(&mut cluster, (Describe, Topic), "orders", ALLOW);
+    add_acl(&mut cluster, (Describe, Topic), "orders", ALLOW);
     let request = DescribeTopicPartitionsRequest { response_partition_limit: 1, ..Default::default() };
     let page = cluster.start_request_on(&mallory(), NODE, 0, &request);
     let page = cluster.run(page).expect("open").expect("an answer");
@@ -391,40 +393,40 @@ fn a_page_of_topics_ends_where_those_do_that_may_be_described() {
 }
 
 #[test]
-fn a_topic_that_a_node_does_not_know_yet_is_deleted_by_nobody_without_the_right() {
+fn lagging_node_does_not_delete_a_topic_by_id_without_permission() {
     let mut cluster = cluster(&[]);
-    enter(&mut cluster, (Describe, Topic), "new", ALLOW);
-    let behind = NodeId(3);
-    cluster.isolate(behind);
+    add_acl(&mut cluster, (Describe, Topic), "new", ALLOW);
+    let lagging = NodeId(3);
+    cluster.isolate(lagging);
     cluster.create_topic("new", 1, &[]);
     let topic_id = cluster.key("new", 0).topic;
     let named = delete_topics::DeleteTopicState { name: None, topic_id };
     let request =
         DeleteTopicsRequest { topics: vec![named], timeout_ms: 10_000, ..DeleteTopicsRequest::default() };
-    assert!(cluster.node(behind).broker.node().image().topic("new").is_none(), "it knows the topic already");
-    let response = cluster.start_request_on(&mallory(), behind, 6, &request);
-    cluster.recover();
+    assert!(cluster.node(lagging).broker.node().image().topic("new").is_none(), "it knows the topic already");
+    let response = cluster.start_request_on(&mallory(), lagging, 6, &request);
+    cluster.heal_links();
     let response = cluster.run(response).expect("open").expect("an answer");
     assert_eq!(response.responses[0].error_code, ErrorCode::UNKNOWN_TOPIC_ID);
     assert!(cluster.node(NODE).broker.node().image().topic("new").is_some(), "deleted without the right");
 }
 
 #[test]
-fn settings_of_the_authorizer_count() {
+fn allow_everyone_and_super_users_settings_are_applied() {
     let allow_everyone = [("allow.everyone.if.no.acl.found", "true")];
     let mut open = cluster(&allow_everyone);
-    let reads = |cluster: &mut TestCluster| {
+    let can_read = |cluster: &mut TestCluster| {
         let mut request = fetch_request("orders", 0, 0);
         (request.topics[0].topic_id, request.max_wait_ms) = (cluster.key("orders", 0).topic, 0);
         !is_denied(cluster, &request)
     };
-    assert!(reads(&mut open));
-    enter(&mut open, (Read, Topic), "orders", DENY);
-    assert!(!reads(&mut open));
+    assert!(can_read(&mut open));
+    add_acl(&mut open, (Read, Topic), "orders", DENY);
+    assert!(!can_read(&mut open));
     // Other topics are still free, and producers need an id to write to them.
-    enter(&mut open, (Describe, Cluster), "", ALLOW);
+    add_acl(&mut open, (Describe, Cluster), "", ALLOW);
     assert!(!is_denied(&mut open, &InitProducerIdRequest::default()));
-    assert!(reads(&mut cluster(&[("super.users", "User:root;User:mallory")])));
+    assert!(can_read(&mut cluster(&[("super.users", "User:root;User:mallory")])));
     let description = |cluster: &TestCluster| cluster.node(NODE).broker.node().access.describe();
     assert!(
         description(&open)
@@ -434,16 +436,16 @@ fn settings_of_the_authorizer_count() {
 }
 
 #[test]
-fn a_pattern_matches_what_its_member_may_describe_at_whichever_node_it_asks() {
+fn regex_subscription_matches_only_describable_topics_through_any_node() {
     let mut cluster = cluster(&[("offsets.topic.num.partitions", "1")]);
-    enter(&mut cluster, (Read, Group), "*", ALLOW);
-    enter(&mut cluster, (Read, Topic), "orders", ALLOW);
+    add_acl(&mut cluster, (Read, Group), "*", ALLOW);
+    add_acl(&mut cluster, (Read, Topic), "orders", ALLOW);
     cluster.call(
         NODE,
         4,
         &FindCoordinatorRequest { coordinator_keys: vec!["g".to_owned()], ..Default::default() },
     );
-    cluster.pass_ms(100);
+    cluster.advance_ms(100);
     // Two of the nodes carry the request to the third.
     let assigned = |cluster: &mut TestCluster| {
         [1, 2, 3].map(|node| {
@@ -456,7 +458,7 @@ fn a_pattern_matches_what_its_member_may_describe_at_whichever_node_it_asks() {
                 ..Default::default()
             };
             let response = cluster.start_request_on(
-                &connection(true).of_principal("User:mallory"),
+                &connection(true).with_certificate_principal("User:mallory"),
                 NodeId(node),
                 1,
                 &request,
@@ -467,23 +469,23 @@ fn a_pattern_matches_what_its_member_may_describe_at_whichever_node_it_asks() {
         })
     };
     assert_eq!(assigned(&mut cluster), [1; 3]);
-    enter(&mut cluster, (Describe, Topic), "plans", ALLOW);
+    add_acl(&mut cluster, (Describe, Topic), "plans", ALLOW);
     assert_eq!(assigned(&mut cluster), [2; 3]);
 }
 
 #[test]
-fn a_node_that_starts_decides_nothing_by_the_entries_that_it_had_before() {
+fn restarted_node_does_not_authorize_with_stale_acls() {
     let mut cluster = cluster(&[]);
-    enter(&mut cluster, (Describe, Topic), "orders", ALLOW);
+    add_acl(&mut cluster, (Describe, Topic), "orders", ALLOW);
     let late = NodeId(3);
     cluster.isolate(late);
     cluster.kill(late);
-    remove_all(&mut cluster);
+    delete_all_acls(&mut cluster);
     cluster.restart(late);
     let all = MetadataRequest { topics: None, ..Default::default() };
     let pending = cluster.start_request_on(&mallory(), late, 12, &all);
     assert_eq!(cluster.run(pending).err(), Some(CloseReason::NotCaughtUp));
-    cluster.recover();
+    cluster.heal_links();
     cluster
         .wait_for("the registration", |cluster| cluster.node(late).broker.node().membership.is_registered());
     let pending = cluster.start_request_on(&mallory(), late, 12, &all);

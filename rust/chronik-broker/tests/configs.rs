@@ -81,7 +81,7 @@ fn a_topic_shows_every_key_with_value_source_and_type() {
 }
 
 #[test]
-fn only_the_keys_asked_for_are_shown() {
+fn only_requested_keys_are_described() {
     let mut cluster = cluster();
     let result =
         describe(&mut cluster, VERSION, resource(TOPIC, "t", Some(&["cleanup.policy", "no.such.key"])));
@@ -90,7 +90,7 @@ fn only_the_keys_asked_for_are_shown() {
 }
 
 #[test]
-fn a_broker_shows_what_it_was_started_with_and_keeps_its_secrets() {
+fn broker_describes_its_static_config_and_hides_sensitive_values() {
     let mut cluster = cluster();
     let result = describe(&mut cluster, VERSION, resource(BROKER, "2", None));
     assert_eq!(result.error_code, ErrorCode::NONE);
@@ -109,13 +109,13 @@ fn a_broker_shows_what_it_was_started_with_and_keeps_its_secrets() {
         );
         assert!(secret.synonyms.iter().all(|synonym| synonym.value.is_none()));
     }
-    let of_listener = entry(&result, "listener.name.a.ssl.client.auth");
-    assert_eq!((of_listener.value.as_deref(), of_listener.config_source), (Some("required"), STATIC));
-    assert_eq!(of_listener.synonyms[1].name, "ssl.client.auth");
+    let listener_config = entry(&result, "listener.name.a.ssl.client.auth");
+    assert_eq!((listener_config.value.as_deref(), listener_config.config_source), (Some("required"), STATIC));
+    assert_eq!(listener_config.synonyms[1].name, "ssl.client.auth");
 }
 
 #[test]
-fn what_cannot_be_described_is_refused_per_resource() {
+fn invalid_resources_get_per_resource_errors() {
     let mut cluster = cluster();
     let cases = [
         (resource(TOPIC, "absent", None), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
@@ -126,15 +126,15 @@ fn what_cannot_be_described_is_refused_per_resource() {
         (resource(BROKER, "", None), ErrorCode::NONE),
     ];
     for (resource, expected) in cases {
-        let shown = format!("{resource:?}");
+        let label = format!("{resource:?}");
         let result = describe(&mut cluster, VERSION, resource);
-        assert_eq!(result.error_code, expected, "{shown}");
+        assert_eq!(result.error_code, expected, "{label}");
         assert!(result.configs.is_empty());
     }
 }
 
 #[test]
-fn a_node_that_is_cut_off_claims_nothing() {
+fn isolated_node_does_not_describe_topic_configs() {
     let mut cluster = cluster();
     cluster.isolate(NodeId(2));
     let result = describe(&mut cluster, VERSION, resource(TOPIC, "t", None));
@@ -149,7 +149,7 @@ fn override_broker(cluster: &mut TestCluster, broker: Option<NodeId>, name: &str
     let action = Action::AlterConfigs(AlterConfigs::new(vec![change]));
     let broker = cluster.node(NodeId(1)).broker.clone();
     let deadline_ms = cluster.now_ms() + 5_000;
-    let reply = cluster.run(async move { broker.controller_call(action, deadline_ms).await });
+    let reply = cluster.run(async move { broker.call_controller(action, deadline_ms).await });
     let ReplyBody::ConfigsAltered(altered) = reply.expect("the controller answers").body else {
         panic!("another reply was expected")
     };
@@ -157,20 +157,22 @@ fn override_broker(cluster: &mut TestCluster, broker: Option<NodeId>, name: &str
 }
 
 #[test]
-fn what_brokers_are_told_at_run_time_reaches_the_replicas_they_have() {
+fn dynamic_broker_config_reaches_existing_replicas() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("plain", 1, &[]);
     cluster.create_topic("own", 1, &[("min.insync.replicas", "1")]);
-    let in_force = |cluster: &TestCluster, topic: &str| -> Vec<usize> {
+    let effective_min_isr = |cluster: &TestCluster, topic: &str| -> Vec<usize> {
         let key = cluster.key(topic, 0);
         let settings =
             |node: &crate::harness::TestNode| node.host.borrow().view(key).expect("hosted").settings;
         cluster.nodes.values().map(|node| settings(node).min_insync_replicas).collect()
     };
-    assert_eq!(in_force(&cluster, "plain"), [1, 1, 1]);
+    assert_eq!(effective_min_isr(&cluster, "plain"), [1, 1, 1]);
     override_broker(&mut cluster, None, "min.insync.replicas", "2");
-    cluster.wait_for("every replica to know", |cluster| in_force(cluster, "plain") == [2, 2, 2]);
+    cluster.wait_for("every replica to know", |cluster| effective_min_isr(cluster, "plain") == [2, 2, 2]);
     override_broker(&mut cluster, Some(NodeId(3)), "min.insync.replicas", "3");
-    cluster.wait_for("the replica of one node to know", |cluster| in_force(cluster, "plain") == [2, 2, 3]);
-    assert_eq!(in_force(&cluster, "own"), [1, 1, 1], "a topic's own setting wins");
+    cluster.wait_for("the replica of one node to know", |cluster| {
+        effective_min_isr(cluster, "plain") == [2, 2, 3]
+    });
+    assert_eq!(effective_min_isr(&cluster, "own"), [1, 1, 1], "a topic's own setting wins");
 }

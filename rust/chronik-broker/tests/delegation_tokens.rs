@@ -10,7 +10,7 @@ use chronik_wire::messages::*;
 use chronik_wire::types::NodeId;
 use ring::{digest, hmac};
 
-use crate::authentication::{choose, client, is_served, sasl_authenticate, settings};
+use crate::authentication::{is_served, sasl_authenticate, sasl_connection, sasl_handshake, sasl_settings};
 use crate::harness::{Options, TestCluster, connection};
 
 fn cluster() -> TestCluster {
@@ -26,17 +26,17 @@ fn cluster() -> TestCluster {
 }
 
 fn user(name: &str) -> Connection {
-    connection(false).of_principal(&format!("User:{name}"))
+    connection(false).with_certificate_principal(&format!("User:{name}"))
 }
 
 /// Asks another node than the one at which clients log in.
 fn call_as<R: Request>(cluster: &mut TestCluster, client: &Connection, request: &R) -> R::Response {
-    let pending = cluster.start_request_on(client, NodeId(3), *R::KEY.layouts().end(), request);
+    let pending = cluster.start_request_on(client, NodeId(3), *R::KEY.decodable_versions().end(), request);
     cluster.run(pending).expect("open").expect("an answer")
 }
 
 /// A token of alice that bob may renew, for three seconds.
-fn create(cluster: &mut TestCluster) -> CreateDelegationTokenResponse {
+fn create_token(cluster: &mut TestCluster) -> CreateDelegationTokenResponse {
     let bob = create_delegation_token::CreatableRenewers {
         principal_type: "User".to_owned(),
         principal_name: "bob".to_owned(),
@@ -49,9 +49,12 @@ fn create(cluster: &mut TestCluster) -> CreateDelegationTokenResponse {
 }
 
 /// The connection of a token's bearer, if it is let in.
-fn log_in(cluster: &mut TestCluster, token: &CreateDelegationTokenResponse) -> Option<Connection> {
-    let bearer = client(settings());
-    choose(cluster, &bearer, "SCRAM-SHA-256").expect("SCRAM");
+fn authenticate_with_token(
+    cluster: &mut TestCluster,
+    token: &CreateDelegationTokenResponse,
+) -> Option<Connection> {
+    let bearer = sasl_connection(sasl_settings());
+    sasl_handshake(cluster, &bearer, "SCRAM-SHA-256").expect("SCRAM");
     let first = format!("n={},r=nonce,tokenauth=true", token.token_id);
     let challenge =
         sasl_authenticate(cluster, &bearer, format!("n,,{first}").as_bytes()).expect("SCRAM").auth_bytes;
@@ -63,18 +66,22 @@ fn log_in(cluster: &mut TestCluster, token: &CreateDelegationTokenResponse) -> O
     let (key, last) = (sign(&salted, "Client Key"), format!("c=biws,r={}", fields[0]));
     let signature =
         sign(digest::digest(&digest::SHA256, key.as_ref()).as_ref(), &format!("{first},{challenge},{last}"));
-    let proof: Vec<u8> =
-        key.as_ref().iter().zip(signature.as_ref()).map(|(one, other)| one ^ other).collect();
+    let proof: Vec<u8> = key
+        .as_ref()
+        .iter()
+        .zip(signature.as_ref())
+        .map(|(key_byte, signature_byte)| key_byte ^ signature_byte)
+        .collect();
     sasl_authenticate(cluster, &bearer, format!("{last},p={}", BASE64.encode(proof)).as_bytes())
         .ok()
         .map(|_| bearer)
 }
 
 #[test]
-fn a_bearer_is_the_owner_until_the_token_expires_and_gets_no_other() {
+fn bearer_acts_as_owner_until_expiry_but_cannot_create_tokens() {
     let mut cluster = cluster();
-    let token = create(&mut cluster);
-    let bearer = log_in(&mut cluster, &token).expect("the token counts");
+    let token = create_token(&mut cluster);
+    let bearer = authenticate_with_token(&mut cluster, &token).expect("the token counts");
     assert!(is_served(&mut cluster, &bearer));
     let other = call_as(&mut cluster, &bearer, &CreateDelegationTokenRequest::default());
     assert_eq!(
@@ -82,17 +89,17 @@ fn a_bearer_is_the_owner_until_the_token_expires_and_gets_no_other() {
         (ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, "alice")
     );
     let forged = CreateDelegationTokenResponse { hmac: vec![0; 64].into(), ..token.clone() };
-    assert!(log_in(&mut cluster, &forged).is_none());
-    cluster.pass_ms(2_000);
-    assert!(!is_served(&mut cluster, &bearer) && log_in(&mut cluster, &token).is_none());
+    assert!(authenticate_with_token(&mut cluster, &forged).is_none());
+    cluster.advance_ms(2_000);
+    assert!(!is_served(&mut cluster, &bearer) && authenticate_with_token(&mut cluster, &token).is_none());
 }
 
 #[test]
-fn a_token_is_renewed_by_its_renewers_up_to_its_longest_life() {
+fn renewer_can_extend_a_token_up_to_its_max_lifetime() {
     let mut cluster = cluster();
-    let token = create(&mut cluster);
+    let token = create_token(&mut cluster);
     let renew = RenewDelegationTokenRequest { hmac: token.hmac.clone(), renew_period_ms: -1 };
-    cluster.pass_ms(1_500);
+    cluster.advance_ms(1_500);
     assert_eq!(
         call_as(&mut cluster, &user("eve"), &renew).error_code,
         ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH
@@ -101,31 +108,31 @@ fn a_token_is_renewed_by_its_renewers_up_to_its_longest_life() {
         call_as(&mut cluster, &user("bob"), &renew).expiry_timestamp_ms,
         token.issue_timestamp_ms + 3_000
     );
-    cluster.pass_ms(1_000);
-    assert!(log_in(&mut cluster, &token).is_some());
+    cluster.advance_ms(1_000);
+    assert!(authenticate_with_token(&mut cluster, &token).is_some());
     for code in [ErrorCode::DELEGATION_TOKEN_EXPIRED, ErrorCode::DELEGATION_TOKEN_NOT_FOUND] {
-        cluster.pass_ms(1_000);
+        cluster.advance_ms(1_000);
         assert_eq!(call_as(&mut cluster, &user("bob"), &renew).error_code, code);
     }
 }
 
 #[test]
-fn a_token_is_shown_to_those_it_concerns_until_it_is_ended() {
+fn token_is_visible_to_owner_and_renewers_until_it_is_expired() {
     let mut cluster = cluster();
-    let token = create(&mut cluster);
+    let token = create_token(&mut cluster);
     let seen_by = |cluster: &mut TestCluster| {
         let all = DescribeDelegationTokenRequest { owners: None };
         ["alice", "bob", "eve"].map(|name| call_as(cluster, &user(name), &all).tokens.len())
     };
     assert_eq!(seen_by(&mut cluster), [1, 1, 0]);
-    let end = ExpireDelegationTokenRequest { hmac: token.hmac.clone(), expiry_time_period_ms: -1 };
-    assert_eq!(call_as(&mut cluster, &user("alice"), &end).error_code, ErrorCode::NONE);
+    let expire = ExpireDelegationTokenRequest { hmac: token.hmac.clone(), expiry_time_period_ms: -1 };
+    assert_eq!(call_as(&mut cluster, &user("alice"), &expire).error_code, ErrorCode::NONE);
     assert_eq!(seen_by(&mut cluster), [0, 0, 0]);
-    assert!(log_in(&mut cluster, &token).is_none());
+    assert!(authenticate_with_token(&mut cluster, &token).is_none());
 }
 
 #[test]
-fn tokens_need_a_login_and_a_key() {
+fn token_creation_requires_authentication_and_a_secret_key() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let mut create =
         |client| call_as(&mut cluster, &client, &CreateDelegationTokenRequest::default()).error_code;

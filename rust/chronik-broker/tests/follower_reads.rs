@@ -16,7 +16,7 @@ fn cluster(options: &Options) -> (TestCluster, NodeId, Vec<NodeId>) {
     (cluster, leader, followers)
 }
 
-fn assert_claims_nothing(data: &PartitionData) {
+fn assert_no_records_or_watermarks(data: &PartitionData) {
     assert_eq!(
         (data.high_watermark, data.last_stable_offset, data.log_start_offset),
         (-1, -1, -1),
@@ -26,7 +26,7 @@ fn assert_claims_nothing(data: &PartitionData) {
 }
 
 #[test]
-fn every_replica_returns_what_was_acknowledged_and_counts_who_served() {
+fn every_replica_serves_acknowledged_records_and_counts_the_fetches() {
     let (mut cluster, leader, followers) = cluster(&Options::default());
     for round in 0..50 {
         let offset = cluster.send("t", &format!("v{round}"));
@@ -50,29 +50,29 @@ fn every_replica_returns_what_was_acknowledged_and_counts_who_served() {
 fn read_at_lagging_follower(options: &Options) -> (PartitionData, i64) {
     let (mut cluster, leader, followers) = cluster(options);
     cluster.send("t", "old");
-    cluster.pass_ms(200);
-    cluster.cut(leader, followers[0]);
+    cluster.advance_ms(200);
+    cluster.cut_link(leader, followers[0]);
     let offset = cluster.send("t", "new");
     let data = cluster.fetch(followers[0], "t", offset, 0);
     (data, offset)
 }
 
 #[test]
-fn a_cut_off_follower_refuses_instead_of_answering_empty() {
+fn partitioned_follower_returns_an_error_instead_of_an_empty_response() {
     let (data, _) = read_at_lagging_follower(&Options::default());
     assert!(
         [ErrorCode::OFFSET_NOT_AVAILABLE, ErrorCode::NOT_LEADER_OR_FOLLOWER].contains(&data.error_code),
         "{data:?}"
     );
-    assert_claims_nothing(&data);
+    assert_no_records_or_watermarks(&data);
 }
 
 #[test]
-fn a_position_ahead_of_a_lagging_follower_is_not_called_out_of_range() {
+fn offset_ahead_of_a_lagging_follower_is_not_reported_out_of_range() {
     let (mut cluster, leader, followers) = cluster(&Options::default());
     cluster.send("t", "old");
-    cluster.pass_ms(200);
-    cluster.cut(leader, followers[0]);
+    cluster.advance_ms(200);
+    cluster.cut_link(leader, followers[0]);
     let end = cluster.send("t", "new") + 1;
     let rejected = cluster.fetch(followers[0], "t", end, 0);
     assert!(
@@ -86,7 +86,7 @@ fn a_position_ahead_of_a_lagging_follower_is_not_called_out_of_range() {
 }
 
 #[test]
-fn without_the_gate_the_same_follower_lies() {
+fn without_the_read_gate_a_partitioned_follower_returns_a_stale_response() {
     let (data, offset) = read_at_lagging_follower(&Options { gate_off: true, ..Options::default() });
     assert_eq!((data.error_code, data.high_watermark), (ErrorCode::NONE, offset), "a stale, empty success");
     assert!(data.records.is_empty());
@@ -105,24 +105,24 @@ fn read_at_deposed_leader(options: &Options) -> (PartitionData, (ErrorCode, i64)
         .iter()
         .find(|node| cluster.node(**node).host.borrow().view(key).is_ok_and(|view| view.confirmed))
         .expect("found");
-    let written = cluster.produce(new, "t", crate::harness::client::one("new"));
+    let written = cluster.produce(new, "t", crate::harness::client::single_record("new"));
     assert_eq!(written.error_code, ErrorCode::NONE);
     (cluster.fetch(old, "t", written.base_offset, 0), cluster.list_offset(old, "t", LATEST))
 }
 
 #[test]
-fn a_deposed_leader_that_is_cut_off_answers_with_a_retriable_error() {
+fn isolated_deposed_leader_returns_a_retriable_error() {
     let (data, listed) = read_at_deposed_leader(&Options::default());
     assert!(
         [ErrorCode::OFFSET_NOT_AVAILABLE, ErrorCode::NOT_LEADER_OR_FOLLOWER].contains(&data.error_code),
         "{data:?}"
     );
-    assert_claims_nothing(&data);
+    assert_no_records_or_watermarks(&data);
     assert_eq!(listed, (ErrorCode::OFFSET_NOT_AVAILABLE, -1));
 }
 
 #[test]
-fn without_the_gate_a_deposed_leader_lies() {
+fn without_the_read_gate_a_deposed_leader_returns_a_stale_response() {
     let (data, listed) = read_at_deposed_leader(&Options { gate_off: true, ..Options::default() });
     assert_eq!(data.error_code, ErrorCode::NONE);
     assert!(data.records.is_empty());
@@ -130,18 +130,18 @@ fn without_the_gate_a_deposed_leader_lies() {
 }
 
 #[test]
-fn old_fetch_versions_are_told_6_when_the_gate_fails() {
+fn old_fetch_versions_get_not_leader_or_follower_when_the_read_gate_fails() {
     let (mut cluster, leader, followers) = cluster(&Options::default());
     cluster.send("t", "old");
-    cluster.cut(leader, followers[0]);
-    cluster.cut(followers[0], leader);
+    cluster.cut_link(leader, followers[0]);
+    cluster.cut_link(followers[0], leader);
     let data = cluster.fetch_version(followers[0], 10, fetch_request("t", 1, 0));
     assert_eq!(data.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    assert_claims_nothing(&data);
+    assert_no_records_or_watermarks(&data);
 }
 
 #[test]
-fn a_thousand_parked_fetches_cost_two_rounds_at_most() {
+fn a_thousand_parked_fetches_need_at_most_two_read_index_rounds() {
     let (mut cluster, _, followers) = cluster(&Options::default());
     let offset = cluster.send("t", "v");
     let follower = followers[0];
@@ -189,7 +189,7 @@ fn poll_all<F: std::future::Future<Output = T> + Unpin, T>(pending: &mut Vec<F>,
 }
 
 #[test]
-fn a_leader_names_the_follower_in_the_clients_rack_and_claims_nothing_with_it() {
+fn leader_redirects_to_the_follower_in_the_clients_rack_without_watermarks() {
     let (mut cluster, leader, followers) = cluster(&Options::default());
     let offset = cluster.send("t", "v");
     let follower = followers[0];
@@ -197,7 +197,7 @@ fn a_leader_names_the_follower_in_the_clients_rack_and_claims_nothing_with_it() 
     request.rack_id = format!("rack-{follower}");
     let hint = cluster.fetch_version(leader, FETCH_VERSION, request.clone());
     assert_eq!((hint.error_code, hint.preferred_read_replica), (ErrorCode::NONE, follower.0));
-    assert_claims_nothing(&hint);
+    assert_no_records_or_watermarks(&hint);
     let served = cluster.fetch_version(follower, FETCH_VERSION, request.clone());
     assert_eq!((values(&served), served.preferred_read_replica), (vec!["v".to_owned()], -1));
     assert_eq!(cluster.node(leader).served_as_leader(), 0, "a hint is not a served fetch");
@@ -208,11 +208,11 @@ fn a_leader_names_the_follower_in_the_clients_rack_and_claims_nothing_with_it() 
 }
 
 #[test]
-fn nobody_is_sent_to_a_dead_follower() {
+fn leader_does_not_redirect_to_an_unresponsive_follower() {
     let (mut cluster, leader, followers) = cluster(&Options::default());
     let offset = cluster.send("t", "v");
     cluster.freeze(followers[0]);
-    cluster.pass_ms(1_000);
+    cluster.advance_ms(1_000);
     let mut request = fetch_request("t", offset, 0);
     request.rack_id = format!("rack-{}", followers[0]);
     let data = cluster.fetch_version(leader, FETCH_VERSION, request);
@@ -229,17 +229,17 @@ fn fetch_from_rack(cluster: &mut TestCluster, node: NodeId, rack: &str) -> (Part
 }
 
 #[test]
-fn a_follower_that_cannot_pass_its_gate_sends_a_client_with_a_rack_back_to_the_leader() {
+fn follower_redirects_rack_aware_client_to_the_leader_when_the_read_gate_fails() {
     let (mut cluster, leader, followers) = cluster(&Options::default());
     let follower = followers[0];
     cluster.send("t", "v");
-    cluster.pass_ms(200);
-    cluster.cut(leader, follower);
-    cluster.cut(follower, leader);
+    cluster.advance_ms(200);
+    cluster.cut_link(leader, follower);
+    cluster.cut_link(follower, leader);
     let before = cluster.node(follower).served_as_follower();
     let (data, took_ms) = fetch_from_rack(&mut cluster, follower, &format!("rack-{follower}"));
     assert_eq!((data.error_code, data.preferred_read_replica), (ErrorCode::NONE, leader.0));
-    assert_claims_nothing(&data);
+    assert_no_records_or_watermarks(&data);
     assert!(took_ms >= 500, "sent back after the deadline of the gate, not at network speed: {took_ms}");
     assert_eq!(cluster.node(follower).served_as_follower(), before, "nothing was served");
     // Without a rack the client did not choose this replica by one, and an error is what it understands.
@@ -249,14 +249,14 @@ fn a_follower_that_cannot_pass_its_gate_sends_a_client_with_a_rack_back_to_the_l
         "{data:?}"
     );
     assert_eq!(data.preferred_read_replica, -1);
-    cluster.recover();
-    cluster.pass_ms(1_000);
+    cluster.heal_links();
+    cluster.advance_ms(1_000);
     let (data, _) = fetch_from_rack(&mut cluster, follower, &format!("rack-{follower}"));
     assert_eq!((data.error_code, data.high_watermark), (ErrorCode::NONE, 1), "healed, it serves again");
 }
 
 #[test]
-fn a_deposed_leader_sends_nobody_to_itself() {
+fn deposed_leader_does_not_redirect_clients_to_itself() {
     let (mut cluster, old, _) = cluster(&Options::default());
     cluster.send("t", "v");
     cluster.isolate(old);
@@ -268,24 +268,24 @@ fn a_deposed_leader_sends_nobody_to_itself() {
             "{data:?}"
         );
         assert_eq!(data.preferred_read_replica, -1);
-        assert_claims_nothing(&data);
-        cluster.pass_ms(2_000);
+        assert_no_records_or_watermarks(&data);
+        cluster.advance_ms(2_000);
     }
 }
 
 #[test]
-fn followers_refuse_when_told_to() {
+fn followers_reject_fetches_when_follower_fetching_is_disabled() {
     let (mut cluster, leader, followers) =
         cluster(&Options { followers_reject_fetches: true, ..Options::default() });
     let offset = cluster.send("t", "v");
     let rejected = cluster.fetch(followers[0], "t", offset, 0);
     assert_eq!(rejected.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    assert_claims_nothing(&rejected);
+    assert_no_records_or_watermarks(&rejected);
     assert_eq!(values(&cluster.fetch(leader, "t", offset, 0)), vec!["v".to_owned()]);
 }
 
 #[test]
-fn the_leader_is_named_with_its_address_or_not_at_all() {
+fn current_leader_is_returned_only_together_with_its_endpoint() {
     let (mut cluster, leader, followers) =
         cluster(&Options { followers_reject_fetches: true, ..Options::default() });
     // A client of version 12 has no address for a node that its metadata do not list.
@@ -303,20 +303,20 @@ fn the_leader_is_named_with_its_address_or_not_at_all() {
 }
 
 #[test]
-fn out_of_range_is_said_only_when_it_is_true() {
+fn only_offsets_beyond_the_log_end_are_out_of_range() {
     let (mut cluster, leader, followers) = cluster(&Options::default());
     let offset = cluster.send("t", "v");
     for node in [leader, followers[0]] {
         let beyond = cluster.fetch(node, "t", offset + 2, 0);
         assert_eq!(beyond.error_code, ErrorCode::OFFSET_OUT_OF_RANGE);
-        assert_eq!(cluster.node(node).counted()["offsets_out_of_range"], 1);
+        assert_eq!(cluster.node(node).counter_values()["offsets_out_of_range"], 1);
         let at_end = cluster.fetch(node, "t", offset + 1, 0);
         assert_eq!((at_end.error_code, at_end.high_watermark), (ErrorCode::NONE, offset + 1));
     }
 }
 
 #[test]
-fn an_epoch_of_the_past_is_fenced_and_one_of_the_future_unknown() {
+fn older_leader_epoch_is_fenced_and_newer_one_is_unknown() {
     let (mut cluster, leader, followers) = cluster(&Options::default());
     let offset = cluster.send("t", "v");
     let epoch =
@@ -334,7 +334,7 @@ fn an_epoch_of_the_past_is_fenced_and_one_of_the_future_unknown() {
             "epoch {client_epoch}"
         );
     }
-    let counters = cluster.node(followers[0]).counted();
+    let counters = cluster.node(followers[0]).counter_values();
     assert_eq!((counters["epochs_fenced"], counters["epochs_unknown"]), (1, 1));
 }
 
@@ -351,7 +351,7 @@ fn a_parked_fetch_at_a_follower_is_woken_by_data() {
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     for _ in 0..20 {
         assert!(std::future::Future::poll(parked.as_mut(), &mut context).is_pending());
-        cluster.pass_ms(1);
+        cluster.advance_ms(1);
     }
     let started_ms = cluster.now_ms();
     cluster.send("t", "second");
@@ -361,7 +361,7 @@ fn a_parked_fetch_at_a_follower_is_woken_by_data() {
 }
 
 #[test]
-fn an_incremental_session_omits_what_is_unchanged() {
+fn incremental_fetch_omits_unchanged_partitions() {
     let (mut cluster, _, followers) = cluster(&Options::default());
     let offset = cluster.send("t", "v");
     let mut first = fetch_request("t", offset + 1, 0);
@@ -380,13 +380,13 @@ fn an_incremental_session_omits_what_is_unchanged() {
 }
 
 #[test]
-fn tail_mode_serves_records_below_the_end_without_the_gate_and_never_a_false_empty() {
+fn tail_mode_skips_the_read_gate_only_below_the_log_end() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[("chronik.read.consistency", "tail")]);
     let leader = cluster.leader(cluster.key("t", 0)).expect("a leader");
     let follower = *cluster.nodes.keys().find(|node| **node != leader).expect("a follower");
     let offset = cluster.send("t", "v");
-    cluster.pass_ms(200);
+    cluster.advance_ms(200);
     cluster.isolate(follower);
     let rounds = cluster.node(follower).gate_rounds();
     let below = cluster.fetch(follower, "t", offset, 0);
@@ -403,22 +403,22 @@ fn the_scenarios_above_kill_their_bugs() {
     use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
-    assert_mutant_killed(Mutant::FollowerUngated, a_cut_off_follower_refuses_instead_of_answering_empty);
-    assert_mutant_killed(Mutant::EmptyOnTimeout, a_cut_off_follower_refuses_instead_of_answering_empty);
     assert_mutant_killed(
-        Mutant::LeaderUngated,
-        a_deposed_leader_that_is_cut_off_answers_with_a_retriable_error,
+        Mutant::FollowerUngated,
+        partitioned_follower_returns_an_error_instead_of_an_empty_response,
     );
     assert_mutant_killed(
-        Mutant::ListOffsetsUngated,
-        a_deposed_leader_that_is_cut_off_answers_with_a_retriable_error,
+        Mutant::EmptyOnTimeout,
+        partitioned_follower_returns_an_error_instead_of_an_empty_response,
     );
+    assert_mutant_killed(Mutant::LeaderUngated, isolated_deposed_leader_returns_a_retriable_error);
+    assert_mutant_killed(Mutant::ListOffsetsUngated, isolated_deposed_leader_returns_a_retriable_error);
     assert_mutant_killed(
         Mutant::OutOfRangeWhenBehind,
-        a_position_ahead_of_a_lagging_follower_is_not_called_out_of_range,
+        offset_ahead_of_a_lagging_follower_is_not_reported_out_of_range,
     );
     assert_mutant_killed(
         Mutant::CommittedReadsUngated,
-        a_position_ahead_of_a_lagging_follower_is_not_called_out_of_range,
+        offset_ahead_of_a_lagging_follower_is_not_reported_out_of_range,
     );
 }

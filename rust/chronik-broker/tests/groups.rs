@@ -1,6 +1,6 @@
 //! Groups: a coordinator per partition of `__consumer_offsets`, wherever that partition's leader is.
 
-use crate::harness::client::{PRODUCE_VERSION, one, produce_request};
+use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record};
 use crate::harness::{Options, TestCluster};
 use bytes::Bytes;
 use chronik_wire::error_code::ErrorCode;
@@ -39,7 +39,7 @@ fn cluster() -> TestCluster {
 
 impl TestCluster {
     /// Asks a node for the group's coordinator until there is one.
-    fn group_coordinator(&mut self, via: NodeId, pinned: bool) -> Coordinator {
+    fn find_group_coordinator(&mut self, via: NodeId, pinned: bool) -> Coordinator {
         let request =
             FindCoordinatorRequest { coordinator_keys: vec![GROUP.to_owned()], ..Default::default() };
         for _ in 0..1_000 {
@@ -50,21 +50,21 @@ impl TestCluster {
                 assert_eq!(found.error_code, ErrorCode::NONE, "{found:?}");
                 return found;
             }
-            self.pass_ms(10);
+            self.advance_ms(10);
         }
         panic!("no coordinator in time");
     }
 
     /// The node with the group's active coordinator.
-    fn coordinating_group(&mut self, via: NodeId) -> NodeId {
+    fn await_group_coordinator(&mut self, via: NodeId) -> NodeId {
         for _ in 0..1_000 {
-            let node = NodeId(self.group_coordinator(via, false).node_id);
-            let not_yet = [ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ErrorCode::NOT_COORDINATOR];
+            let node = NodeId(self.find_group_coordinator(via, false).node_id);
+            let retriable = [ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ErrorCode::NOT_COORDINATOR];
             // A node that has just died may still be named.
-            if self.nodes.contains_key(&node) && !not_yet.contains(&self.fetch_offset(node, "t", 0).0) {
+            if self.nodes.contains_key(&node) && !retriable.contains(&self.fetch_offset(node, "t", 0).0) {
                 return node;
             }
-            self.pass_ms(10);
+            self.advance_ms(10);
         }
         panic!("no coordinator became active in time");
     }
@@ -120,7 +120,7 @@ impl TestCluster {
     }
 
     /// Commits an offset of a partition as `member`, or as nobody.
-    fn commit(
+    fn commit_offset(
         &mut self,
         node: NodeId,
         member: Option<&(String, i32)>,
@@ -169,18 +169,21 @@ impl TestCluster {
 }
 
 #[test]
-fn every_node_names_the_coordinator_and_no_other_answers_for_it() {
+fn every_node_finds_the_coordinator_and_others_return_not_coordinator() {
     let mut cluster = cluster();
-    let node = cluster.coordinating_group(NodeId(1));
+    let node = cluster.await_group_coordinator(NodeId(1));
     for via in [1, 2, 3].map(NodeId) {
-        assert_eq!(cluster.group_coordinator(via, false).node_id, node.0);
+        assert_eq!(cluster.find_group_coordinator(via, false).node_id, node.0);
     }
     let member = cluster.join_alone(node, false);
     assert_eq!(cluster.heartbeat(node, &member), ErrorCode::NONE);
-    assert_eq!(cluster.commit(node, Some(&member), "t", 7), ErrorCode::NONE);
+    assert_eq!(cluster.commit_offset(node, Some(&member), "t", 7), ErrorCode::NONE);
     assert_eq!(cluster.fetch_offset(node, "t", 0), (ErrorCode::NONE, 7));
     assert_eq!(cluster.fetch_offset(node, "t", 1), (ErrorCode::NONE, -1), "never committed");
-    assert_eq!(cluster.commit(node, Some(&member), "absent", 1), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    assert_eq!(
+        cluster.commit_offset(node, Some(&member), "absent", 1),
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+    );
     for other in [1, 2, 3].map(NodeId).into_iter().filter(|other| *other != node) {
         assert_eq!(cluster.heartbeat(other, &member), ErrorCode::NOT_COORDINATOR);
         assert_eq!(cluster.fetch_offset(other, "t", 0).0, ErrorCode::NOT_COORDINATOR);
@@ -192,63 +195,63 @@ fn every_node_names_the_coordinator_and_no_other_answers_for_it() {
 }
 
 #[test]
-fn a_group_and_its_offsets_survive_their_coordinator() {
+fn group_and_offsets_survive_coordinator_failover() {
     let mut cluster = cluster();
-    let node = cluster.coordinating_group(NodeId(1));
+    let node = cluster.await_group_coordinator(NodeId(1));
     let member = cluster.join_alone(node, false);
     for offset in 1..=5 {
-        assert_eq!(cluster.commit(node, Some(&member), "t", offset), ErrorCode::NONE);
+        assert_eq!(cluster.commit_offset(node, Some(&member), "t", offset), ErrorCode::NONE);
     }
     cluster.kill(node);
     let via = *cluster.nodes.keys().next().expect("a node lives");
-    let next = cluster.coordinating_group(via);
+    let next = cluster.await_group_coordinator(via);
     assert_ne!(next, node);
     assert_eq!(cluster.fetch_offset(next, "t", 0), (ErrorCode::NONE, 5));
     assert_eq!(cluster.heartbeat(next, &member), ErrorCode::NONE, "the generation goes on");
-    assert_eq!(cluster.commit(next, Some(&member), "t", 6), ErrorCode::NONE);
+    assert_eq!(cluster.commit_offset(next, Some(&member), "t", 6), ErrorCode::NONE);
     let stale = (member.0.clone(), member.1 - 1);
-    assert_eq!(cluster.commit(next, Some(&stale), "t", 1), ErrorCode::ILLEGAL_GENERATION);
+    assert_eq!(cluster.commit_offset(next, Some(&stale), "t", 1), ErrorCode::ILLEGAL_GENERATION);
     assert_eq!(cluster.fetch_offset(next, "t", 0), (ErrorCode::NONE, 6));
 }
 
 #[test]
-fn a_deposed_coordinator_tells_nobody_the_past() {
+fn deposed_coordinator_does_not_return_stale_offsets() {
     let mut cluster = cluster();
-    let node = cluster.coordinating_group(NodeId(1));
-    assert_eq!(cluster.commit(node, None, "t", 1), ErrorCode::NONE);
+    let node = cluster.await_group_coordinator(NodeId(1));
+    assert_eq!(cluster.commit_offset(node, None, "t", 1), ErrorCode::NONE);
     cluster.isolate(node);
     let via = [1, 2, 3].map(NodeId).into_iter().find(|via| *via != node).expect("another");
     let mut next = node;
     while next == node {
-        cluster.pass_ms(50);
-        next = cluster.coordinating_group(via);
+        cluster.advance_ms(50);
+        next = cluster.await_group_coordinator(via);
     }
-    assert_eq!(cluster.commit(next, None, "t", 2), ErrorCode::NONE);
+    assert_eq!(cluster.commit_offset(next, None, "t", 2), ErrorCode::NONE);
     let (code, offset) = cluster.fetch_offset(node, "t", 0);
     assert_ne!(code, ErrorCode::NONE, "told of offset {offset} while 2 was acknowledged elsewhere");
     assert_eq!(cluster.fetch_offset(next, "t", 0), (ErrorCode::NONE, 2));
-    cluster.recover();
-    let again = cluster.coordinating_group(node);
+    cluster.heal_links();
+    let again = cluster.await_group_coordinator(node);
     assert_eq!(cluster.fetch_offset(again, "t", 0), (ErrorCode::NONE, 2));
 }
 
 #[test]
-fn a_coordinator_that_is_cut_off_acknowledges_nothing() {
+fn isolated_coordinator_does_not_acknowledge_offset_commits() {
     let mut cluster = cluster();
-    let node = cluster.coordinating_group(NodeId(1));
-    assert_eq!(cluster.commit(node, None, "t", 1), ErrorCode::NONE);
+    let node = cluster.await_group_coordinator(NodeId(1));
+    assert_eq!(cluster.commit_offset(node, None, "t", 1), ErrorCode::NONE);
     cluster.isolate(node);
-    assert_ne!(cluster.commit(node, None, "t", 2), ErrorCode::NONE);
+    assert_ne!(cluster.commit_offset(node, None, "t", 2), ErrorCode::NONE);
 }
 
 #[test]
-fn on_the_pinned_address_requests_are_carried_to_the_coordinator() {
+fn pinned_address_forwards_requests_to_the_coordinator() {
     let mut cluster = cluster();
-    let node = cluster.coordinating_group(NodeId(1));
+    let node = cluster.await_group_coordinator(NodeId(1));
     let other = [1, 2, 3].map(NodeId).into_iter().find(|other| *other != node).expect("another");
-    assert_eq!(cluster.group_coordinator(other, true).node_id, other.0, "that client sees one node");
+    assert_eq!(cluster.find_group_coordinator(other, true).node_id, other.0, "that client sees one node");
     let member = cluster.join_alone(other, true);
-    let forwards = |cluster: &TestCluster| cluster.node(other).counted()["coordinator_forwards"];
+    let forwards = |cluster: &TestCluster| cluster.node(other).counter_values()["coordinator_forwards"];
     assert_eq!(forwards(&cluster), 3, "two joins and a sync");
     assert_eq!(cluster.heartbeat(node, &member), ErrorCode::NONE, "a member there like any other");
     let request = ListGroupsRequest::default();
@@ -258,20 +261,20 @@ fn on_the_pinned_address_requests_are_carried_to_the_coordinator() {
 }
 
 #[test]
-fn a_silent_member_goes_when_its_session_is_over() {
+fn member_without_heartbeats_is_removed_after_the_session_timeout() {
     let mut cluster = cluster();
-    let node = cluster.coordinating_group(NodeId(1));
+    let node = cluster.await_group_coordinator(NodeId(1));
     let member = cluster.join_alone(node, false);
-    cluster.pass_ms(900);
+    cluster.advance_ms(900);
     assert_eq!(cluster.heartbeat(node, &member), ErrorCode::NONE);
-    cluster.pass_ms(900);
+    cluster.advance_ms(900);
     assert_eq!(cluster.heartbeat(node, &member), ErrorCode::NONE, "each sign of life begins a session");
-    cluster.pass_ms(1_100);
+    cluster.advance_ms(1_100);
     assert_eq!(cluster.heartbeat(node, &member), ErrorCode::UNKNOWN_MEMBER_ID);
 }
 
 #[test]
-fn the_topic_of_groups_is_nobody_elses_to_create_or_to_write_to() {
+fn clients_cannot_create_or_produce_to_consumer_offsets() {
     let mut cluster = cluster();
     let create = CreateTopicsRequest {
         topics: vec![CreatableTopic {
@@ -285,9 +288,9 @@ fn the_topic_of_groups_is_nobody_elses_to_create_or_to_write_to() {
     };
     let rejected = cluster.call(NodeId(1), 5, &create);
     assert_eq!(rejected.topics[0].error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
-    cluster.coordinating_group(NodeId(1));
+    cluster.await_group_coordinator(NodeId(1));
     let leader = cluster.leader(cluster.key("__consumer_offsets", 0)).expect("a leader");
-    let request = produce_request("__consumer_offsets", 0, one("v"), -1, 1_000);
+    let request = produce_request("__consumer_offsets", 0, single_record("v"), -1, 1_000);
     let rejected = cluster.call(leader, PRODUCE_VERSION, &request);
     let result = &rejected.responses[0].partition_responses[0];
     assert_eq!(result.error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
@@ -300,10 +303,10 @@ fn the_scenarios_above_kill_their_bugs() {
     use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
-    assert_mutant_killed(Mutant::CoordinatorUngated, a_deposed_coordinator_tells_nobody_the_past);
+    assert_mutant_killed(Mutant::CoordinatorUngated, deposed_coordinator_does_not_return_stale_offsets);
     assert_mutant_killed(
         Mutant::CoordinatorRespondsEarly,
-        a_coordinator_that_is_cut_off_acknowledges_nothing,
+        isolated_coordinator_does_not_acknowledge_offset_commits,
     );
 }
 
@@ -330,13 +333,13 @@ fn the_first_requests_wait_for_the_coordinator() {
 fn a_node_that_restarts_isolated_does_not_wait_for_a_coordinator() {
     let mut cluster = cluster();
     let node = NodeId(1);
-    cluster.coordinating_group(node);
+    cluster.await_group_coordinator(node);
     cluster.create_topic("later", 1, &[]);
-    cluster.pass_ms(1_000);
+    cluster.advance_ms(1_000);
     cluster.kill(node);
     cluster.restart(node);
     cluster.isolate(node);
-    cluster.pass_ms(3_000);
+    cluster.advance_ms(3_000);
     let started_ms = cluster.now_ms();
     let request = FindCoordinatorRequest { coordinator_keys: vec![GROUP.to_owned()], ..Default::default() };
     let found = cluster.call(node, 4, &request).coordinators.remove(0);

@@ -1,6 +1,6 @@
 //! Requests that a test counts, delays or refuses: nothing of a refused request happens, whatever its API.
 
-use crate::harness::client::{fetch_request, one, produce_request, values};
+use crate::harness::client::{fetch_request, produce_request, single_record, values};
 use crate::harness::each_request;
 use crate::harness::{Options, TestCluster, connection};
 use chronik_broker::InterceptionAction::{DropResponse, FailAfterServing, Reject};
@@ -33,29 +33,29 @@ fn leader(cluster: &TestCluster, topic: &str) -> NodeId {
 }
 
 /// Records behind the gate of the leader.
-fn stored(cluster: &mut TestCluster, topic: &str) -> Vec<String> {
+fn stored_values(cluster: &mut TestCluster, topic: &str) -> Vec<String> {
     let leader = leader(cluster, topic);
     values(&cluster.fetch(leader, topic, 0, 0))
 }
 
 #[test]
-fn a_refused_produce_leaves_nothing_and_the_next_one_is_served() {
+fn rejected_produce_appends_nothing_and_the_next_one_is_served() {
     let (mut cluster, options) = cluster();
     let action = Reject(ErrorCode::NOT_ENOUGH_REPLICAS);
     let topic = Some("orders".to_owned());
     let interception =
         intercept(&options, InterceptionRule { action, topic, times: Some(1), ..rule(ApiKey::Produce) });
     let leader = leader(&cluster, "orders");
-    let response = cluster.produce(leader, "orders", one("refused"));
+    let response = cluster.produce(leader, "orders", single_record("refused"));
     assert_eq!((response.error_code, response.base_offset), (ErrorCode::NOT_ENOUGH_REPLICAS, -1));
     assert_eq!((interception.count(), interception.is_active()), (1, false));
-    assert_eq!(cluster.produce(leader, "orders", one("served")).error_code, ErrorCode::NONE);
-    assert_eq!(stored(&mut cluster, "orders"), ["served"]);
+    assert_eq!(cluster.produce(leader, "orders", single_record("served")).error_code, ErrorCode::NONE);
+    assert_eq!(stored_values(&mut cluster, "orders"), ["served"]);
     assert_eq!(interception.count(), 1);
 }
 
 #[test]
-fn a_rule_for_one_topic_leaves_the_others_of_a_request_alone() {
+fn topic_rule_does_not_affect_other_topics_in_the_request() {
     let (mut cluster, options) = cluster();
     let node = leader(&cluster, "orders");
     cluster.send("orders", "a");
@@ -93,17 +93,18 @@ fn a_rule_for_one_topic_leaves_the_others_of_a_request_alone() {
 }
 
 #[test]
-fn a_rule_for_a_node_strikes_there_only() {
+fn node_rule_matches_only_at_that_node() {
     let (mut cluster, options) = cluster();
     let node = Some(NodeId(2));
     let action = Reject(ErrorCode::NOT_CONTROLLER);
-    let struck = intercept(&options, InterceptionRule { node, action, ..rule(ApiKey::DescribeCluster) });
+    let interception =
+        intercept(&options, InterceptionRule { node, action, ..rule(ApiKey::DescribeCluster) });
     let request = DescribeClusterRequest { endpoint_type: 1, ..DescribeClusterRequest::default() };
     assert_eq!(cluster.call(NODE, 0, &request).error_code, ErrorCode::NONE);
     assert_eq!(cluster.call(NodeId(2), 0, &request).error_code, ErrorCode::NOT_CONTROLLER);
-    struck.remove();
+    interception.remove();
     assert_eq!(cluster.call(NodeId(2), 0, &request).error_code, ErrorCode::NONE);
-    assert_eq!(struck.count(), 1);
+    assert_eq!(interception.count(), 1);
 }
 
 #[test]
@@ -115,7 +116,12 @@ fn produces_behind_a_delayed_one_do_not_overtake_it() {
     let began_ms = cluster.now_ms();
     let connection = connection(false);
     let pending = ["first", "second"].map(|value| {
-        cluster.start_request_on(&connection, leader, 9, &produce_request("orders", 0, one(value), -1, 1_000))
+        cluster.start_request_on(
+            &connection,
+            leader,
+            9,
+            &produce_request("orders", 0, single_record(value), -1, 1_000),
+        )
     });
     for response in cluster.run_all(pending.into_iter().collect()) {
         let response = response.expect("open").expect("answered");
@@ -124,11 +130,11 @@ fn produces_behind_a_delayed_one_do_not_overtake_it() {
     }
     assert!(cluster.now_ms() >= began_ms + 2_000, "{} ms", cluster.now_ms() - began_ms);
     assert_eq!(delayed.count(), 1);
-    assert_eq!(stored(&mut cluster, "orders"), ["first", "second"]);
+    assert_eq!(stored_values(&mut cluster, "orders"), ["first", "second"]);
 }
 
 #[test]
-fn a_request_that_is_carried_to_another_node_is_struck_once() {
+fn forwarded_request_is_intercepted_only_once() {
     let (mut cluster, options) = cluster();
     let counted = intercept(&options, rule(ApiKey::OffsetFetch));
     for node in [NodeId(1), NodeId(2), NodeId(3)] {
@@ -146,48 +152,52 @@ fn a_produce_is_appended_although_its_response_fails_or_is_dropped() {
     let leader = leader(&cluster, "orders");
     let once = |action| InterceptionRule { action, times: Some(1), ..rule(ApiKey::Produce) };
     intercept(&options, once(FailAfterServing(ErrorCode::REQUEST_TIMED_OUT)));
-    let response = cluster.produce(leader, "orders", one("failed"));
+    let response = cluster.produce(leader, "orders", single_record("failed"));
     assert_eq!((response.error_code, response.base_offset), (ErrorCode::REQUEST_TIMED_OUT, -1));
     intercept(&options, once(DropResponse));
-    let response =
-        cluster.start_request(leader, false, 9, &produce_request("orders", 0, one("dropped"), -1, 1_000));
+    let response = cluster.start_request(
+        leader,
+        false,
+        9,
+        &produce_request("orders", 0, single_record("dropped"), -1, 1_000),
+    );
     assert_eq!(cluster.run(response).err(), Some(CloseReason::ResponseDropped));
-    assert_eq!(stored(&mut cluster, "orders"), ["failed", "dropped"]);
+    assert_eq!(stored_values(&mut cluster, "orders"), ["failed", "dropped"]);
 }
 
 /// Every version of an API answers with the error it is told to answer with.
 fn reject_every_version<R: Request>(
     cluster: &mut TestCluster,
     options: &Options,
-    walked: &mut Vec<i16>,
+    rejected_keys: &mut Vec<i16>,
     request: impl Fn(i16) -> R,
 ) {
     let code = ErrorCode::THROTTLING_QUOTA_EXCEEDED;
-    let struck = intercept(options, InterceptionRule { action: Reject(code), ..rule(R::KEY) });
-    let versions = R::KEY.layouts();
+    let interception = intercept(options, InterceptionRule { action: Reject(code), ..rule(R::KEY) });
+    let versions = R::KEY.decodable_versions();
     let count = versions.clone().count() as u64;
     for version in versions {
         let response = format!("{:?}", cluster.call(NODE, version, &request(version)));
         assert!(response.contains("THROTTLING_QUOTA_EXCEEDED"), "{} version {version}: {response}", R::KEY);
     }
-    assert_eq!(struck.count(), count, "{}", R::KEY);
-    struck.remove();
-    walked.push(R::KEY as i16);
+    assert_eq!(interception.count(), count, "{}", R::KEY);
+    interception.remove();
+    rejected_keys.push(R::KEY as i16);
 }
 
 #[test]
-fn every_api_can_be_refused_in_every_version() {
+fn every_api_can_be_rejected_in_every_version() {
     let (mut cluster, options) = cluster();
     let topic_id = cluster.key("orders", 0).topic;
-    let mut walked = Vec::new();
+    let mut rejected_keys = Vec::new();
     macro_rules! reject {
         ($request:expr) => {
-            reject_every_version(&mut cluster, &options, &mut walked, |_version| $request)
+            reject_every_version(&mut cluster, &options, &mut rejected_keys, |_version| $request)
         };
     }
     each_request!(reject, topic_id);
     let advertised = cluster.call(NODE, 4, &ApiVersionsRequest::default()).api_keys;
     let advertised: Vec<i16> = advertised.iter().map(|api| api.api_key).collect();
-    walked.sort_unstable();
-    assert_eq!(walked, advertised, "one refusal per advertised key");
+    rejected_keys.sort_unstable();
+    assert_eq!(rejected_keys, advertised, "one refusal per advertised key");
 }

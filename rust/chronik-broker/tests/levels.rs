@@ -18,21 +18,21 @@ const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
 const THREE: NodeId = NodeId(3);
 
-fn stored(cluster: &TestCluster, node: NodeId) -> StoredLevels {
+fn stored_levels(cluster: &TestCluster, node: NodeId) -> StoredLevels {
     read_levels(&cluster.node(node).disk).unwrap().unwrap()
 }
 
 /// Whether the disk, the host and the metadata of every running node are at `level`.
-fn is_at(cluster: &TestCluster, level: Level) -> bool {
+fn is_at_level(cluster: &TestCluster, level: Level) -> bool {
     cluster.nodes.values().all(|node| {
-        stored(cluster, node.id) == StoredLevels::at(level)
+        stored_levels(cluster, node.id) == StoredLevels::at(level)
             && node.host.borrow().level() == level
             && node.broker.node().image().level == level
     })
 }
 
 /// Appends a record at node 1, as another release might, and waits for the outcome.
-fn append(cluster: &mut TestCluster, partition: PartitionKey, key: Option<&[u8]>, value: &[u8]) {
+fn append_raw_record(cluster: &mut TestCluster, partition: PartitionKey, key: Option<&[u8]>, value: &[u8]) {
     let batch = BatchBuilder::new().record(0, key, Some(value)).build_mut().unwrap();
     let appended = cluster.node(ONE).host.borrow_mut().append(partition, batch, Acks::All, u64::MAX);
     let _ = cluster.run(appended);
@@ -45,15 +45,15 @@ fn with_old_nodes(nodes: &[NodeId]) -> Options {
 #[test]
 fn a_new_cluster_starts_at_the_highest_level_that_all_its_nodes_support() {
     for count in [1, 3] {
-        assert!(is_at(&TestCluster::start(count, &Options::default()), Level::LATEST));
+        assert!(is_at_level(&TestCluster::start(count, &Options::default()), Level::LATEST));
     }
     for old in [ONE, THREE] {
-        assert!(is_at(&TestCluster::start(3, &with_old_nodes(&[old])), Level::V1));
+        assert!(is_at_level(&TestCluster::start(3, &with_old_nodes(&[old])), Level::V1));
     }
 }
 
 #[test]
-fn a_node_has_its_level_before_it_replays_the_metadata_and_a_new_disk_learns_it() {
+fn level_is_restored_before_metadata_replay_and_adopted_by_new_disks() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.restart_with(TWO, Level::LATEST);
     assert_eq!(cluster.node(TWO).host.borrow().level(), Level::LATEST);
@@ -61,14 +61,14 @@ fn a_node_has_its_level_before_it_replays_the_metadata_and_a_new_disk_learns_it(
     cluster.wipe(THREE);
     cluster.restart(THREE);
     cluster.add_node(NodeId(4));
-    cluster.wait_for("all nodes to be at the level", |cluster| is_at(cluster, Level::LATEST));
+    cluster.wait_for("all nodes to be at the level", |cluster| is_at_level(cluster, Level::LATEST));
 }
 
 #[test]
-fn the_level_rises_only_on_request_and_only_if_every_node_supports_it_now() {
+fn level_is_raised_only_on_request_and_with_current_support_from_every_node() {
     let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
-    cluster.pass_ms(2_000);
-    assert!(is_at(&cluster, Level::V1));
+    cluster.advance_ms(2_000);
+    assert!(is_at_level(&cluster, Level::V1));
     // The last heartbeat of node 3 announced level 2, and the node still counts as alive.
     cluster.kill(THREE);
     let error = cluster.raise_level(ONE).unwrap_err().to_string();
@@ -76,10 +76,10 @@ fn the_level_rises_only_on_request_and_only_if_every_node_supports_it_now() {
     cluster.restart_with(THREE, Level::V1);
     let error = cluster.raise_level(ONE).unwrap_err().to_string();
     assert!(error.contains("node 3 runs release 0.1.0, which supports only level 1"), "{error}");
-    assert!(is_at(&cluster, Level::V1));
+    assert!(is_at_level(&cluster, Level::V1));
     cluster.restart_with(THREE, Level::LATEST);
     cluster.raise_level(TWO).unwrap();
-    cluster.wait_for("all nodes to be at level 2", |cluster| is_at(cluster, Level::V2));
+    cluster.wait_for("all nodes to be at level 2", |cluster| is_at_level(cluster, Level::V2));
     assert_eq!(cluster.raise_level(THREE), Ok(()), "a repeated request changes nothing");
 }
 
@@ -88,7 +88,7 @@ fn a_command_above_the_level_is_not_proposed() {
     let mut cluster = TestCluster::start_at_level_1(1, &Options::default());
     let broker = cluster.node(ONE).broker.clone();
     let offset = broker.node().image().offset;
-    let result = cluster.run(broker.controller_call(Action::RaiseLevel { level: Level::V2 }, u64::MAX));
+    let result = cluster.run(broker.call_controller(Action::RaiseLevel { level: Level::V2 }, u64::MAX));
     assert!(matches!(result, Err(ControllerError::Rejected(_))), "{result:?}");
     assert_eq!(broker.node().image().offset, offset);
 }
@@ -98,39 +98,39 @@ fn a_command_that_would_not_decode_is_not_proposed() {
     let mut cluster = TestCluster::start(1, &Options::default());
     let broker = cluster.node(ONE).broker.clone();
     let cluster_id = "x".repeat(chronik_metadata::limits::STRING_BYTES_MAX + 1);
-    let result = cluster.run(broker.controller_call(Action::SetClusterId { cluster_id }, u64::MAX));
+    let result = cluster.run(broker.call_controller(Action::SetClusterId { cluster_id }, u64::MAX));
     assert!(matches!(result, Err(ControllerError::TooLarge(_))), "{result:?}");
 }
 
 #[test]
-fn a_rollback_during_the_rise_delays_it_and_the_next_upgrade_completes_it() {
+fn node_downgrade_during_a_level_raise_delays_it_until_the_next_upgrade() {
     let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
     // Node 3 announces its support, but never learns that the rise has begun.
-    cluster.pass_ms(500);
-    cluster.cut(ONE, THREE);
-    cluster.cut(TWO, THREE);
+    cluster.advance_ms(500);
+    cluster.cut_link(ONE, THREE);
+    cluster.cut_link(TWO, THREE);
     assert_eq!(cluster.raise_level(ONE), Err(RaiseError::TimedOut(Level::V2)));
     cluster.restart_with(THREE, Level::V1);
-    cluster.recover();
+    cluster.heal_links();
     cluster.restart_with(ONE, Level::LATEST);
-    cluster.pass_ms(2_000);
+    cluster.advance_ms(2_000);
     for node in [ONE, TWO] {
-        assert_eq!(stored(&cluster, node), StoredLevels { required: Level::V2, active: Level::V1 });
+        assert_eq!(stored_levels(&cluster, node), StoredLevels { required: Level::V2, active: Level::V1 });
         assert_eq!(cluster.node(node).broker.node().image().level, Level::V1);
     }
     cluster.restart_with(THREE, Level::LATEST);
-    cluster.wait_for("the rise to complete", |cluster| is_at(cluster, Level::V2));
+    cluster.wait_for("the rise to complete", |cluster| is_at_level(cluster, Level::V2));
 }
 
 #[test]
 fn a_node_stops_at_a_command_that_it_cannot_decode_and_again_after_a_restart() {
     let mut cluster = TestCluster::start(1, &Options::default());
     let offset = cluster.node(ONE).broker.node().image().offset;
-    append(&mut cluster, PartitionKey::META, None, b"from a later release");
+    append_raw_record(&mut cluster, PartitionKey::META, None, b"from a later release");
     for _ in 0..2 {
-        cluster.pass_ms(1_000);
+        cluster.advance_ms(1_000);
         let node = cluster.node(ONE);
-        assert_eq!(node.gates.replicas_stopped.get(), 1);
+        assert_eq!(node.replica_counters.replicas_stopped.get(), 1);
         assert_eq!(node.broker.node().image().offset, offset);
         assert!(node.broker.node().undecodable.error().is_some());
         assert!(node.host.borrow_mut().take_corrupt_replicas().is_empty(), "it is not corruption");
@@ -144,9 +144,9 @@ fn a_coordinator_stops_at_a_record_of_an_unknown_kind() {
     cluster.call(ONE, 0, &FindCoordinatorRequest { key: "group".to_owned(), ..Default::default() });
     let partition = cluster.key("__consumer_offsets", 0);
     cluster.wait_for("a leader", |cluster| cluster.leader(partition).is_some());
-    append(&mut cluster, partition, Some(&[0, 200]), b"from a later release");
+    append_raw_record(&mut cluster, partition, Some(&[0, 200]), b"from a later release");
     for _ in 0..2 {
-        cluster.pass_ms(1_000);
+        cluster.advance_ms(1_000);
         let node = cluster.node(ONE);
         let error = node.broker.node().undecodable.error().unwrap().to_string();
         assert!(error.contains("cannot decode the coordinator batch at offset 0"), "{error}");
@@ -164,7 +164,7 @@ fn an_oversized_command_that_release_0_1_left_in_the_log_does_not_stop_the_upgra
     // This release does not encode such a string, so replace the empty one at the end.
     let string = vec![b'x'; chronik_metadata::limits::STRING_BYTES_MAX + 1];
     let command = [&empty[..empty.len() - 4], &(string.len() as u32).to_be_bytes()[..], &string[..]].concat();
-    append(&mut cluster, PartitionKey::META, None, &command);
+    append_raw_record(&mut cluster, PartitionKey::META, None, &command);
     cluster.raise_level(ONE).unwrap();
     cluster.restart_with(ONE, Level::LATEST);
     cluster.wait_for("the replay", |cluster| cluster.node(ONE).broker.node().membership.has_caught_up());
@@ -178,7 +178,7 @@ fn the_scenarios_above_kill_their_bugs() {
 
     assert_mutant_killed(
         Mutant::LevelActiveBeforeAllRequireIt,
-        a_rollback_during_the_rise_delays_it_and_the_next_upgrade_completes_it,
+        node_downgrade_during_a_level_raise_delays_it_until_the_next_upgrade,
     );
     assert_mutant_killed(
         Mutant::UnknownCommandSkipped,

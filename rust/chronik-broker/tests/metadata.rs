@@ -21,7 +21,7 @@ const VERSION: i16 = 12;
 const PINNED_PORT: i32 = 20_000;
 const PORT: i32 = 10_000;
 
-fn named(names: &[&str], may_create: bool) -> MetadataRequest {
+fn topics_request(names: &[&str], may_create: bool) -> MetadataRequest {
     let topic =
         |name: &&str| MetadataRequestTopic { name: Some((*name).to_owned()), topic_id: TopicId::ZERO };
     MetadataRequest {
@@ -31,11 +31,11 @@ fn named(names: &[&str], may_create: bool) -> MetadataRequest {
     }
 }
 
-fn all() -> MetadataRequest {
+fn all_topics_request() -> MetadataRequest {
     MetadataRequest { topics: None, ..MetadataRequest::default() }
 }
 
-fn pinned(cluster: &mut TestCluster, node: NodeId, request: &MetadataRequest) -> MetadataResponse {
+fn call_pinned(cluster: &mut TestCluster, node: NodeId, request: &MetadataRequest) -> MetadataResponse {
     let pending = cluster.start_request(node, true, VERSION, request);
     cluster.run(pending).expect("the connection stays open").expect("there is an answer")
 }
@@ -44,7 +44,7 @@ fn broker_ids(response: &MetadataResponse) -> Vec<i32> {
     response.brokers.iter().map(|broker| broker.node_id).collect()
 }
 
-fn only(response: MetadataResponse) -> MetadataResponseTopic {
+fn single_topic(response: MetadataResponse) -> MetadataResponseTopic {
     assert_eq!(response.topics.len(), 1);
     response.topics.into_iter().next().expect("one topic")
 }
@@ -71,13 +71,13 @@ fn create_on_node_one(cluster: &mut TestCluster, name: &str) {
 }
 
 #[test]
-fn every_node_tells_the_same_story_in_every_version() {
+fn every_node_returns_the_same_metadata_in_every_version() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 3, &[]);
     for version in 0..=13 {
         let mut distinct_responses = BTreeSet::new();
         for node in 1..=3 {
-            let response = cluster.call(NodeId(node), version, &named(&["t"], false));
+            let response = cluster.call(NodeId(node), version, &topics_request(&["t"], false));
             assert_eq!(broker_ids(&response), [1, 2, 3], "v{version}");
             let first = &response.brokers[0];
             assert_eq!((first.host.as_str(), first.port), ("127.0.0.1", PORT + 1));
@@ -87,7 +87,7 @@ fn every_node_tells_the_same_story_in_every_version() {
             }
             assert_eq!(response.cluster_id.is_some(), version >= 2);
             distinct_responses.insert(format!("{response:?}"));
-            let topic = only(response);
+            let topic = single_topic(response);
             assert_eq!((topic.error_code, topic.name.as_deref()), (ErrorCode::NONE, Some("t")));
             assert_eq!(topic.topic_id != TopicId::ZERO, version >= 10);
             assert_eq!(topic.partitions.len(), 3);
@@ -106,13 +106,13 @@ fn every_node_tells_the_same_story_in_every_version() {
 fn leaders_of_one_topic_are_spread() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 3, &[]);
-    let topic = only(cluster.call(NodeId(2), VERSION, &named(&["t"], false)));
+    let topic = single_topic(cluster.call(NodeId(2), VERSION, &topics_request(&["t"], false)));
     let leaders: BTreeSet<_> = topic.partitions.iter().map(|partition| partition.leader_id).collect();
     assert_eq!(leaders.len(), 3);
 }
 
 #[test]
-fn null_asks_for_all_topics_and_an_empty_list_for_none_from_version_one() {
+fn null_requests_all_topics_and_an_empty_list_none_from_version_1() {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("b", 1, &[]);
     cluster.create_topic("aa", 1, &[]);
@@ -120,41 +120,50 @@ fn null_asks_for_all_topics_and_an_empty_list_for_none_from_version_one() {
         response.topics.into_iter().filter_map(|topic| topic.name).collect()
     };
     for version in 1..=13 {
-        assert_eq!(names(cluster.call(NodeId(1), version, &all())), ["aa", "b"], "v{version}");
-        assert!(names(cluster.call(NodeId(1), version, &named(&[], false))).is_empty(), "v{version}");
+        assert_eq!(names(cluster.call(NodeId(1), version, &all_topics_request())), ["aa", "b"], "v{version}");
+        assert!(
+            names(cluster.call(NodeId(1), version, &topics_request(&[], false))).is_empty(),
+            "v{version}"
+        );
     }
-    assert_eq!(names(cluster.call(NodeId(1), 0, &named(&[], false))), ["aa", "b"]);
-    let twice = cluster.call(NodeId(1), VERSION, &named(&["b", "b"], false));
+    assert_eq!(names(cluster.call(NodeId(1), 0, &topics_request(&[], false))), ["aa", "b"]);
+    let twice = cluster.call(NodeId(1), VERSION, &topics_request(&["b", "b"], false));
     assert_eq!(names(twice), ["b"], "a topic named twice is described once");
 }
 
 #[test]
-fn a_request_passes_the_gate_and_a_hundred_at_once_share_it() {
+fn concurrent_metadata_requests_share_read_index_rounds() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
-    let follower =
-        (1..=3).map(NodeId).find(|node| Some(*node) != cluster.leader(meta())).expect("a follower");
+    let follower = (1..=3)
+        .map(NodeId)
+        .find(|node| Some(*node) != cluster.leader(metadata_partition()))
+        .expect("a follower");
     let before = cluster.node(follower).gate_rounds();
-    cluster.call(follower, VERSION, &all());
-    let one = cluster.node(follower).gate_rounds() - before;
-    assert_eq!(one, 1, "the gate is passed");
+    cluster.call(follower, VERSION, &all_topics_request());
+    let rounds = cluster.node(follower).gate_rounds() - before;
+    assert_eq!(rounds, 1, "the gate is passed");
 
     let before = cluster.node(follower).gate_rounds();
-    let pending = (0..100).map(|_| cluster.start_request(follower, false, VERSION, &all())).collect();
+    let pending =
+        (0..100).map(|_| cluster.start_request(follower, false, VERSION, &all_topics_request())).collect();
     assert!(cluster.run_all(pending).iter().all(Result::is_ok));
-    let shared = cluster.node(follower).gate_rounds() - before;
-    assert!((1..=2).contains(&shared), "{shared} rounds for 100 requests");
+    let shared_rounds = cluster.node(follower).gate_rounds() - before;
+    assert!((1..=2).contains(&shared_rounds), "{shared_rounds} rounds for 100 requests");
 }
 
-fn meta() -> chronik_wire::types::PartitionKey {
+fn metadata_partition() -> chronik_wire::types::PartitionKey {
     chronik_wire::types::PartitionKey::META
 }
 
 #[test]
-fn unknown_topics_and_ids_are_told_apart_and_nothing_is_created_unasked() {
+fn unknown_topic_names_and_ids_get_distinct_errors_and_create_nothing() {
     let mut cluster = TestCluster::start(1, &Options::default());
-    let absent =
-        cluster.call(NodeId(1), VERSION, &named(&["absent", "bad name", "__consumer_offsets"], false));
+    let absent = cluster.call(
+        NodeId(1),
+        VERSION,
+        &topics_request(&["absent", "bad name", "__consumer_offsets"], false),
+    );
     let codes: Vec<_> = absent.topics.iter().map(|topic| topic.error_code).collect();
     let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
     assert_eq!(codes, [unknown, ErrorCode::INVALID_TOPIC_EXCEPTION, unknown]);
@@ -165,36 +174,37 @@ fn unknown_topics_and_ids_are_told_apart_and_nothing_is_created_unasked() {
         topics: Some(vec![MetadataRequestTopic { name: None, topic_id: id }]),
         ..MetadataRequest::default()
     };
-    let found = only(cluster.call(NodeId(1), VERSION, &by_id(id)));
+    let found = single_topic(cluster.call(NodeId(1), VERSION, &by_id(id)));
     assert_eq!((found.error_code, found.name.as_deref()), (ErrorCode::NONE, Some("t")));
-    let missing = only(cluster.call(NodeId(1), VERSION, &by_id(TopicId(5))));
+    let missing = single_topic(cluster.call(NodeId(1), VERSION, &by_id(TopicId(5))));
     assert_eq!(
         (missing.error_code, missing.name, missing.topic_id),
         (ErrorCode::UNKNOWN_TOPIC_ID, None, TopicId(5))
     );
-    let nothing = only(cluster.call(NodeId(1), VERSION, &by_id(TopicId::ZERO)));
-    assert_eq!(nothing.error_code, ErrorCode::INVALID_REQUEST);
-    let too_old = only(cluster.call(NodeId(1), 11, &by_id(id)));
+    let zero_id = single_topic(cluster.call(NodeId(1), VERSION, &by_id(TopicId::ZERO)));
+    assert_eq!(zero_id.error_code, ErrorCode::INVALID_REQUEST);
+    let too_old = single_topic(cluster.call(NodeId(1), 11, &by_id(id)));
     assert_eq!((too_old.error_code, too_old.name.as_deref()), (ErrorCode::INVALID_REQUEST, Some("")));
     assert_eq!(cluster.node(NodeId(1)).broker.node().image().topic_count(), 1);
 }
 
 #[test]
-fn a_topic_created_on_first_use_is_usable_at_every_node_in_the_same_answer() {
+fn auto_created_topic_is_in_the_first_response_and_known_to_every_node() {
     let mut cluster = TestCluster::start(3, &Options::default());
     for (version, name) in [(1, "old"), (12, "new")] {
-        let topic = only(cluster.call(NodeId(2), version, &named(&[name], true)));
+        let topic = single_topic(cluster.call(NodeId(2), version, &topics_request(&[name], true)));
         assert_eq!(topic.error_code, ErrorCode::NONE);
         assert_eq!(topic.partitions.len(), 1);
         assert_eq!(topic.partitions[0].replica_nodes.len(), 3);
         for node in 1..=3 {
-            let seen = only(cluster.call(NodeId(node), version, &named(&[name], false)));
+            let seen = single_topic(cluster.call(NodeId(node), version, &topics_request(&[name], false)));
             assert_eq!(seen.partitions, topic.partitions, "node {node}");
         }
     }
-    let flag_is_ignored_before_4 = only(cluster.call(NodeId(2), 3, &named(&["three"], true)));
+    let flag_is_ignored_before_4 =
+        single_topic(cluster.call(NodeId(2), 3, &topics_request(&["three"], true)));
     assert_eq!(flag_is_ignored_before_4.error_code, ErrorCode::NONE);
-    let request = named(&["bad name", "__meta", "__consumer_offsets", "__x"], true);
+    let request = topics_request(&["bad name", "__meta", "__consumer_offsets", "__x"], true);
     let response = cluster.call(NodeId(2), VERSION, &request);
     let codes: Vec<_> = response.topics.iter().map(|topic| topic.error_code).collect();
     // Internal topics are the brokers' to create; a name that only looks like theirs is anybody's.
@@ -203,21 +213,23 @@ fn a_topic_created_on_first_use_is_usable_at_every_node_in_the_same_answer() {
 }
 
 #[test]
-fn first_use_by_two_clients_at_two_nodes_makes_one_topic() {
+fn concurrent_auto_creation_at_two_nodes_creates_one_topic() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let pending =
-        [1, 3].map(|node| cluster.start_request(NodeId(node), false, VERSION, &named(&["t"], true)));
+        [1, 3].map(|node| cluster.start_request(NodeId(node), false, VERSION, &topics_request(&["t"], true)));
     let responses = cluster.run_all(pending.into());
-    let topics: Vec<_> =
-        responses.into_iter().map(|response| only(response.expect("open").expect("answered"))).collect();
+    let topics: Vec<_> = responses
+        .into_iter()
+        .map(|response| single_topic(response.expect("open").expect("answered")))
+        .collect();
     assert_eq!(topics[0], topics[1]);
     assert_eq!(topics[0].error_code, ErrorCode::NONE);
 }
 
 #[test]
-fn with_creation_on_first_use_off_nothing_is_created() {
+fn no_topic_is_created_when_auto_creation_is_disabled() {
     let mut cluster = TestCluster::start(1, &auto_create_off());
-    let topic = only(cluster.call(NodeId(1), 1, &named(&["t"], true)));
+    let topic = single_topic(cluster.call(NodeId(1), 1, &topics_request(&["t"], true)));
     assert_eq!(topic.error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     assert_eq!(cluster.node(NodeId(1)).broker.node().image().topic_count(), 0);
 }
@@ -231,9 +243,9 @@ fn a_dead_node_is_dropped_and_its_replicas_are_offline() {
         (0..3).all(|index| cluster.leader(cluster.key("t", index)).is_some_and(|leader| leader != NodeId(3)))
             && cluster.node(NodeId(1)).broker.node().view(|view| !view.is_alive(NodeId(3)))
     });
-    let response = cluster.call(NodeId(1), VERSION, &named(&["t"], false));
+    let response = cluster.call(NodeId(1), VERSION, &topics_request(&["t"], false));
     assert_eq!(broker_ids(&response), [1, 2]);
-    for partition in only(response).partitions {
+    for partition in single_topic(response).partitions {
         assert_eq!(partition.error_code, ErrorCode::NONE);
         assert_eq!(partition.offline_replicas, [3]);
         assert_eq!(partition.replica_nodes.len(), 3);
@@ -250,45 +262,49 @@ fn a_dead_node_is_dropped_and_its_replicas_are_offline() {
     cluster.wait_for("node 3 to be back", |cluster| {
         cluster.node(NodeId(1)).broker.node().view(|view| view.is_alive(NodeId(3)))
     });
-    assert_eq!(broker_ids(&cluster.call(NodeId(1), VERSION, &all())), [1, 2, 3]);
+    assert_eq!(broker_ids(&cluster.call(NodeId(1), VERSION, &all_topics_request())), [1, 2, 3]);
 }
 
 #[test]
-fn a_node_that_is_cut_off_names_the_others_and_claims_nothing() {
+fn isolated_node_lists_the_other_brokers_and_returns_no_topic_metadata() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     cluster.isolate(NodeId(2));
     cluster.wait_for("node 2 to be missed", |cluster| {
         cluster.node(NodeId(1)).broker.node().view(|view| !view.is_alive(NodeId(2)))
     });
-    let response = cluster.call(NodeId(2), VERSION, &named(&["t", "absent"], true));
+    let response = cluster.call(NodeId(2), VERSION, &topics_request(&["t", "absent"], true));
     assert_eq!(broker_ids(&response), [1, 3]);
     assert_eq!(response.controller_id, -1);
     for topic in &response.topics {
         assert_eq!(topic.error_code, ErrorCode::LEADER_NOT_AVAILABLE, "neither present nor absent is known");
         assert!(topic.partitions.is_empty());
     }
-    let everything = cluster.start_request(NodeId(2), false, VERSION, &all());
+    let everything = cluster.start_request(NodeId(2), false, VERSION, &all_topics_request());
     assert!(matches!(cluster.run(everything), Err(CloseReason::CannotRespond(_))));
     let described = cluster.call(NodeId(2), 1, &DescribeClusterRequest::default());
     assert_eq!(described.error_code, ErrorCode::LEADER_NOT_AVAILABLE);
     assert_eq!(described.brokers.iter().map(|broker| broker.broker_id).collect::<Vec<_>>(), [1, 3]);
 
-    assert_eq!(broker_ids(&cluster.call(NodeId(1), VERSION, &all())), [1, 3], "the others have dropped it");
-    cluster.recover();
+    assert_eq!(
+        broker_ids(&cluster.call(NodeId(1), VERSION, &all_topics_request())),
+        [1, 3],
+        "the others have dropped it"
+    );
+    cluster.heal_links();
     cluster.wait_for("node 2 to be back", |cluster| {
         cluster.node(NodeId(1)).broker.node().view(|view| view.is_alive(NodeId(2)))
     });
-    assert_eq!(broker_ids(&cluster.call(NodeId(2), VERSION, &all())), [1, 2, 3]);
+    assert_eq!(broker_ids(&cluster.call(NodeId(2), VERSION, &all_topics_request())), [1, 2, 3]);
 }
 
 #[test]
-fn the_pinned_address_shows_one_node_that_leads_what_it_holds() {
+fn pinned_address_lists_only_its_node_as_leader_of_every_local_replica() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 3, &[]);
     create_on_node_one(&mut cluster, "alone");
     for node in 1..=3 {
-        let response = pinned(&mut cluster, NodeId(node), &named(&["t", "alone"], false));
+        let response = call_pinned(&mut cluster, NodeId(node), &topics_request(&["t", "alone"], false));
         assert_eq!(broker_ids(&response), [node]);
         assert_eq!(response.brokers[0].port, PINNED_PORT + node);
         assert_eq!(response.controller_id, node);
@@ -304,24 +320,24 @@ fn the_pinned_address_shows_one_node_that_leads_what_it_holds() {
 }
 
 #[test]
-fn operations_are_listed_only_when_asked_for() {
+fn authorized_operations_are_returned_only_when_requested() {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("t", 1, &[]);
-    let without_operations = cluster.call(NodeId(1), 8, &named(&["t"], false));
+    let without_operations = cluster.call(NodeId(1), 8, &topics_request(&["t"], false));
     assert_eq!(without_operations.cluster_authorized_operations, i32::MIN);
-    assert_eq!(only(without_operations).topic_authorized_operations, i32::MIN);
+    assert_eq!(single_topic(without_operations).topic_authorized_operations, i32::MIN);
     let request = MetadataRequest {
         include_cluster_authorized_operations: true,
         include_topic_authorized_operations: true,
-        ..named(&["t"], false)
+        ..topics_request(&["t"], false)
     };
     let with_operations = cluster.call(NodeId(1), 8, &request);
     assert!(with_operations.cluster_authorized_operations > 0);
-    assert!(only(with_operations).topic_authorized_operations > 0);
+    assert!(single_topic(with_operations).topic_authorized_operations > 0);
 }
 
 #[test]
-fn describe_cluster_serves_brokers_and_refuses_other_endpoints() {
+fn describe_cluster_serves_brokers_and_rejects_other_endpoint_types() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let described = cluster.call(NodeId(2), 0, &DescribeClusterRequest::default());
     assert_eq!((described.error_code, described.brokers.len()), (ErrorCode::NONE, 3));
@@ -332,7 +348,7 @@ fn describe_cluster_serves_brokers_and_refuses_other_endpoints() {
     assert_eq!(cluster.call(NodeId(2), 1, &kind(3)).error_code, ErrorCode::UNSUPPORTED_ENDPOINT_TYPE);
 }
 
-fn page(names: &[&str], limit: i32, cursor: Option<(&str, i32)>) -> DescribeTopicPartitionsRequest {
+fn page_request(names: &[&str], limit: i32, cursor: Option<(&str, i32)>) -> DescribeTopicPartitionsRequest {
     DescribeTopicPartitionsRequest {
         topics: names.iter().map(|name| TopicRequest { name: (*name).to_owned() }).collect(),
         response_partition_limit: limit,
@@ -342,17 +358,18 @@ fn page(names: &[&str], limit: i32, cursor: Option<(&str, i32)>) -> DescribeTopi
 }
 
 #[test]
-fn topics_are_paged_by_partition_and_every_partition_comes_once() {
+fn pagination_returns_every_partition_exactly_once() {
     let mut cluster = TestCluster::start(1, &Options::default());
     for (name, partitions) in [("c", 2), ("a", 3), ("b", 1)] {
         cluster.create_topic(name, partitions, &[]);
     }
-    let whole = [("a", 0), ("a", 1), ("a", 2), ("b", 0), ("c", 0), ("c", 1)];
+    let expected = [("a", 0), ("a", 1), ("a", 2), ("b", 0), ("c", 0), ("c", 1)];
     for limit in 1..=7 {
         let mut seen: Vec<(String, i32)> = Vec::new();
         let mut cursor: Option<Cursor> = None;
         loop {
-            let request = DescribeTopicPartitionsRequest { cursor: cursor.clone(), ..page(&[], limit, None) };
+            let request =
+                DescribeTopicPartitionsRequest { cursor: cursor.clone(), ..page_request(&[], limit, None) };
             let response = cluster.call(NodeId(1), 0, &request);
             let got: usize = response.topics.iter().map(|topic| topic.partitions.len()).sum();
             assert!(got <= limit as usize && got > 0, "limit {limit}: {got}");
@@ -368,31 +385,31 @@ fn topics_are_paged_by_partition_and_every_partition_comes_once() {
             }
         }
         assert!(
-            seen.iter().map(|(name, index)| (name.as_str(), *index)).eq(whole),
+            seen.iter().map(|(name, index)| (name.as_str(), *index)).eq(expected),
             "limit {limit}: {seen:?}"
         );
     }
 }
 
 #[test]
-fn a_page_goes_on_behind_a_deleted_topic_and_unknown_topics_take_no_room() {
+fn pagination_resumes_after_a_deleted_topic_and_does_not_count_unknown_topics() {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("a", 1, &[]);
     cluster.create_topic("c", 1, &[]);
-    let behind = cluster.call(NodeId(1), 0, &page(&[], 10, Some(("b", 4))));
-    assert_eq!(behind.topics.len(), 1);
-    assert_eq!(behind.topics[0].name.as_deref(), Some("c"));
+    let resumed = cluster.call(NodeId(1), 0, &page_request(&[], 10, Some(("b", 4))));
+    assert_eq!(resumed.topics.len(), 1);
+    assert_eq!(resumed.topics[0].name.as_deref(), Some("c"));
 
-    let mixed = cluster.call(NodeId(1), 0, &page(&["c", "x", "a"], 1, None));
+    let mixed = cluster.call(NodeId(1), 0, &page_request(&["c", "x", "a"], 1, None));
     let got: Vec<_> = mixed.topics.iter().map(|topic| (topic.name.as_deref(), topic.error_code)).collect();
     assert_eq!(got, [(Some("a"), ErrorCode::NONE)]);
     let next = mixed.next_cursor.expect("more to come");
     assert_eq!((next.topic_name.as_str(), next.partition_index), ("c", 0));
-    let rest = cluster.call(NodeId(1), 0, &page(&["c", "x", "a"], 1, Some(("c", 0))));
+    let rest = cluster.call(NodeId(1), 0, &page_request(&["c", "x", "a"], 1, Some(("c", 0))));
     let got: Vec<_> = rest.topics.iter().map(|topic| (topic.name.as_deref(), topic.error_code)).collect();
     assert_eq!(got, [(Some("c"), ErrorCode::NONE), (Some("x"), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)]);
     assert!(rest.next_cursor.is_none());
 
-    let negative = cluster.call(NodeId(1), 0, &page(&["a"], 1, Some(("a", -1))));
+    let negative = cluster.call(NodeId(1), 0, &page_request(&["a"], 1, Some(("a", -1))));
     assert_eq!(negative.topics[0].error_code, ErrorCode::INVALID_REQUEST);
 }

@@ -7,7 +7,7 @@ use chronik_replica::LogTaskKind;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use crate::harness::client::{one, values};
+use crate::harness::client::{single_record, values};
 use crate::harness::{Options, TestCluster};
 
 /// Longer than any election, and than the wait before a replica is replaced.
@@ -25,7 +25,7 @@ fn with_topics(mut cluster: TestCluster) -> (TestCluster, PartitionKey) {
     (cluster, key)
 }
 
-fn send(cluster: &mut TestCluster, count: i64) {
+fn send_values(cluster: &mut TestCluster, count: i64) {
     for number in 0..count {
         cluster.send("t", &format!("value {number}"));
     }
@@ -46,31 +46,31 @@ fn accept_data_loss(disk: &MemDisk) {
 fn await_repair(cluster: &mut TestCluster, node: NodeId, key: PartitionKey, end: i64) {
     cluster.wait_for("the new replica to be in sync", |cluster| {
         let leadership = cluster.node(NodeId(1)).broker.node().view(|view| view.leadership(key).cloned());
-        cluster.node(node).counted()["replicas_replaced"] == 1
-            && leadership.is_some_and(|known| known.isr.len() == 3)
+        cluster.node(node).counter_values()["replicas_replaced"] == 1
+            && leadership.is_some_and(|leadership| leadership.isr.len() == 3)
             && cluster.node(node).host.borrow().view(key).is_ok_and(|view| view.high_watermark.0 == end)
     });
     assert_eq!(values(&cluster.fetch(node, "t", 0, 500))[0], "value 0");
 }
 
 /// Nodes 2 and 3 acknowledge records that node 1 lacks. Node 3 then loses files while node 2 is down.
-fn loses_nothing(delete: impl FnOnce(&MemDisk, PartitionKey)) {
-    loses_nothing_in(cluster(3), delete);
+fn assert_no_data_loss(delete: impl FnOnce(&MemDisk, PartitionKey)) {
+    assert_no_data_loss_in(cluster(3), delete);
 }
 
-fn loses_nothing_in(
+fn assert_no_data_loss_in(
     (mut cluster, key): (TestCluster, PartitionKey),
     delete: impl FnOnce(&MemDisk, PartitionKey),
 ) {
-    let (behind, leader, victim) = (NodeId(1), NodeId(2), NodeId(3));
-    cluster.cut(leader, behind);
-    send(&mut cluster, 10);
+    let (lagging, leader, victim) = (NodeId(1), NodeId(2), NodeId(3));
+    cluster.cut_link(leader, lagging);
+    send_values(&mut cluster, 10);
     cluster.kill(victim);
     cluster.kill(leader);
-    delete(cluster.disk_of_dead(victim), key);
-    cluster.recover();
+    delete(cluster.stopped_disk(victim), key);
+    cluster.heal_links();
     cluster.restart(victim);
-    cluster.pass_ms(LONG_MS);
+    cluster.advance_ms(LONG_MS);
     assert_eq!(cluster.leader(key), None, "a replica without the records leads");
     assert_eq!(cluster.fetch(victim, "t", 0, 100).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
     cluster.restart(leader);
@@ -79,7 +79,7 @@ fn loses_nothing_in(
 
 #[test]
 fn a_replica_without_its_directory_does_not_vote_and_is_replaced() {
-    loses_nothing(|disk, key| disk.remove_dir(&directory(key)).expect("removed"));
+    assert_no_data_loss(|disk, key| disk.remove_dir(&directory(key)).expect("removed"));
 }
 
 #[test]
@@ -89,7 +89,9 @@ fn a_missing_directory_is_detected_at_level_1_and_after_the_level_is_raised() {
         if raises_level {
             cluster.raise_level(NodeId(1)).expect("the level rises");
         }
-        loses_nothing_in((cluster, key), |disk, key| disk.remove_dir(&directory(key)).expect("removed"));
+        assert_no_data_loss_in((cluster, key), |disk, key| {
+            disk.remove_dir(&directory(key)).expect("removed")
+        });
     }
 }
 
@@ -101,13 +103,16 @@ fn remove_and_unregister(disk: &MemDisk, key: PartitionKey) {
 }
 
 #[test]
-fn a_replica_that_release_0_1_created_after_a_rollback_is_missed_after_the_next_upgrade() {
-    loses_nothing_in(with_topics(TestCluster::start_at_level_1(3, &Options::default())), |disk, key| {
-        remove_and_unregister(disk, key);
-        // Release 0.1 truncates the state file after its second slot.
-        let state = disk.open(&directory(PartitionKey::META), "state").expect("a state file");
-        state.truncate(512 + 72).expect("truncated");
-    });
+fn loss_of_a_replica_created_after_a_downgrade_is_detected_on_the_next_upgrade() {
+    assert_no_data_loss_in(
+        with_topics(TestCluster::start_at_level_1(3, &Options::default())),
+        |disk, key| {
+            remove_and_unregister(disk, key);
+            // Release 0.1 truncates the state file after its second slot.
+            let state = disk.open(&directory(PartitionKey::META), "state").expect("a state file");
+            state.truncate(512 + 72).expect("truncated");
+        },
+    );
 }
 
 #[test]
@@ -117,12 +122,12 @@ fn at_level_1_a_replica_that_was_never_created_is_not_reported_as_lost() {
         let (mut cluster, key) = with_topics(TestCluster::start_at_level_1(nodes, &Options::default()));
         let node = NodeId(nodes);
         cluster.kill(node);
-        remove_and_unregister(cluster.disk_of_dead(node), key);
+        remove_and_unregister(cluster.stopped_disk(node), key);
         if is_first_upgrade {
-            cluster.disk_of_dead(node).remove("node", "replicas").expect("removed");
+            cluster.stopped_disk(node).remove("node", "replicas").expect("removed");
         }
         cluster.restart(node);
-        cluster.pass_ms(LONG_MS);
+        cluster.advance_ms(LONG_MS);
         assert!(
             cluster.node(node).host.borrow().replica(key).is_some_and(|new| new.member().generation == 0)
         );
@@ -132,18 +137,18 @@ fn at_level_1_a_replica_that_was_never_created_is_not_reported_as_lost() {
 
 #[test]
 fn a_replica_without_its_last_segment_does_not_vote_and_is_replaced() {
-    loses_nothing(|disk, key| {
+    assert_no_data_loss(|disk, key| {
         disk.remove(&directory(key), &segments(disk, key).pop().expect("a segment")).expect("removed");
     });
 }
 
 #[test]
 fn a_missing_or_corrupt_registry_does_not_hide_a_missing_replica() {
-    loses_nothing(|disk, key| {
+    assert_no_data_loss(|disk, key| {
         disk.remove_dir(&directory(key)).expect("removed");
         disk.remove("node", "replicas").expect("removed");
     });
-    loses_nothing(|disk, key| {
+    assert_no_data_loss(|disk, key| {
         disk.remove_dir(&directory(key)).expect("removed");
         assert!(disk.flip_bit("node", "replicas", 40, 0));
     });
@@ -153,13 +158,13 @@ fn a_missing_or_corrupt_registry_does_not_hide_a_missing_replica() {
 fn a_node_without_a_registry_keeps_its_replicas() {
     let (mut cluster, key) = cluster(3);
     let node = NodeId(3);
-    send(&mut cluster, 3);
+    send_values(&mut cluster, 3);
     cluster.kill(node);
-    cluster.disk_of_dead(node).remove("node", "replicas").expect("removed");
+    cluster.stopped_disk(node).remove("node", "replicas").expect("removed");
     cluster.restart(node);
     cluster.create_topic("new", 1, &[]);
-    cluster.pass_ms(LONG_MS);
-    assert_eq!(cluster.node(node).counted()["replicas_replaced"], 0);
+    cluster.advance_ms(LONG_MS);
+    assert_eq!(cluster.node(node).counter_values()["replicas_replaced"], 0);
     assert!(cluster.node(node).host.borrow().view(key).is_ok());
 }
 
@@ -178,7 +183,7 @@ fn a_node_without_its_identity_or_metadata_does_not_start_and_deletes_nothing() 
     {
         let ((mut cluster, key), node) = (cluster(nodes), NodeId(nodes));
         cluster.kill(node);
-        let disk = cluster.disk_of_dead(node).clone();
+        let disk = cluster.stopped_disk(node).clone();
         accept_data_loss(&disk);
         directories.iter().for_each(|dir| disk.remove_dir(dir).expect("removed"));
         files.iter().for_each(|name| disk.remove("node", name).expect("removed"));
@@ -195,18 +200,18 @@ fn with_fewer_than_three_replicas_the_operator_can_accept_the_loss() {
     // A single node loses the records. With two replicas, the other one has all that was committed.
     for (nodes, end) in [(1, 0), (2, 10)] {
         let ((mut cluster, key), node) = (cluster(nodes), NodeId(nodes));
-        send(&mut cluster, 10);
+        send_values(&mut cluster, 10);
         cluster.kill(node);
-        cluster.disk_of_dead(node).remove_dir(&directory(key)).expect("removed");
+        cluster.stopped_disk(node).remove_dir(&directory(key)).expect("removed");
         cluster.restart(node);
-        cluster.pass_ms(LONG_MS);
+        cluster.advance_ms(LONG_MS);
         assert_eq!(cluster.fetch(node, "t", 0, 100).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
         cluster.kill(node);
-        accept_data_loss(cluster.disk_of_dead(node));
+        accept_data_loss(cluster.stopped_disk(node));
         cluster.restart(node);
-        cluster.pass_ms(LONG_MS);
+        cluster.advance_ms(LONG_MS);
         let leader = cluster.leader(key).expect("a leader");
-        assert_eq!(cluster.produce(leader, "t", one("next")).base_offset, end);
+        assert_eq!(cluster.produce(leader, "t", single_record("next")).base_offset, end);
         assert_eq!(cluster.fetch(node, "t", end, 500).high_watermark, end + 1);
         assert!(
             !cluster.node(node).disk.list("node").expect("files").contains(&"accept-data-loss".to_owned())
@@ -215,8 +220,8 @@ fn with_fewer_than_three_replicas_the_operator_can_accept_the_loss() {
 }
 
 #[test]
-fn an_empty_file_accepts_no_loss_that_the_cluster_can_repair() {
-    loses_nothing(|disk, key| {
+fn empty_accept_data_loss_file_does_not_apply_to_a_repairable_replica() {
+    assert_no_data_loss(|disk, key| {
         disk.remove_dir(&directory(key)).expect("removed");
         accept_data_loss(disk);
     });
@@ -227,7 +232,7 @@ fn the_metadata_of_three_nodes_is_salvaged_only_if_all_losses_are_accepted() {
     for nodes in [1, 3] {
         let ((mut cluster, _), node) = (cluster(nodes), NodeId(nodes));
         cluster.kill(node);
-        let disk = cluster.disk_of_dead(node).clone();
+        let disk = cluster.stopped_disk(node).clone();
         disk.remove(&directory(PartitionKey::META), "state").expect("removed");
         accept_data_loss(&disk);
         if nodes == 3 {
@@ -250,15 +255,15 @@ fn restart_and_elect(cluster: &mut TestCluster, key: PartitionKey) -> NodeId {
         cluster.kill(node);
         cluster.restart(node);
     }
-    cluster.pass_ms(LONG_MS);
+    cluster.advance_ms(LONG_MS);
     cluster.leader(key).expect("a leader")
 }
 
 #[test]
-fn a_leader_that_misses_a_segment_while_it_feeds_a_follower_is_replaced() {
+fn leader_that_finds_a_segment_missing_during_replication_is_replaced() {
     let (mut cluster, key) = cluster(3);
     cluster.kill(NodeId(3));
-    send(&mut cluster, 30);
+    send_values(&mut cluster, 30);
     let leader = restart_and_elect(&mut cluster, key);
     let disk = &cluster.node(leader).disk;
     disk.remove(&directory(key), &segments(disk, key)[1]).expect("removed");
@@ -267,10 +272,10 @@ fn a_leader_that_misses_a_segment_while_it_feeds_a_follower_is_replaced() {
 }
 
 #[test]
-fn a_replica_whose_segment_a_fetch_or_a_timestamp_search_misses_is_replaced() {
+fn replica_is_replaced_when_a_fetch_or_timestamp_lookup_finds_a_segment_missing() {
     for by_timestamp in [false, true] {
         let (mut cluster, key) = cluster(3);
-        send(&mut cluster, 30);
+        send_values(&mut cluster, 30);
         let id = restart_and_elect(&mut cluster, key);
         let disk = &cluster.node(id).disk;
         disk.remove(&directory(key), &segments(disk, key)[0]).expect("removed");

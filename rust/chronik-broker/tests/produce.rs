@@ -1,6 +1,6 @@
 //! Produces: acknowledged means committed, repeated means once, refused means nothing appended.
 
-use crate::harness::client::{PRODUCE_VERSION, one, produce_request, values};
+use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record, values};
 use crate::harness::{Options, TestCluster, connection};
 use chronik_broker::{Broker, CloseReason, RequestClass};
 use chronik_wire::batch::BatchBuilder;
@@ -16,13 +16,13 @@ fn cluster(configs: &[(&str, &str)]) -> (TestCluster, NodeId, NodeId) {
 }
 
 fn idempotent_batch(sequence: i32, value: &str) -> BatchBuilder {
-    one(value).producer(9_000, 0, sequence)
+    single_record(value).producer(9_000, 0, sequence)
 }
 
 #[test]
-fn a_follower_refuses_and_names_the_leader() {
+fn follower_rejects_produce_and_returns_the_current_leader() {
     let (mut cluster, leader, follower) = cluster(&[]);
-    let request = produce_request("t", 0, one("v"), -1, 1_000);
+    let request = produce_request("t", 0, single_record("v"), -1, 1_000);
     let response = cluster.call(follower, 10, &request);
     let result = &response.responses[0].partition_responses[0];
     assert_eq!(result.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -31,10 +31,14 @@ fn a_follower_refuses_and_names_the_leader() {
 }
 
 #[test]
-fn on_the_pinned_address_a_produce_is_carried_to_the_leader() {
+fn pinned_address_forwards_produce_to_the_leader() {
     let (mut cluster, leader, follower) = cluster(&[]);
-    let pending =
-        cluster.start_request(follower, true, PRODUCE_VERSION, &produce_request("t", 0, one("v"), -1, 1_000));
+    let pending = cluster.start_request(
+        follower,
+        true,
+        PRODUCE_VERSION,
+        &produce_request("t", 0, single_record("v"), -1, 1_000),
+    );
     let response = cluster.run(pending).expect("open").expect("answered");
     let result = &response.responses[0].partition_responses[0];
     assert_eq!((result.error_code, result.base_offset), (ErrorCode::NONE, 0), "{result:?}");
@@ -47,7 +51,7 @@ fn on_the_pinned_address_a_produce_is_carried_to_the_leader() {
 }
 
 #[test]
-fn a_repeated_idempotent_batch_is_answered_with_its_first_offset() {
+fn duplicate_idempotent_batch_returns_its_original_offset() {
     let (mut cluster, leader, _) = cluster(&[]);
     for sequence in 0..5 {
         assert_eq!(
@@ -65,19 +69,20 @@ fn a_repeated_idempotent_batch_is_answered_with_its_first_offset() {
 }
 
 #[test]
-fn what_is_malformed_or_too_large_is_refused_and_nothing_is_appended() {
+fn malformed_or_oversized_batches_are_rejected_and_not_appended() {
     let (mut cluster, leader, _) = cluster(&[("max.message.bytes", "200")]);
-    let large = cluster.produce(leader, "t", one(&"x".repeat(300)));
+    let large = cluster.produce(leader, "t", single_record(&"x".repeat(300)));
     assert_eq!(large.error_code, ErrorCode::MESSAGE_TOO_LARGE);
-    let mut corrupt = produce_request("t", 0, one("v"), -1, 1_000);
+    let mut corrupt = produce_request("t", 0, single_record("v"), -1, 1_000);
     let records = corrupt.topic_data[0].partition_data[0].records.take().expect("records");
     let mut bytes = records.to_vec();
     *bytes.last_mut().expect("bytes") ^= 1;
     corrupt.topic_data[0].partition_data[0].records = Some(bytes.into());
     let response = cluster.call(leader, PRODUCE_VERSION, &corrupt);
     assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::CORRUPT_MESSAGE);
-    let two = [one("a").build().expect("builds"), one("b").build().expect("builds")].concat();
-    let mut request = produce_request("t", 0, one("v"), -1, 1_000);
+    let two =
+        [single_record("a").build().expect("builds"), single_record("b").build().expect("builds")].concat();
+    let mut request = produce_request("t", 0, single_record("v"), -1, 1_000);
     request.topic_data[0].partition_data[0].records = Some(two.into());
     let response = cluster.call(leader, PRODUCE_VERSION, &request);
     assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::INVALID_RECORD);
@@ -88,47 +93,55 @@ fn what_is_malformed_or_too_large_is_refused_and_nothing_is_appended() {
 fn without_a_quorum_nothing_is_acknowledged() {
     let (mut cluster, leader, _) = cluster(&[]);
     cluster.isolate(leader);
-    let result = cluster.produce(leader, "t", one("v"));
+    let result = cluster.produce(leader, "t", single_record("v"));
     assert_eq!(result.error_code, ErrorCode::REQUEST_TIMED_OUT, "appended, fate open");
 }
 
 #[test]
-fn too_few_members_in_sync_refuse_before_the_append() {
+fn produce_is_rejected_before_the_append_once_the_isr_is_too_small() {
     let mut options = Options::default();
     options.config.insert("replica.lag.time.max.ms".to_owned(), "500".to_owned());
     let mut cluster = TestCluster::start(3, &options);
     cluster.create_topic("t", 1, &[("min.insync.replicas", "3")]);
     let leader = cluster.leader(cluster.key("t", 0)).expect("a leader");
     let follower = *cluster.nodes.keys().find(|node| **node != leader).expect("a follower");
-    assert_eq!(cluster.produce(leader, "t", one("v")).error_code, ErrorCode::NONE);
+    assert_eq!(cluster.produce(leader, "t", single_record("v")).error_code, ErrorCode::NONE);
     cluster.freeze(follower);
-    let after = cluster.produce(leader, "t", one("v"));
+    let after = cluster.produce(leader, "t", single_record("v"));
     assert_eq!(after.error_code, ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND, "committed, on too few");
-    cluster.pass_ms(1_000);
-    let before = cluster.produce(leader, "t", one("v"));
+    cluster.advance_ms(1_000);
+    let before = cluster.produce(leader, "t", single_record("v"));
     assert_eq!(before.error_code, ErrorCode::NOT_ENOUGH_REPLICAS);
     assert_eq!(cluster.fetch(leader, "t", 0, 0).high_watermark, 2, "the refused one was not appended");
 }
 
 #[test]
-fn acks_0_gets_no_answer_and_its_failure_closes() {
+fn acks_0_gets_no_response_and_a_failure_closes_the_connection() {
     let (mut cluster, leader, follower) = cluster(&[]);
-    let pending =
-        cluster.start_request(leader, false, PRODUCE_VERSION, &produce_request("t", 0, one("v"), 0, 1_000));
+    let pending = cluster.start_request(
+        leader,
+        false,
+        PRODUCE_VERSION,
+        &produce_request("t", 0, single_record("v"), 0, 1_000),
+    );
     assert_eq!(cluster.run(pending), Ok(None));
-    let pending =
-        cluster.start_request(follower, false, PRODUCE_VERSION, &produce_request("t", 0, one("v"), 0, 1_000));
+    let pending = cluster.start_request(
+        follower,
+        false,
+        PRODUCE_VERSION,
+        &produce_request("t", 0, single_record("v"), 0, 1_000),
+    );
     let error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER.0;
     assert_eq!(cluster.run(pending), Err(CloseReason::UnacknowledgedProduceFailed(error_code)));
 }
 
 #[test]
-fn every_codec_comes_back_byte_for_byte() {
+fn batches_of_every_codec_are_fetched_byte_for_byte() {
     let (mut cluster, leader, follower) = cluster(&[]);
     for compression in chronik_wire::batch::Compression::ALL {
-        let batch = one("compressed").compression(compression);
+        let batch = single_record("compressed").compression(compression);
         let sent = batch.build().expect("builds");
-        let mut request = produce_request("t", 0, one("v"), -1, 1_000);
+        let mut request = produce_request("t", 0, single_record("v"), -1, 1_000);
         request.topic_data[0].partition_data[0].records = Some(sent.clone());
         let response = cluster.call(leader, PRODUCE_VERSION, &request);
         let offset = response.responses[0].partition_responses[0].base_offset;
@@ -167,7 +180,7 @@ fn a_produce_appends_before_its_first_suspension() {
 }
 
 #[test]
-fn a_produce_that_waits_for_its_topic_to_be_known_is_not_overtaken() {
+fn produce_waiting_for_topic_metadata_is_not_overtaken() {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("t", 1, &[]);
     let (node, key) = (NodeId(1), cluster.key("t", 0));
@@ -204,14 +217,11 @@ fn the_scenarios_above_kill_their_bugs() {
     use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
-    assert_mutant_killed(
-        Mutant::ProducesOvertake,
-        a_produce_that_waits_for_its_topic_to_be_known_is_not_overtaken,
-    );
+    assert_mutant_killed(Mutant::ProducesOvertake, produce_waiting_for_topic_metadata_is_not_overtaken);
 }
 
 #[test]
-fn only_produce_is_of_the_class_that_may_be_pipelined() {
+fn only_produce_requests_are_classified_as_pipelinable() {
     assert_eq!(Broker::request_class(&bytes::Bytes::from_static(&[0, 0, 0, 9])), RequestClass::Produce);
     assert_eq!(Broker::request_class(&bytes::Bytes::from_static(&[0, 1, 0, 9])), RequestClass::Ordered);
     assert_eq!(Broker::request_class(&bytes::Bytes::from_static(&[0])), RequestClass::Ordered);

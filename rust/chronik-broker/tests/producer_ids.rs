@@ -10,7 +10,7 @@ use chronik_wire::messages::init_producer_id::InitProducerIdRequest;
 use chronik_wire::types::NodeId;
 
 #[test]
-fn ids_of_all_nodes_are_different_and_most_cost_no_call() {
+fn producer_ids_are_unique_across_nodes_and_allocated_in_blocks() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let calls = |cluster: &TestCluster| -> u64 {
         cluster.nodes.values().map(|node| node.counters.controller_calls.load(Ordering::Relaxed)).sum()
@@ -28,7 +28,7 @@ fn ids_of_all_nodes_are_different_and_most_cost_no_call() {
 }
 
 #[test]
-fn a_used_up_block_is_followed_by_the_next_and_fetched_once_for_all() {
+fn concurrent_requests_share_the_allocation_of_each_id_block() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let node = NodeId(2);
     let pending = (0..1_500)
@@ -42,7 +42,7 @@ fn a_used_up_block_is_followed_by_the_next_and_fetched_once_for_all() {
 }
 
 #[test]
-fn a_known_producer_gets_a_new_id() {
+fn reinitialized_idempotent_producer_gets_a_new_id() {
     let mut cluster = TestCluster::start(1, &Options::default());
     let first = cluster.call(NodeId(1), 4, &InitProducerIdRequest::default()).producer_id;
     let again = InitProducerIdRequest { producer_id: first, producer_epoch: 0, ..Default::default() };
@@ -52,19 +52,19 @@ fn a_known_producer_gets_a_new_id() {
 }
 
 #[test]
-fn a_transactional_id_is_sent_to_look_for_its_coordinator_first() {
+fn transactional_init_before_find_coordinator_gets_coordinator_not_available() {
     let mut cluster = TestCluster::start(1, &Options::default());
-    let with =
+    let request_for =
         |id: &str| InitProducerIdRequest { transactional_id: Some(id.to_owned()), ..Default::default() };
     for version in 0..=5 {
-        let rejected = cluster.call(NodeId(1), version, &with("tx"));
+        let rejected = cluster.call(NodeId(1), version, &request_for("tx"));
         assert_eq!((rejected.error_code, rejected.producer_id), (ErrorCode::COORDINATOR_NOT_AVAILABLE, -1));
-        assert_eq!(cluster.call(NodeId(1), version, &with("")).error_code, ErrorCode::INVALID_REQUEST);
+        assert_eq!(cluster.call(NodeId(1), version, &request_for("")).error_code, ErrorCode::INVALID_REQUEST);
     }
 }
 
 #[test]
-fn without_a_majority_a_producer_is_told_to_try_again() {
+fn without_a_majority_init_producer_id_returns_a_retriable_error() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.isolate(NodeId(1));
     let started_ms = cluster.now_ms();
@@ -81,27 +81,27 @@ fn every_version_finds_the_coordinators_of_groups_transactions_and_share_partiti
     for (version, key_type) in
         (0..=6).flat_map(|version| [GROUP, TRANSACTION, SHARE].map(|kind| (version, kind)))
     {
-        let several = version >= 4;
+        let is_batched = version >= 4;
         // A share-partition has a name of three parts.
         let keys = if key_type == SHARE { SHARE_PARTITIONS } else { ["g", "h"] }.map(str::to_owned);
         let request = FindCoordinatorRequest {
-            key: if several { String::new() } else { keys[0].clone() },
+            key: if is_batched { String::new() } else { keys[0].clone() },
             // Version 0 knows groups only.
             key_type: if version == 0 { GROUP } else { key_type },
-            coordinator_keys: if several { keys.to_vec() } else { Vec::new() },
+            coordinator_keys: if is_batched { keys.to_vec() } else { Vec::new() },
         };
         let response = cluster.call(NodeId(1), version, &request);
         let mut found: Vec<_> =
             response.coordinators.iter().map(|found| (found.error_code, found.node_id)).collect();
-        if !several {
+        if !is_batched {
             found.push((response.error_code, response.node_id));
         }
-        let expected = vec![(ErrorCode::NONE, 1); if several { 2 } else { 1 }];
+        let expected = vec![(ErrorCode::NONE, 1); if is_batched { 2 } else { 1 }];
         assert_eq!(found, expected, "v{version}, kind {key_type}");
     }
     for (key, key_type) in [("g", 9), ("g", SHARE), ("g:t:0", SHARE)] {
-        let odd = FindCoordinatorRequest { key: key.to_owned(), key_type, ..Default::default() };
-        let rejected = cluster.call(NodeId(1), 3, &odd);
+        let invalid = FindCoordinatorRequest { key: key.to_owned(), key_type, ..Default::default() };
+        let rejected = cluster.call(NodeId(1), 3, &invalid);
         assert_eq!(
             (rejected.error_code, rejected.node_id),
             (ErrorCode::INVALID_REQUEST, -1),

@@ -1,7 +1,7 @@
 //! Ten thousand times: an acknowledged produce, then at once Fetch and ListOffsets at each replica, while leadership
 //! moves, links are cut one way and nodes freeze. Never a stale end, never a false empty; an honest error is allowed.
 
-use crate::harness::client::{PRODUCE_VERSION, one, produce_request, values};
+use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record, values};
 use crate::harness::{Options, TestCluster};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
@@ -17,7 +17,7 @@ struct RunStats {
     served: [u64; 3],
     rejected: u64,
     stale: Vec<String>,
-    leaders: u64,
+    leader_bits: u64,
 }
 
 struct Random(u64);
@@ -29,15 +29,20 @@ impl Random {
     }
 }
 
-/// One step of disorder: about one in `calm` rounds changes something.
-fn disturb(cluster: &mut TestCluster, random: &mut Random, key: PartitionKey, calm: u64) {
-    if random.below(calm) != 0 {
+/// One step of disorder: about one in `rounds_per_change` rounds changes something.
+fn maybe_change_faults(
+    cluster: &mut TestCluster,
+    random: &mut Random,
+    key: PartitionKey,
+    rounds_per_change: u64,
+) {
+    if random.below(rounds_per_change) != 0 {
         return;
     }
     let node = NODES[random.below(3) as usize];
     let other = NODES[random.below(3) as usize];
     match random.below(5) {
-        0 if node != other => cluster.cut(node, other),
+        0 if node != other => cluster.cut_link(node, other),
         1 => {
             for frozen in NODES {
                 cluster.thaw(frozen);
@@ -51,7 +56,7 @@ fn disturb(cluster: &mut TestCluster, random: &mut Random, key: PartitionKey, ca
             }
         }
         _ => {
-            cluster.recover();
+            cluster.heal_links();
             for frozen in NODES {
                 cluster.thaw(frozen);
             }
@@ -63,7 +68,7 @@ fn disturb(cluster: &mut TestCluster, random: &mut Random, key: PartitionKey, ca
 fn send_acknowledged(cluster: &mut TestCluster, key: PartitionKey, value: &str, stats: &mut RunStats) -> i64 {
     for attempt in 0..PRODUCE_ATTEMPTS_MAX {
         if attempt == 6 {
-            cluster.recover();
+            cluster.heal_links();
             for node in NODES {
                 cluster.thaw(node);
             }
@@ -73,23 +78,23 @@ fn send_acknowledged(cluster: &mut TestCluster, key: PartitionKey, value: &str, 
             .filter(|node| !cluster.is_frozen(*node))
             .find(|node| cluster.node(*node).host.borrow().view(key).is_ok_and(|view| view.confirmed));
         let Some(leader) = leader else {
-            cluster.pass_ms(50);
+            cluster.advance_ms(50);
             continue;
         };
         let pending = cluster.start_request(
             leader,
             false,
             PRODUCE_VERSION,
-            &produce_request("t", 0, one(value), -1, 300),
+            &produce_request("t", 0, single_record(value), -1, 300),
         );
-        if let Some(Ok(Some(response))) = cluster.run_while_thawed(leader, pending) {
+        if let Some(Ok(Some(response))) = cluster.run_unless_frozen(leader, pending) {
             let result = &response.responses[0].partition_responses[0];
             if result.error_code == ErrorCode::NONE {
-                stats.leaders |= 1 << leader.0;
+                stats.leader_bits |= 1 << leader.0;
                 return result.base_offset;
             }
         }
-        cluster.pass_ms(20);
+        cluster.advance_ms(20);
     }
     panic!(
         "{value:?} was not acknowledged in {PRODUCE_ATTEMPTS_MAX} attempts, although all faults were healed"
@@ -119,14 +124,14 @@ fn read_everywhere(cluster: &mut TestCluster, offset: i64, value: &str, stats: &
     }
 }
 
-fn run(seed: u64, rounds: usize, calm: u64, options: &Options) -> RunStats {
+fn run(seed: u64, rounds: usize, rounds_per_change: u64, options: &Options) -> RunStats {
     let mut cluster = TestCluster::start(3, options);
     cluster.create_topic("t", 1, &[]);
     let key = cluster.key("t", 0);
     let mut random = Random(seed);
     let mut stats = RunStats::default();
     for round in 0..rounds {
-        disturb(&mut cluster, &mut random, key, calm);
+        maybe_change_faults(&mut cluster, &mut random, key, rounds_per_change);
         let value = format!("v{round}");
         let offset = send_acknowledged(&mut cluster, key, &value, &mut stats);
         read_everywhere(&mut cluster, offset, &value, &mut stats);
@@ -144,27 +149,27 @@ fn assert_served_without_faults(rounds: usize) {
 }
 
 fn assert_never_stale_under_faults(seeds: u64) {
-    let one_life = |seed| {
+    let run_seed = |seed| {
         let stats = run(seed, 1_250, 5, &Options::default());
         assert_eq!(stats.stale, Vec::<String>::new(), "seed {seed}");
         assert!(stats.served.iter().all(|served| *served > 100), "every replica has served: {stats:?}");
-        assert!(stats.rejected > 0 && stats.leaders.count_ones() > 1, "the disorder was felt: {stats:?}");
+        assert!(stats.rejected > 0 && stats.leader_bits.count_ones() > 1, "the disorder was felt: {stats:?}");
     };
     std::thread::scope(|threads| {
         for seed in 0..seeds {
-            threads.spawn(move || one_life(seed));
+            threads.spawn(move || run_seed(seed));
         }
     });
 }
 
 #[test]
-fn every_replica_returns_what_was_just_acknowledged() {
+fn every_replica_returns_the_latest_acknowledged_record() {
     assert_served_without_faults(500);
 }
 
 #[test]
 #[ignore = "long; `make test-all` runs it"]
-fn ten_thousand_times_every_replica_returns_what_was_just_acknowledged() {
+fn every_replica_returns_the_latest_acknowledged_record_in_10_000_rounds() {
     assert_served_without_faults(10_000);
 }
 
@@ -175,12 +180,12 @@ fn under_faults_a_read_is_current_or_fails() {
 
 #[test]
 #[ignore = "long; `make test-all` runs it"]
-fn ten_thousand_times_under_faults_a_read_is_current_or_fails() {
+fn under_faults_a_read_is_current_or_fails_in_10_000_rounds() {
     assert_never_stale_under_faults(8);
 }
 
 #[test]
-fn without_the_gate_the_same_disorder_shows_stale_reads() {
+fn without_the_read_gate_the_same_faults_cause_stale_reads() {
     let options = Options { gate_off: true, ..Options::default() };
     let caught = (0..8).filter(|seed| !run(*seed, 1_250, 5, &options).stale.is_empty()).count();
     assert_eq!(caught, 8, "every seed notices that the gate is off");

@@ -24,7 +24,7 @@ fn assignment(cluster: &TestCluster) -> Assignment {
 }
 
 /// Four nodes, the fourth of which joined later, and topic "t" with some records on the first three.
-fn four() -> TestCluster {
+fn four_node_cluster() -> TestCluster {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     for value in 0..5 {
@@ -34,7 +34,7 @@ fn four() -> TestCluster {
     cluster
 }
 
-fn alter(cluster: &mut TestCluster, topic: &str, replicas: Option<&[i32]>) -> ErrorCode {
+fn reassign(cluster: &mut TestCluster, topic: &str, replicas: Option<&[i32]>) -> ErrorCode {
     let partition = ReassignablePartition { partition_index: 0, replicas: replicas.map(<[i32]>::to_vec) };
     let topic = ReassignableTopic { name: topic.to_owned(), partitions: vec![partition] };
     let request = AlterPartitionReassignmentsRequest {
@@ -47,7 +47,7 @@ fn alter(cluster: &mut TestCluster, topic: &str, replicas: Option<&[i32]>) -> Er
 }
 
 /// Replicas, adding and removing of what is being moved, as node `at` says.
-fn moving(cluster: &mut TestCluster, at: i32) -> Vec<(Vec<i32>, Vec<i32>, Vec<i32>)> {
+fn list_reassignments(cluster: &mut TestCluster, at: i32) -> Vec<(Vec<i32>, Vec<i32>, Vec<i32>)> {
     let request = ListPartitionReassignmentsRequest::default();
     let response = cluster.call(NodeId(at), 0, &request);
     assert_eq!(response.error_code, ErrorCode::NONE);
@@ -55,7 +55,7 @@ fn moving(cluster: &mut TestCluster, at: i32) -> Vec<(Vec<i32>, Vec<i32>, Vec<i3
     partitions.map(|p| (p.replicas, p.adding_replicas, p.removing_replicas)).collect()
 }
 
-fn arrives(cluster: &mut TestCluster) {
+fn await_reassignment(cluster: &mut TestCluster) {
     cluster.wait_for("the end of the reassignment", |cluster| {
         // A node that is emptied hears of nothing any more once it is.
         let newest = image(cluster, 2);
@@ -66,12 +66,12 @@ fn arrives(cluster: &mut TestCluster) {
     });
 }
 
-fn hosts(cluster: &TestCluster, node: i32, key: PartitionKey) -> bool {
+fn hosts_replica(cluster: &TestCluster, node: i32, key: PartitionKey) -> bool {
     cluster.node(NodeId(node)).host.borrow().replica(key).is_some()
 }
 
 /// The voters of the metadata group as its leader has applied them.
-fn quorum(cluster: &TestCluster) -> Vec<i32> {
+fn metadata_voters(cluster: &TestCluster) -> Vec<i32> {
     let leader = cluster
         .nodes
         .values()
@@ -87,20 +87,20 @@ fn has_vote(cluster: &TestCluster, node: i32) -> bool {
 }
 
 #[test]
-fn a_partition_moves_to_a_node_that_joined_and_clients_see_how() {
-    let mut cluster = four();
+fn partition_moves_to_a_new_node_and_the_reassignment_is_listed() {
+    let mut cluster = four_node_cluster();
     let key = cluster.key("t", 0);
-    assert_eq!(alter(&mut cluster, "t", Some(&[4, 1, 2])), ErrorCode::NONE);
-    let seen = moving(&mut cluster, 1);
+    assert_eq!(reassign(&mut cluster, "t", Some(&[4, 1, 2])), ErrorCode::NONE);
+    let seen = list_reassignments(&mut cluster, 1);
     if !seen.is_empty() {
         assert_eq!(seen, [(vec![4, 1, 2, 3], vec![4], vec![3])]);
     }
-    arrives(&mut cluster);
-    assert!(moving(&mut cluster, 3).is_empty());
+    await_reassignment(&mut cluster);
+    assert!(list_reassignments(&mut cluster, 3).is_empty());
     assert_eq!(assignment(&cluster).replicas, [4, 1, 2].map(NodeId));
-    cluster.wait_for("node 3 to let go of it", |cluster| !hosts(cluster, 3, key));
-    let left = cluster.node(NodeId(3)).host.borrow().directories().expect("the disk works");
-    assert!(left.iter().all(|name| !name.starts_with(&key.topic.to_string())), "{left:?}");
+    cluster.wait_for("node 3 to let go of it", |cluster| !hosts_replica(cluster, 3, key));
+    let remaining = cluster.node(NodeId(3)).host.borrow().directories().expect("the disk works");
+    assert!(remaining.iter().all(|name| !name.starts_with(&key.topic.to_string())), "{remaining:?}");
     assert_eq!(cluster.send("t", "5"), 5);
     let data = cluster.fetch(FOUR, "t", 0, 1_000);
     assert_eq!(data.error_code, ErrorCode::NONE);
@@ -114,20 +114,20 @@ fn a_partition_moves_to_a_node_that_joined_and_clients_see_how() {
     // And node 4 remembers who it is.
     cluster.kill(FOUR);
     cluster.restart(FOUR);
-    cluster.wait_for("node 4 to host it again", |cluster| hosts(cluster, 4, key));
+    cluster.wait_for("node 4 to host it again", |cluster| hosts_replica(cluster, 4, key));
 }
 
 #[test]
-fn wrong_wishes_get_kafkas_codes_and_only_what_is_asked_for_is_listed() {
-    let mut cluster = four();
-    assert_eq!(alter(&mut cluster, "x", Some(&[1])), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-    assert_eq!(alter(&mut cluster, "t", Some(&[1, 9])), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
-    assert_eq!(alter(&mut cluster, "t", None), ErrorCode::NO_REASSIGNMENT_IN_PROGRESS);
+fn reassignments_are_validated_listed_by_partition_and_cancellable() {
+    let mut cluster = four_node_cluster();
+    assert_eq!(reassign(&mut cluster, "x", Some(&[1])), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    assert_eq!(reassign(&mut cluster, "t", Some(&[1, 9])), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+    assert_eq!(reassign(&mut cluster, "t", None), ErrorCode::NO_REASSIGNMENT_IN_PROGRESS);
     // Node 4 hears nothing, so the move does not end.
     cluster.isolate(FOUR);
-    assert_eq!(alter(&mut cluster, "t", Some(&[1, 2, 4])), ErrorCode::NONE);
-    cluster.pass_ms(1_000);
-    assert_eq!(moving(&mut cluster, 1), [(vec![1, 2, 4, 3], vec![4], vec![3])]);
+    assert_eq!(reassign(&mut cluster, "t", Some(&[1, 2, 4])), ErrorCode::NONE);
+    cluster.advance_ms(1_000);
+    assert_eq!(list_reassignments(&mut cluster, 1), [(vec![1, 2, 4, 3], vec![4], vec![3])]);
     let list_request = |index| ListPartitionReassignmentsRequest {
         topics: Some(vec![ListPartitionReassignmentsTopics {
             name: "t".to_owned(),
@@ -137,27 +137,27 @@ fn wrong_wishes_get_kafkas_codes_and_only_what_is_asked_for_is_listed() {
     };
     assert_eq!(cluster.call(NodeId(1), 0, &list_request(0)).topics.len(), 1);
     assert!(cluster.call(NodeId(1), 0, &list_request(1)).topics.is_empty());
-    assert_eq!(alter(&mut cluster, "t", None), ErrorCode::NONE);
+    assert_eq!(reassign(&mut cluster, "t", None), ErrorCode::NONE);
     // Node 4 may have joined, for all that the controller knows; it goes when the group says that it is without it.
-    arrives(&mut cluster);
-    assert!(moving(&mut cluster, 1).is_empty());
+    await_reassignment(&mut cluster);
+    assert!(list_reassignments(&mut cluster, 1).is_empty());
     assert_eq!(assignment(&cluster).replicas, [1, 2, 3].map(NodeId));
-    cluster.recover();
+    cluster.heal_links();
     assert_eq!(cluster.send("t", "5"), 5);
 }
 
 #[test]
-fn a_node_that_joins_votes_in_the_metadata_group_and_one_that_is_emptied_leaves_it() {
-    let mut cluster = four();
+fn added_node_becomes_a_metadata_voter_and_drained_node_leaves_the_quorum() {
+    let mut cluster = four_node_cluster();
     let key = cluster.key("t", 0);
-    cluster.wait_for("four voters", |cluster| quorum(cluster) == [1, 2, 3, 4]);
+    cluster.wait_for("four voters", |cluster| metadata_voters(cluster) == [1, 2, 3, 4]);
     assert!(has_vote(&cluster, 4));
     let three = NodeId(3);
     let drain = Action::DrainBroker(DrainBroker { id: three, live: [1, 2, 3, 4].map(NodeId).to_vec() });
     assert_eq!(cluster.call_controller(NodeId(1), drain), ReplyBody::Done);
-    arrives(&mut cluster);
-    assert!(hosts(&cluster, 4, key));
-    cluster.wait_for("three voters", |cluster| quorum(cluster) == [1, 2, 4]);
+    await_reassignment(&mut cluster);
+    assert!(hosts_replica(&cluster, 4, key));
+    cluster.wait_for("three voters", |cluster| metadata_voters(cluster) == [1, 2, 4]);
     cluster.wait_for("node 3 to be empty", |cluster| image(cluster, 1).partitions_of(three).count() == 0);
     assert_eq!(cluster.call_controller(NodeId(1), Action::UnregisterBroker { id: three }), ReplyBody::Done);
     cluster.kill(three);
@@ -183,7 +183,7 @@ fn a_node_that_joins_votes_in_the_metadata_group_and_one_that_is_emptied_leaves_
 }
 
 #[test]
-fn a_lost_disk_is_admitted_again_everywhere_and_then_another_node_may_die() {
+fn readmitted_wiped_node_votes_again_so_another_node_may_fail() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     for value in 0..5 {
@@ -207,7 +207,7 @@ fn a_lost_disk_is_admitted_again_everywhere_and_then_another_node_may_die() {
             voters.iter().any(|voter| voter.node == three && voter.generation == 1)
         })
     });
-    cluster.wait_for("three voters of the metadata", |cluster| quorum(cluster) == [1, 2, 3]);
+    cluster.wait_for("three voters of the metadata", |cluster| metadata_voters(cluster) == [1, 2, 3]);
     cluster.wait_for("it knows", |cluster| has_vote(cluster, 3));
     let leader = cluster.leader(key).expect("a leader");
     let dead = if leader == NodeId(1) { NodeId(2) } else { leader };
@@ -230,13 +230,13 @@ fn a_lost_disk_is_admitted_again_everywhere_and_then_another_node_may_die() {
             .is_some_and(|(leader, _)| leader != dead)
     });
     assert_eq!(cluster.send("t", "5"), 5);
-    cluster.pass_ms(500);
+    cluster.advance_ms(500);
     let data = cluster.fetch(three, "t", 0, 1_000);
     assert_eq!(values(&data), ["0", "1", "2", "3", "4", "5"]);
     // It stays a voter over its restarts, with the metadata it has.
     cluster.kill(three);
     cluster.restart(three);
-    cluster.wait_for("it is back", |cluster| hosts(cluster, 3, key));
+    cluster.wait_for("it is back", |cluster| hosts_replica(cluster, 3, key));
     cluster.wait_for("a leader again", |cluster| {
         cluster.node(survivor).broker.node().view(|view| view.leader(key)).is_some()
     });
@@ -245,23 +245,24 @@ fn a_lost_disk_is_admitted_again_everywhere_and_then_another_node_may_die() {
 
 #[test]
 fn a_node_that_was_down_when_its_replica_moved_away_cleans_up() {
-    let mut cluster = four();
+    let mut cluster = four_node_cluster();
     let key = cluster.key("t", 0);
     let three = NodeId(3);
     cluster.kill(three);
-    cluster.pass_ms(500);
-    assert_eq!(alter(&mut cluster, "t", Some(&[1, 2, 4])), ErrorCode::NONE);
+    cluster.advance_ms(500);
+    assert_eq!(reassign(&mut cluster, "t", Some(&[1, 2, 4])), ErrorCode::NONE);
     cluster.wait_for("the end of the reassignment", |cluster| !assignment(cluster).is_moving());
     cluster.restart(three);
     cluster.wait_for("node 3 to let go of it", |cluster| {
-        let left = cluster.node(three).host.borrow().directories().expect("the disk works");
-        !hosts(cluster, 3, key) && left.iter().all(|name| !name.starts_with(&key.topic.to_string()))
+        let remaining = cluster.node(three).host.borrow().directories().expect("the disk works");
+        !hosts_replica(cluster, 3, key)
+            && remaining.iter().all(|name| !name.starts_with(&key.topic.to_string()))
     });
     // It comes back as another member.
-    assert_eq!(alter(&mut cluster, "t", Some(&[1, 3, 4])), ErrorCode::NONE);
-    arrives(&mut cluster);
+    assert_eq!(reassign(&mut cluster, "t", Some(&[1, 3, 4])), ErrorCode::NONE);
+    await_reassignment(&mut cluster);
     assert_eq!(cluster.send("t", "5"), 5);
-    cluster.pass_ms(500);
+    cluster.advance_ms(500);
     assert_eq!(values(&cluster.fetch(three, "t", 0, 1_000)).len(), 6);
 }
 
@@ -286,7 +287,7 @@ fn a_node_that_the_majority_needs_is_not_removed_at_either_level() {
     for start in [TestCluster::start, TestCluster::start_at_level_1] {
         let mut cluster = start(3, &Options::default());
         cluster.kill(NodeId(3));
-        cluster.pass_ms(2_000);
+        cluster.advance_ms(2_000);
         let response = cluster.call(NodeId(1), 0, &UnregisterBrokerRequest { broker_id: 2 });
         assert_eq!(response.error_code, ErrorCode::INVALID_REQUEST);
         assert!(response.error_message.is_some_and(|message| message.contains("the metadata quorum")));
@@ -305,13 +306,13 @@ fn a_node_that_the_majority_needs_is_not_removed_at_either_level() {
 
 #[test]
 fn a_removal_is_cancelled_after_the_node_has_left_every_group() {
-    let mut cluster = four();
+    let mut cluster = four_node_cluster();
     assert_eq!(start_removal(&mut cluster, 3), Ok(vec![]));
-    cluster.wait_for("node 3 to leave the quorum", |cluster| quorum(cluster) == [1, 2, 4]);
+    cluster.wait_for("node 3 to leave the quorum", |cluster| metadata_voters(cluster) == [1, 2, 4]);
     assert_eq!(cancel_removal(&mut cluster, 3), Ok(()));
     assert_eq!(finish_removal(&mut cluster, 3), Err("the removal of node 3 was cancelled".to_owned()));
-    cluster.wait_for("node 3 to return", |cluster| quorum(cluster) == [1, 2, 3, 4]);
-    arrives(&mut cluster);
+    cluster.wait_for("node 3 to return", |cluster| metadata_voters(cluster) == [1, 2, 3, 4]);
+    await_reassignment(&mut cluster);
     assert!(
         assignment(&cluster).replicas.contains(&NodeId(3)) && !assignment(&cluster).replicas.contains(&FOUR)
     );

@@ -9,7 +9,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::produce::PartitionProduceResponse;
 use chronik_wire::types::NodeId;
 
-use crate::harness::client::{PRODUCE_VERSION, one, produce_request};
+use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record};
 use crate::harness::{Options, TestCluster};
 
 const NOW_MS: i64 = 1_700_000_000_000;
@@ -18,79 +18,93 @@ const LEADER: NodeId = NodeId(1);
 
 /// Produces bytes that no builder makes.
 fn produce_bytes(cluster: &mut TestCluster, batch: BytesMut) -> PartitionProduceResponse {
-    let mut request = produce_request("t", 0, one("v"), -1, 1_000);
+    let mut request = produce_request("t", 0, single_record("v"), -1, 1_000);
     request.topic_data[0].partition_data[0].records = Some(batch.freeze());
     cluster.call(LEADER, PRODUCE_VERSION, &request).responses[0].partition_responses[0].clone()
 }
 
-fn stored(cluster: &mut TestCluster, offset: i64) -> BatchView {
+fn stored_batch(cluster: &mut TestCluster, offset: i64) -> BatchView {
     let data = cluster.fetch(LEADER, "t", offset, 0);
     let batch = split_batches(data.records.to_bytes()).next().expect("a batch").expect("whole");
     batch.verify_checksum().expect("a checksum that fits");
     batch
 }
 
-fn records(times: &[i64]) -> BatchBuilder {
+fn batch_with_timestamps(times: &[i64]) -> BatchBuilder {
     times.iter().fold(BatchBuilder::new(), |batch, time| batch.record(*time, Some(b"k"), Some(b"v")))
 }
 
-fn topic(configs: &[(&str, &str)]) -> TestCluster {
+fn cluster_with_topic(configs: &[(&str, &str)]) -> TestCluster {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("t", 1, configs);
     cluster
 }
 
-fn indexes(response: &PartitionProduceResponse) -> Vec<i32> {
+fn rejected_indexes(response: &PartitionProduceResponse) -> Vec<i32> {
     response.record_errors.iter().map(|record| record.batch_index).collect()
 }
 
 #[test]
-fn the_largest_timestamp_is_the_records_whatever_the_header_says() {
-    let mut cluster = topic(&[]);
+fn max_timestamp_is_recomputed_from_the_records() {
+    let mut cluster = cluster_with_topic(&[]);
     for (offset, claimed) in [(0, -1), (2, NOW_MS - HOUR_MS), (4, NOW_MS + 10 * HOUR_MS), (6, NOW_MS + 5)] {
-        let mut batch = records(&[NOW_MS + 5, NOW_MS]).build_mut().expect("builds");
+        let mut batch = batch_with_timestamps(&[NOW_MS + 5, NOW_MS]).build_mut().expect("builds");
         stamp_create_time(&mut batch, claimed);
         assert_eq!(produce_bytes(&mut cluster, batch).error_code, ErrorCode::NONE);
-        assert_eq!(stored(&mut cluster, offset).header().max_timestamp, NOW_MS + 5, "claimed {claimed}");
+        assert_eq!(
+            stored_batch(&mut cluster, offset).header().max_timestamp,
+            NOW_MS + 5,
+            "claimed {claimed}"
+        );
     }
 }
 
 #[test]
-fn timestamps_are_held_to_the_topics_bounds_one_by_one() {
+fn each_record_timestamp_is_checked_against_the_topic_bounds() {
     let bounds =
         [("message.timestamp.before.max.ms", "3600000"), ("message.timestamp.after.max.ms", "3600000")];
-    let mut cluster = topic(&bounds);
+    let mut cluster = cluster_with_topic(&bounds);
     let now = NOW_MS + cluster.now_ms() as i64;
-    let response = cluster.produce(LEADER, "t", records(&[now, now - 2 * HOUR_MS, now, now + 2 * HOUR_MS]));
-    assert_eq!((response.error_code, indexes(&response)), (ErrorCode::INVALID_TIMESTAMP, vec![1, 3]));
+    let response = cluster.produce(
+        LEADER,
+        "t",
+        batch_with_timestamps(&[now, now - 2 * HOUR_MS, now, now + 2 * HOUR_MS]),
+    );
+    assert_eq!(
+        (response.error_code, rejected_indexes(&response)),
+        (ErrorCode::INVALID_TIMESTAMP, vec![1, 3])
+    );
     let message = response.record_errors[0].batch_index_error_message.clone().expect("a reason");
     assert!(message.contains("is out of range"), "{message}");
     // No timestamp at all is in nobody's way.
-    assert_eq!(cluster.produce(LEADER, "t", records(&[now, -1])).error_code, ErrorCode::NONE);
+    assert_eq!(cluster.produce(LEADER, "t", batch_with_timestamps(&[now, -1])).error_code, ErrorCode::NONE);
     assert_eq!(cluster.fetch(LEADER, "t", 0, 0).high_watermark, 2);
 }
 
 #[test]
-fn a_producer_does_not_pass_its_timestamps_off_as_the_brokers() {
-    let claiming = |time| {
-        let mut batch = records(&[NOW_MS, NOW_MS + 1]).build_mut().expect("builds");
+fn producer_cannot_set_the_log_append_time_attribute() {
+    let append_time_batch = |time| {
+        let mut batch = batch_with_timestamps(&[NOW_MS, NOW_MS + 1]).build_mut().expect("builds");
         stamp_append_time(&mut batch, time);
         batch
     };
-    let mut cluster = topic(&[]);
-    assert_eq!(produce_bytes(&mut cluster, claiming(NOW_MS)).error_code, ErrorCode::NONE);
-    assert!(!stored(&mut cluster, 0).header().attributes.is_log_append_time());
+    let mut cluster = cluster_with_topic(&[]);
+    assert_eq!(produce_bytes(&mut cluster, append_time_batch(NOW_MS)).error_code, ErrorCode::NONE);
+    assert!(!stored_batch(&mut cluster, 0).header().attributes.is_log_append_time());
 
-    let mut cluster = topic(&[("message.timestamp.type", "LogAppendTime")]);
-    let response = produce_bytes(&mut cluster, claiming(NOW_MS));
-    assert_eq!((response.error_code, indexes(&response)), (ErrorCode::INVALID_TIMESTAMP, vec![0, 1]));
+    let mut cluster = cluster_with_topic(&[("message.timestamp.type", "LogAppendTime")]);
+    let response = produce_bytes(&mut cluster, append_time_batch(NOW_MS));
+    assert_eq!(
+        (response.error_code, rejected_indexes(&response)),
+        (ErrorCode::INVALID_TIMESTAMP, vec![0, 1])
+    );
 }
 
 #[test]
-fn a_batch_whose_records_cannot_be_read_is_refused_under_every_codec() {
-    let mut cluster = topic(&[]);
+fn batch_with_undecodable_records_is_rejected_for_every_codec() {
+    let mut cluster = cluster_with_topic(&[]);
     for codec in Compression::ALL {
-        let batch = one("a value").compression(codec).build().expect("builds");
+        let batch = single_record("a value").compression(codec).build().expect("builds");
         let header = chronik_wire::batch::HEADER_BYTES;
         let mut broken = BytesMut::from(&batch[..]);
         broken[header..].fill(0xff);
@@ -104,8 +118,8 @@ fn a_batch_whose_records_cannot_be_read_is_refused_under_every_codec() {
 }
 
 #[test]
-fn a_value_that_compresses_a_thousandfold_is_taken() {
-    let mut cluster = topic(&[("cleanup.policy", "compact")]);
+fn highly_compressible_value_is_accepted() {
+    let mut cluster = cluster_with_topic(&[("cleanup.policy", "compact")]);
     let value = Bytes::from(vec![b'x'; 6_000_000]);
     for codec in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
         let batch = BatchBuilder::new().compression(codec).record(NOW_MS, Some(b"k"), Some(&value));
@@ -114,25 +128,25 @@ fn a_value_that_compresses_a_thousandfold_is_taken() {
 }
 
 #[test]
-fn a_compacted_topic_refuses_records_without_a_key() {
+fn compacted_topic_rejects_records_without_a_key() {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("t", 1, &[("cleanup.policy", "compact,delete")]);
-    let rejected = cluster.produce(LEADER, "t", one("no key"));
+    let rejected = cluster.produce(LEADER, "t", single_record("no key"));
     assert_eq!(rejected.error_code, ErrorCode::INVALID_RECORD, "{rejected:?}");
     let mixed = BatchBuilder::new().compression(Compression::Zstd).record(NOW_MS, Some(b"k"), Some(b"v"));
     let mixed = mixed.record(NOW_MS, None, Some(b"v"));
     let rejected = cluster.produce(LEADER, "t", mixed);
-    assert_eq!((rejected.error_code, indexes(&rejected)), (ErrorCode::INVALID_RECORD, vec![1]));
+    assert_eq!((rejected.error_code, rejected_indexes(&rejected)), (ErrorCode::INVALID_RECORD, vec![1]));
     assert_eq!(
         cluster.produce(LEADER, "t", BatchBuilder::new().record(NOW_MS, Some(b"k"), None)).error_code,
         ErrorCode::NONE
     );
     cluster.create_topic("plain", 1, &[]);
-    assert_eq!(cluster.produce(LEADER, "plain", one("no key")).error_code, ErrorCode::NONE);
+    assert_eq!(cluster.produce(LEADER, "plain", single_record("no key")).error_code, ErrorCode::NONE);
 }
 
 #[test]
-fn a_topics_own_codec_replaces_the_producers() {
+fn topic_compression_type_overrides_the_producer_codec() {
     let mut cluster = TestCluster::start(1, &Options::default());
     for (topic, compression_type) in
         [("t-zstd", "zstd"), ("t-plain", "uncompressed"), ("t-lz4", "lz4"), ("t-any", "producer")]
@@ -161,7 +175,7 @@ fn a_topics_own_codec_replaces_the_producers() {
 }
 
 #[test]
-fn a_batch_that_grows_beyond_the_limit_under_the_topics_codec_is_refused() {
+fn batch_that_exceeds_the_size_limit_after_recompression_is_rejected() {
     let mut cluster = TestCluster::start(1, &Options::default());
     let configs = [("compression.type", "uncompressed"), ("max.message.bytes", "1000")];
     cluster.create_topic("t", 1, &configs);
@@ -174,7 +188,7 @@ fn a_batch_that_grows_beyond_the_limit_under_the_topics_codec_is_refused() {
 }
 
 #[test]
-fn zstd_is_for_clients_that_know_it() {
+fn zstd_requires_produce_version_7() {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("t", 1, &[]);
     let batch = || BatchBuilder::new().compression(Compression::Zstd).record(NOW_MS, None, Some(b"v"));

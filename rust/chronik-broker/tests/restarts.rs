@@ -1,6 +1,6 @@
 //! Nodes that come back: what belongs to an earlier incarnation must not reach into the present one.
 
-use crate::harness::client::{FETCH_VERSION, fetch_request, one, values};
+use crate::harness::client::{FETCH_VERSION, fetch_request, single_record, values};
 use crate::harness::{Options, TestCluster};
 use chronik_broker::PeerMessage;
 use chronik_log::{Disk, DiskFault, FaultPlan, FileScope, MemDisk};
@@ -19,18 +19,21 @@ fn cluster() -> TestCluster {
 }
 
 #[test]
-fn an_answer_to_a_barrier_of_an_earlier_life_opens_no_gate() {
+fn read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate() {
     let mut cluster = cluster();
     let (leader, follower) = (NodeId(2), NodeId(3));
     let key = cluster.key("t", 0);
     cluster.send("t", "old");
-    cluster.pass_ms(100);
-    let is_read_index_response = move |message: &PeerMessage| matches!(message, PeerMessage::Replica(of, ReplicaMessage::ReadIndexResponse { .. }) if *of == key);
+    cluster.advance_ms(100);
+    let is_read_index_response = move |message: &PeerMessage| matches!(message, PeerMessage::Replica(message_key, ReplicaMessage::ReadIndexResponse { .. }) if *message_key == key);
     // A heartbeat is under way, and behind it the answer to the first barrier of the follower's first incarnation.
-    cluster.hold(leader, follower);
+    cluster.hold_link(leader, follower);
     cluster.wait_for("a heartbeat", |cluster| {
-        cluster.held(leader, follower, |message| matches!(message, PeerMessage::Replica(of, _) if *of == key))
-            > 0
+        cluster.count_held(
+            leader,
+            follower,
+            |message| matches!(message, PeerMessage::Replica(message_key, _) if *message_key == key),
+        ) > 0
     });
     let lost = cluster.start_request(follower, false, FETCH_VERSION, &fetch_request("t", 1, 0));
     let mut lost = [Box::pin(lost)];
@@ -40,7 +43,7 @@ fn an_answer_to_a_barrier_of_an_earlier_life_opens_no_gate() {
     };
     cluster.wait_for("the answer to be under way", |cluster| {
         poll();
-        cluster.held(leader, follower, is_read_index_response) > 0
+        cluster.count_held(leader, follower, is_read_index_response) > 0
     });
     cluster.kill(follower);
     cluster.restart(follower);
@@ -82,10 +85,10 @@ fn directories(disk: &impl Disk) -> Vec<String> {
 /// gets a snapshot instead of the deletion. Returns the directory.
 fn kill_and_leave_an_orphan(cluster: &mut TestCluster) -> String {
     cluster.send("t", "v");
-    cluster.pass_ms(100);
+    cluster.advance_ms(100);
     cluster.kill(NodeId(3));
     let orphan = directory(PartitionKey::new(TopicId(0xdead), PartitionIndex(0)));
-    let disk = cluster.disk_of_dead(NodeId(3));
+    let disk = cluster.stopped_disk(NodeId(3));
     for name in [orphan.as_str(), "lost+found"] {
         disk.create_dir(name).and_then(|()| disk.sync_dir(name)).expect("a directory");
     }
@@ -93,24 +96,24 @@ fn kill_and_leave_an_orphan(cluster: &mut TestCluster) -> String {
 }
 
 #[test]
-fn data_of_a_topic_deleted_while_a_node_was_down_goes_once_the_metadata_is_known() {
+fn data_of_a_topic_deleted_during_downtime_is_removed_after_metadata_catch_up() {
     let mut cluster = cluster();
     let node = NodeId(3);
     let orphan = kill_and_leave_an_orphan(&mut cluster);
     cluster.isolate(node);
     cluster.restart(node);
-    cluster.pass_ms(2_000);
-    let there = directories(&cluster.node(node).disk);
-    assert!(there.contains(&orphan), "alone the node cannot know: {there:?}");
-    cluster.recover();
+    cluster.advance_ms(2_000);
+    let present = directories(&cluster.node(node).disk);
+    assert!(present.contains(&orphan), "alone the node cannot know: {present:?}");
+    cluster.heal_links();
     cluster.wait_for("the deleted topic's data to go", |cluster| {
         !directories(&cluster.node(node).disk).contains(&orphan)
     });
-    cluster.pass_ms(500);
+    cluster.advance_ms(500);
     let kept = ["first", "t"].map(|topic| directory(cluster.key(topic, 0)));
-    let there = directories(&cluster.node(node).disk);
+    let present = directories(&cluster.node(node).disk);
     for kept in kept.into_iter().chain([directory(PartitionKey::META), "lost+found".to_owned()]) {
-        assert!(there.contains(&kept), "{kept} is missing from {there:?}");
+        assert!(present.contains(&kept), "{kept} is missing from {present:?}");
     }
     let offset = cluster.send("t", "w");
     assert_eq!(cluster.fetch(node, "t", offset, 500).high_watermark, offset + 1);
@@ -126,9 +129,9 @@ fn a_node_serves_while_a_slow_disk_removes_a_deleted_topic() {
     cluster.wait_for("the replica to go", |cluster| cluster.node(node).host.borrow().replica(key).is_none());
     let offset = cluster.send("first", "meanwhile");
     assert_eq!(cluster.fetch(node, "first", offset, 0).high_watermark, offset + 1);
-    let is_there = |cluster: &TestCluster| directories(&cluster.node(node).disk).contains(&directory(key));
-    assert!(is_there(&cluster), "the shard removed it by itself");
-    cluster.wait_for("its data to go", |cluster| !is_there(cluster));
+    let is_present = |cluster: &TestCluster| directories(&cluster.node(node).disk).contains(&directory(key));
+    assert!(is_present(&cluster), "the shard removed it by itself");
+    cluster.wait_for("its data to go", |cluster| !is_present(cluster));
 }
 
 #[test]
@@ -136,14 +139,14 @@ fn a_node_that_lost_its_metadata_deletes_nothing() {
     let mut cluster = cluster();
     let node = NodeId(3);
     let orphan = kill_and_leave_an_orphan(&mut cluster);
-    cluster.disk_of_dead(node).remove_dir(&directory(PartitionKey::META)).expect("removed");
+    cluster.stopped_disk(node).remove_dir(&directory(PartitionKey::META)).expect("removed");
     assert!(cluster.start_error(node).is_corruption());
-    let there = directories(cluster.disk_of_dead(node));
-    assert!(there.contains(&orphan), "{there:?}");
+    let present = directories(cluster.stopped_disk(node));
+    assert!(present.contains(&orphan), "{present:?}");
 }
 
 /// Kills node 3, lets `break_disk` at the directory of topic `t`, and starts the node again.
-fn restart_with(break_disk: impl FnOnce(&MemDisk, FileScope)) -> TestCluster {
+fn restart_with_broken_disk(break_disk: impl FnOnce(&MemDisk, FileScope)) -> TestCluster {
     let mut cluster = kill_and_break(break_disk);
     cluster.restart(NodeId(3));
     cluster
@@ -152,10 +155,10 @@ fn restart_with(break_disk: impl FnOnce(&MemDisk, FileScope)) -> TestCluster {
 fn kill_and_break(break_disk: impl FnOnce(&MemDisk, FileScope)) -> TestCluster {
     let mut cluster = cluster();
     cluster.send("t", "v");
-    cluster.pass_ms(500);
+    cluster.advance_ms(500);
     cluster.kill(NodeId(3));
     let dir = directory(cluster.key("t", 0));
-    break_disk(cluster.disk_of_dead(NodeId(3)), FileScope::everywhere().in_dir(&dir));
+    break_disk(cluster.stopped_disk(NodeId(3)), FileScope::everywhere().in_dir(&dir));
     cluster
 }
 
@@ -165,34 +168,34 @@ fn corrupt_segment(disk: &MemDisk, scope: FileScope) {
 }
 
 #[test]
-fn a_node_with_damaged_data_refuses_that_partition_and_serves_the_others() {
+fn node_with_a_corrupt_replica_rejects_that_partition_and_serves_the_others() {
     let mut cluster = kill_and_break(corrupt_segment);
     let node = NodeId(3);
     // Alone it can do nothing about it.
     cluster.isolate(node);
     cluster.restart(node);
-    cluster.pass_ms(3_000);
+    cluster.advance_ms(3_000);
     let rejected = cluster.fetch(node, "t", 0, 100);
     assert_eq!(rejected.error_code, ErrorCode::KAFKA_STORAGE_ERROR, "{rejected:?}");
     assert_eq!(cluster.list_offset(node, "t", -1).0, ErrorCode::KAFKA_STORAGE_ERROR);
     let offset = cluster.send("t", "w");
     assert_eq!(cluster.fetch(NodeId(1), "t", offset, 500).high_watermark, offset + 1, "two others go on");
-    cluster.recover();
+    cluster.heal_links();
     let offset = cluster.send("first", "x");
     assert_eq!(cluster.fetch(node, "first", offset, 500).high_watermark, offset + 1);
 }
 
 #[test]
-fn a_damaged_replica_is_replaced_by_a_new_one_that_votes() {
-    let mut cluster = restart_with(corrupt_segment);
+fn corrupt_replica_is_replaced_by_a_new_voter() {
+    let mut cluster = restart_with_broken_disk(corrupt_segment);
     let (node, key) = (NodeId(3), cluster.key("t", 0));
     let offset = cluster.send("t", "w");
     cluster.wait_for("the new replica to be in sync", |cluster| {
         let leadership = cluster.node(NodeId(1)).broker.node().view(|view| view.leadership(key).cloned());
-        leadership.is_some_and(|known| known.isr.len() == 3 && known.leader.is_some())
+        leadership.is_some_and(|leadership| leadership.isr.len() == 3 && leadership.leader.is_some())
             && cluster.node(node).host.borrow().replica(key).is_some()
     });
-    assert_eq!(cluster.node(node).counted()["replicas_replaced"], 1);
+    assert_eq!(cluster.node(node).counter_values()["replicas_replaced"], 1);
     assert_eq!(cluster.fetch(node, "t", offset, 500).high_watermark, offset + 1);
     // It makes a majority with one other, and has everything: the records from before the damage as well.
     cluster.kill(NodeId(1));
@@ -201,7 +204,7 @@ fn a_damaged_replica_is_replaced_by_a_new_one_that_votes() {
         leader.is_some_and(|(leader, _)| leader != NodeId(1))
     });
     let (leader, _) = cluster.node(NodeId(2)).broker.node().view(|view| view.leader(key)).expect("a leader");
-    let produced = cluster.produce(leader, "t", one("x"));
+    let produced = cluster.produce(leader, "t", single_record("x"));
     assert_eq!((produced.error_code, produced.base_offset), (ErrorCode::NONE, offset + 1));
     let fetched = cluster.fetch(node, "t", 0, 500);
     assert_eq!(fetched.high_watermark, offset + 2);
@@ -209,14 +212,14 @@ fn a_damaged_replica_is_replaced_by_a_new_one_that_votes() {
 }
 
 #[test]
-fn the_log_of_a_small_topic_is_not_opened_behind_all_of_a_large_one() {
+fn logs_of_small_topics_open_without_waiting_for_large_topics() {
     let mut cluster = TestCluster::start(1, &Options::default());
     let node = NodeId(1);
     let topics = [("a", 1), ("large", 60), ("b", 1), ("larger", 90), ("c", 1)];
     for (topic, partitions) in topics {
         cluster.create_topic(topic, partitions, &[]);
     }
-    cluster.pass_ms(500);
+    cluster.advance_ms(500);
     let small = ["a", "b", "c"].map(|topic| cluster.key(topic, 0));
     cluster.kill(node);
     cluster.slow_down_disks(100);
@@ -228,7 +231,7 @@ fn the_log_of_a_small_topic_is_not_opened_behind_all_of_a_large_one() {
 }
 
 /// Does all that is to be done about the logs of a node.
-fn work_on_logs(cluster: &TestCluster, node: NodeId) {
+fn run_log_tasks(cluster: &TestCluster, node: NodeId) {
     let node = cluster.node(node);
     loop {
         let Some(mut task) = node.host.borrow_mut().take_log_task(LogTaskKind::Long) else { return };
@@ -238,27 +241,27 @@ fn work_on_logs(cluster: &TestCluster, node: NodeId) {
 }
 
 #[test]
-fn damage_that_a_start_passes_over_is_found_later_and_repaired() {
+fn corruption_missed_at_startup_is_detected_later_and_repaired() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[("internal.segment.bytes", "1000")]);
     let (node, key) = (NodeId(3), cluster.key("t", 0));
     for number in 0..60 {
         cluster.send("t", &format!("value {number}"));
     }
-    cluster.pass_ms(500);
-    work_on_logs(&cluster, node);
+    cluster.advance_ms(500);
+    run_log_tasks(&cluster, node);
     cluster.kill(node);
-    let disk = cluster.disk_of_dead(node);
+    let disk = cluster.stopped_disk(node);
     let first = disk.list(&directory(key)).expect("files").into_iter().find(|name| name.ends_with(".log"));
     assert!(disk.flip_bit(&directory(key), &first.expect("a segment"), 200, 1));
     cluster.restart(node);
     cluster.wait_for("the replica to be open", |cluster| cluster.node(node).host.borrow().view(key).is_ok());
 
-    work_on_logs(&cluster, node);
+    run_log_tasks(&cluster, node);
     cluster.wait_for("the new replica to be in sync", |cluster| {
         let leadership = cluster.node(NodeId(1)).broker.node().view(|view| view.leadership(key).cloned());
-        cluster.node(node).counted()["replicas_replaced"] == 1
-            && leadership.is_some_and(|known| known.isr.len() == 3)
+        cluster.node(node).counter_values()["replicas_replaced"] == 1
+            && leadership.is_some_and(|leadership| leadership.isr.len() == 3)
     });
     let fetched = cluster.fetch(node, "t", 0, 500);
     assert_eq!((fetched.error_code, fetched.high_watermark), (ErrorCode::NONE, 60));
@@ -266,33 +269,33 @@ fn damage_that_a_start_passes_over_is_found_later_and_repaired() {
 }
 
 #[test]
-fn a_damaged_replica_that_the_others_cannot_do_without_is_left_as_it_is() {
+fn corrupt_replica_is_not_replaced_until_the_others_form_a_majority() {
     let mut cluster = kill_and_break(corrupt_segment);
     let node = NodeId(3);
     // Of the two that are well one is gone: nobody leads the partition.
     cluster.kill(NodeId(1));
     cluster.restart(node);
     let before = directories(&cluster.node(node).disk);
-    cluster.pass_ms(10_000);
-    assert_eq!(cluster.node(node).counted()["replicas_replaced"], 0);
+    cluster.advance_ms(10_000);
+    assert_eq!(cluster.node(node).counter_values()["replicas_replaced"], 0);
     assert_eq!(directories(&cluster.node(node).disk), before, "what is left of the data stays");
     cluster.restart(NodeId(1));
     cluster.wait_for("the damaged replica to be replaced", |cluster| {
-        cluster.node(node).counted()["replicas_replaced"] == 1
+        cluster.node(node).counter_values()["replicas_replaced"] == 1
     });
 }
 
 #[test]
-fn a_replica_that_found_no_descriptor_is_opened_once_there_is_one() {
-    let mut cluster = restart_with(|disk, scope| {
+fn opening_a_replica_is_retried_until_file_descriptors_are_available() {
+    let mut cluster = restart_with_broken_disk(|disk, scope| {
         disk.inject(FaultPlan { fault: DiskFault::Open, scope, skip: 0, times: u32::MAX });
     });
     let node = NodeId(3);
-    cluster.pass_ms(3_000);
+    cluster.advance_ms(3_000);
     let rejected = cluster.fetch(node, "t", 0, 100);
     assert_eq!(rejected.error_code, ErrorCode::KAFKA_STORAGE_ERROR, "{rejected:?}");
     let tried = cluster.node(node).disk.faults_fired(DiskFault::Open);
-    cluster.pass_ms(3_000);
+    cluster.advance_ms(3_000);
     let tries = cluster.node(node).disk.faults_fired(DiskFault::Open) - tried;
     assert!((2..=4).contains(&tries), "{tries} tries in three seconds");
     cluster.node(node).disk.clear_faults();
@@ -309,19 +312,22 @@ fn the_scenarios_above_kill_their_bugs() {
     use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
-    assert_mutant_killed(Mutant::RoundIdsRepeat, an_answer_to_a_barrier_of_an_earlier_life_opens_no_gate);
+    assert_mutant_killed(
+        Mutant::RoundIdsRepeat,
+        read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate,
+    );
 }
 
 /// Node 3 removed the data of `t` as it was told, and its power went before it had written down by how much it was told
 /// more: it starts with an image that still has the topic. Returns the partition.
-fn restart_in_the_past(cluster: &mut TestCluster) -> PartitionKey {
+fn restart_with_stale_metadata(cluster: &mut TestCluster) -> PartitionKey {
     let (node, key) = (NodeId(3), cluster.key("t", 0));
-    cluster.pass_ms(100);
+    cluster.advance_ms(100);
     cluster.kill(node);
-    cluster.disk_of_dead(node).remove_dir(&directory(key)).expect("removed");
+    cluster.stopped_disk(node).remove_dir(&directory(key)).expect("removed");
     cluster.isolate(node);
     cluster.restart(node);
-    cluster.pass_ms(2_000);
+    cluster.advance_ms(2_000);
     assert!(cluster.node(node).broker.node().image().topic_by_id(key.topic).is_some(), "it sees the past");
     assert!(cluster.node(node).host.borrow().replica(key).is_none(), "and creates nothing in it");
     assert!(!directories(&cluster.node(node).disk).contains(&directory(key)));
@@ -329,29 +335,33 @@ fn restart_in_the_past(cluster: &mut TestCluster) -> PartitionKey {
 }
 
 #[test]
-fn a_node_that_starts_in_the_past_does_not_revive_a_deleted_topic() {
+fn node_with_stale_metadata_does_not_recreate_a_deleted_topic() {
     let mut cluster = cluster();
     let node = NodeId(3);
-    let key = restart_in_the_past(&mut cluster);
+    let key = restart_with_stale_metadata(&mut cluster);
     let topics = vec![DeleteTopicState { name: Some("t".to_owned()), topic_id: TopicId::ZERO }];
     let request = DeleteTopicsRequest { topics, timeout_ms: 5_000, ..Default::default() };
     assert_eq!(cluster.call(NodeId(1), 6, &request).responses[0].error_code, ErrorCode::NONE);
-    cluster.recover();
+    cluster.heal_links();
     cluster.wait_for("the deletion to be known", |cluster| {
         cluster.node(node).broker.node().image().topic_by_id(key.topic).is_none()
     });
-    cluster.pass_ms(500);
-    assert_eq!(cluster.node(node).gates.to_map()["replicas_removed"], 0, "it was never hosted again");
+    cluster.advance_ms(500);
+    assert_eq!(
+        cluster.node(node).replica_counters.to_map()["replicas_removed"],
+        0,
+        "it was never hosted again"
+    );
     let offset = cluster.send("first", "on");
     assert_eq!(cluster.fetch(node, "first", offset, 500).high_watermark, offset + 1);
 }
 
 #[test]
-fn a_node_that_starts_in_the_past_creates_what_the_present_has() {
+fn node_with_stale_metadata_recreates_a_replica_that_is_still_assigned() {
     let mut cluster = cluster();
     let node = NodeId(3);
-    let key = restart_in_the_past(&mut cluster);
-    cluster.recover();
+    let key = restart_with_stale_metadata(&mut cluster);
+    cluster.heal_links();
     cluster.wait_for("the replica to be created", |cluster| {
         cluster.node(node).host.borrow().replica(key).is_some()
     });

@@ -1,6 +1,6 @@
 //! A node whose disk was restored from an older copy does not vote until it has caught up.
 
-use crate::harness::client::{one, values};
+use crate::harness::client::{single_record, values};
 use crate::harness::{Options, TestCluster};
 use chronik_log::{Disk, DiskImage, UnsyncedPolicy, is_marked_diverged};
 use chronik_wire::error_code::ErrorCode;
@@ -15,26 +15,26 @@ fn cluster(nodes: i32) -> TestCluster {
     let mut cluster = TestCluster::start(nodes, &Options::default());
     cluster.create_topic("t", 1, &[]);
     assert_eq!(cluster.send("t", "a"), 0);
-    cluster.pass_ms(LONG_MS);
+    cluster.advance_ms(LONG_MS);
     cluster
 }
 
-fn rollbacks(cluster: &TestCluster) -> Vec<u64> {
-    cluster.nodes.values().map(|node| node.counted()["disk_rollbacks"]).collect()
+fn rollback_counts(cluster: &TestCluster) -> Vec<u64> {
+    cluster.nodes.values().map(|node| node.counter_values()["disk_rollbacks"]).collect()
 }
 
 fn is_recovering(cluster: &TestCluster, node: NodeId) -> bool {
     cluster.node(node).broker.node().membership.is_recovering_from_rollback()
 }
 
-fn copy_stopped(cluster: &mut TestCluster, node: NodeId) -> DiskImage {
+fn stop_and_copy_disk(cluster: &mut TestCluster, node: NodeId) -> DiskImage {
     cluster.kill(node);
-    cluster.disk_of_dead(node).image()
+    cluster.stopped_disk(node).image()
 }
 
-fn restore(cluster: &mut TestCluster, node: NodeId, copy: &DiskImage) {
+fn stop_and_restore_disk(cluster: &mut TestCluster, node: NodeId, copy: &DiskImage) {
     cluster.kill(node);
-    cluster.disk_of_dead(node).restore(copy);
+    cluster.stopped_disk(node).restore(copy);
 }
 
 /// The leader of topic `t` as a node knows it.
@@ -44,13 +44,13 @@ fn leader_at(cluster: &TestCluster, node: NodeId) -> Option<NodeId> {
     state.view(|view| view.leader(key)).map(|(leader, _)| leader)
 }
 
-fn write(cluster: &mut TestCluster, via: NodeId, value: &str) {
-    cluster.pass_ms(LONG_MS);
+fn wait_and_produce(cluster: &mut TestCluster, via: NodeId, value: &str) {
+    cluster.advance_ms(LONG_MS);
     let leader = leader_at(cluster, via).expect("a leader");
-    assert_eq!(cluster.produce(leader, "t", one(value)).error_code, ErrorCode::NONE);
+    assert_eq!(cluster.produce(leader, "t", single_record(value)).error_code, ErrorCode::NONE);
 }
 
-fn assert_holds(cluster: &mut TestCluster, node: NodeId, expected: &[&str]) {
+fn assert_serves_values(cluster: &mut TestCluster, node: NodeId, expected: &[&str]) {
     let data = cluster.fetch(node, "t", 0, 1_000);
     assert_eq!(data.error_code, ErrorCode::NONE, "node {node}");
     assert_eq!(values(&data), expected, "node {node}");
@@ -59,33 +59,33 @@ fn assert_holds(cluster: &mut TestCluster, node: NodeId, expected: &[&str]) {
 #[test]
 fn a_restored_disk_elects_no_leader_that_lacks_an_acknowledged_record() {
     let mut cluster = cluster(3);
-    let copy = copy_stopped(&mut cluster, RESTORED);
+    let copy = stop_and_copy_disk(&mut cluster, RESTORED);
     cluster.restart(RESTORED);
-    cluster.pass_ms(200);
+    cluster.advance_ms(200);
     cluster.kill(NodeId(2));
-    write(&mut cluster, RESTORED, "b");
+    wait_and_produce(&mut cluster, RESTORED, "b");
     cluster.kill(NodeId(1));
-    restore(&mut cluster, RESTORED, &copy);
+    stop_and_restore_disk(&mut cluster, RESTORED, &copy);
     cluster.restart(NodeId(2));
     cluster.restart(RESTORED);
-    cluster.pass_ms(LONG_MS);
-    assert_eq!(rollbacks(&cluster), [0, 1]);
+    cluster.advance_ms(LONG_MS);
+    assert_eq!(rollback_counts(&cluster), [0, 1]);
     assert_eq!(leader_at(&cluster, NodeId(2)), None, "a node without the record leads");
 
     // The peer has accepted the new lineage by now; the disk itself remembers that it must not vote.
     cluster.kill(RESTORED);
-    cluster.disk_of_dead(RESTORED).crash(UnsyncedPolicy::Drop);
+    cluster.stopped_disk(RESTORED).crash(UnsyncedPolicy::Drop);
     cluster.restart(RESTORED);
-    cluster.pass_ms(LONG_MS);
+    cluster.advance_ms(LONG_MS);
     assert_eq!(leader_at(&cluster, NodeId(2)), None, "a restart brings the vote back");
 
     cluster.restart(NodeId(1));
     cluster.wait_for("the recovery", |cluster| !is_recovering(cluster, RESTORED));
-    cluster.pass_ms(LONG_MS);
-    assert_eq!(rollbacks(&cluster), [0, 0, 0], "node 1 reports the same rollback again");
+    cluster.advance_ms(LONG_MS);
+    assert_eq!(rollback_counts(&cluster), [0, 0, 0], "node 1 reports the same rollback again");
     cluster.kill(NodeId(1));
-    write(&mut cluster, RESTORED, "c");
-    assert_holds(&mut cluster, RESTORED, &["a", "b", "c"]);
+    wait_and_produce(&mut cluster, RESTORED, "c");
+    assert_serves_values(&mut cluster, RESTORED, &["a", "b", "c"]);
 }
 
 #[test]
@@ -93,16 +93,16 @@ fn a_copy_of_a_running_node_is_detected_each_time_it_is_restored() {
     let mut cluster = cluster(3);
     let copy = cluster.node(RESTORED).disk.image();
     cluster.create_topic("later", 2, &[]);
-    write(&mut cluster, RESTORED, "b");
+    wait_and_produce(&mut cluster, RESTORED, "b");
     for _ in 0..2 {
-        cluster.pass_ms(LONG_MS);
-        restore(&mut cluster, RESTORED, &copy);
-        cluster.pass_ms(LONG_MS);
+        cluster.advance_ms(LONG_MS);
+        stop_and_restore_disk(&mut cluster, RESTORED, &copy);
+        cluster.advance_ms(LONG_MS);
         cluster.restart(RESTORED);
         cluster.wait_for("the detection", |cluster| is_recovering(cluster, RESTORED));
         cluster.wait_for("the recovery", |cluster| !is_recovering(cluster, RESTORED));
-        assert_eq!(rollbacks(&cluster), [0, 0, 1]);
-        assert_holds(&mut cluster, RESTORED, &["a", "b"]);
+        assert_eq!(rollback_counts(&cluster), [0, 0, 1]);
+        assert_serves_values(&mut cluster, RESTORED, &["a", "b"]);
     }
 }
 
@@ -110,23 +110,23 @@ fn a_copy_of_a_running_node_is_detected_each_time_it_is_restored() {
 fn a_disk_without_its_history_follows_no_leader_until_a_peer_has_checked_it() {
     let mut cluster = cluster(3);
     NODES.into_iter().for_each(|node| cluster.kill(node));
-    cluster.disk_of_dead(RESTORED).remove("node", "history").unwrap();
+    cluster.stopped_disk(RESTORED).remove("node", "history").unwrap();
     // The node receives the messages of the election, but its announcements are lost.
-    cluster.cut(RESTORED, NodeId(1));
-    cluster.cut(RESTORED, NodeId(2));
+    cluster.cut_link(RESTORED, NodeId(1));
+    cluster.cut_link(RESTORED, NodeId(2));
     NODES.into_iter().for_each(|node| cluster.restart(node));
     let controller_at = |cluster: &TestCluster, node: NodeId| {
         let host = cluster.node(node).host.borrow();
         host.replica(PartitionKey::META).expect("the metadata replica").leader()
     };
     cluster.wait_for("an election", |cluster| controller_at(cluster, NodeId(1)).is_some());
-    cluster.pass_ms(200);
+    cluster.advance_ms(200);
     assert_eq!(controller_at(&cluster, RESTORED), None);
 
-    cluster.recover();
-    cluster.wait_for("the detection", |cluster| rollbacks(cluster) == [0, 0, 1]);
+    cluster.heal_links();
+    cluster.wait_for("the detection", |cluster| rollback_counts(cluster) == [0, 0, 1]);
     cluster.wait_for("the recovery", |cluster| !is_recovering(cluster, RESTORED));
-    assert_holds(&mut cluster, RESTORED, &["a"]);
+    assert_serves_values(&mut cluster, RESTORED, &["a"]);
 }
 
 #[test]
@@ -134,14 +134,14 @@ fn a_restored_node_of_two_recovers() {
     for restored in [NodeId(1), NodeId(2)] {
         let mut cluster = cluster(2);
         let copy = cluster.node(restored).disk.image();
-        write(&mut cluster, restored, "b");
-        cluster.pass_ms(LONG_MS);
-        restore(&mut cluster, restored, &copy);
+        wait_and_produce(&mut cluster, restored, "b");
+        cluster.advance_ms(LONG_MS);
+        stop_and_restore_disk(&mut cluster, restored, &copy);
         cluster.restart(restored);
         cluster.wait_for("the detection", |cluster| is_recovering(cluster, restored));
         cluster.wait_for("the recovery", |cluster| !is_recovering(cluster, restored));
-        write(&mut cluster, restored, "c");
-        assert_holds(&mut cluster, restored, &["a", "b", "c"]);
+        wait_and_produce(&mut cluster, restored, "c");
+        assert_serves_values(&mut cluster, restored, &["a", "b", "c"]);
     }
 }
 
@@ -149,14 +149,14 @@ fn a_restored_node_of_two_recovers() {
 fn at_level_1_the_leader_reveals_a_rollback_and_no_history_is_written() {
     let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
-    cluster.pass_ms(LONG_MS);
+    cluster.advance_ms(LONG_MS);
     let copy = cluster.node(RESTORED).disk.image();
-    write(&mut cluster, RESTORED, "b");
-    restore(&mut cluster, RESTORED, &copy);
+    wait_and_produce(&mut cluster, RESTORED, "b");
+    stop_and_restore_disk(&mut cluster, RESTORED, &copy);
     cluster.restart(RESTORED);
     cluster.wait_for("the detection", |cluster| is_recovering(cluster, RESTORED));
     cluster.wait_for("the recovery", |cluster| !is_recovering(cluster, RESTORED));
-    assert_holds(&mut cluster, RESTORED, &["b"]);
+    assert_serves_values(&mut cluster, RESTORED, &["b"]);
     assert!(!cluster.node(RESTORED).disk.list("node").unwrap().contains(&"history".to_owned()));
 }
 
@@ -167,73 +167,73 @@ fn a_power_failure_at_any_write_is_no_rollback() {
         cluster.kill(RESTORED);
         cluster.restart(RESTORED);
         cluster.node(RESTORED).disk.cut_power_after(changes);
-        cluster.pass_ms(1_200);
-        assert_eq!(rollbacks(&cluster), [0, 0, 0]);
+        cluster.advance_ms(1_200);
+        assert_eq!(rollback_counts(&cluster), [0, 0, 0]);
         cluster.kill(RESTORED);
-        cluster.disk_of_dead(RESTORED).crash(UnsyncedPolicy::Drop);
+        cluster.stopped_disk(RESTORED).crash(UnsyncedPolicy::Drop);
         cluster.restart(RESTORED);
-        cluster.pass_ms(200);
-        assert_eq!(rollbacks(&cluster), [0, 0, 0], "after {changes} changes");
+        cluster.advance_ms(200);
+        assert_eq!(rollback_counts(&cluster), [0, 0, 0], "after {changes} changes");
     }
 }
 
 #[test]
-fn restoring_all_nodes_to_one_instant_is_no_rollback_and_two_of_them_start_alone() {
+fn restoring_all_nodes_to_one_instant_is_no_rollback_and_a_majority_can_start() {
     let mut cluster = cluster(3);
     let copies = NODES.map(|node| cluster.node(node).disk.image());
-    write(&mut cluster, RESTORED, "b");
-    cluster.pass_ms(LONG_MS);
-    NODES.into_iter().zip(&copies).for_each(|(node, copy)| restore(&mut cluster, node, copy));
+    wait_and_produce(&mut cluster, RESTORED, "b");
+    cluster.advance_ms(LONG_MS);
+    NODES.into_iter().zip(&copies).for_each(|(node, copy)| stop_and_restore_disk(&mut cluster, node, copy));
     NODES[1..].iter().for_each(|node| cluster.restart(*node));
-    write(&mut cluster, RESTORED, "c");
+    wait_and_produce(&mut cluster, RESTORED, "c");
     cluster.restart(NodeId(1));
-    cluster.pass_ms(LONG_MS);
-    assert_eq!(rollbacks(&cluster), [0, 0, 0]);
-    assert_holds(&mut cluster, NodeId(1), &["a", "c"]);
+    cluster.advance_ms(LONG_MS);
+    assert_eq!(rollback_counts(&cluster), [0, 0, 0]);
+    assert_serves_values(&mut cluster, NodeId(1), &["a", "c"]);
 }
 
 #[test]
-fn copies_of_different_times_start_once_the_operator_accepts_the_loss() {
+fn nodes_restored_to_different_times_start_once_the_operator_accepts_data_loss() {
     let mut cluster = cluster(3);
     let copies = NODES.map(|node| {
-        write(&mut cluster, node, "b");
-        cluster.pass_ms(LONG_MS);
+        wait_and_produce(&mut cluster, node, "b");
+        cluster.advance_ms(LONG_MS);
         cluster.node(node).disk.image()
     });
-    NODES.into_iter().zip(&copies).for_each(|(node, copy)| restore(&mut cluster, node, copy));
+    NODES.into_iter().zip(&copies).for_each(|(node, copy)| stop_and_restore_disk(&mut cluster, node, copy));
     NODES.into_iter().for_each(|node| cluster.restart(node));
-    cluster.pass_ms(LONG_MS);
-    assert_eq!(rollbacks(&cluster), [1, 1, 0]);
+    cluster.advance_ms(LONG_MS);
+    assert_eq!(rollback_counts(&cluster), [1, 1, 0]);
     cluster.kill(NodeId(1));
-    let disk = cluster.disk_of_dead(NodeId(1)).clone();
+    let disk = cluster.stopped_disk(NodeId(1)).clone();
     disk.create("node", "accept-data-loss").unwrap();
     cluster.restart(NodeId(1));
     let history = chronik_log::DiskHistory::load(&disk).unwrap();
     assert!(history.is_recovering, "an empty file does not end the recovery");
     for node in NODES {
         cluster.kill(node);
-        cluster.disk_of_dead(node).create("node", "accept-data-loss").unwrap().write_at(0, b"all").unwrap();
+        cluster.stopped_disk(node).create("node", "accept-data-loss").unwrap().write_at(0, b"all").unwrap();
     }
     NODES.into_iter().for_each(|node| cluster.restart(node));
-    write(&mut cluster, RESTORED, "c");
-    assert_eq!(rollbacks(&cluster), [0, 0, 0]);
+    wait_and_produce(&mut cluster, RESTORED, "c");
+    assert_eq!(rollback_counts(&cluster), [0, 0, 0]);
 }
 
 /// Node 2 was down from before the copy until after the restore, so no running node can know of the rollback.
 #[test]
-fn a_split_that_no_peer_could_prevent_is_repaired_and_the_minority_keeps_its_files() {
+fn undetected_rollback_diverges_and_the_minority_is_replaced_but_keeps_its_files() {
     let mut cluster = cluster(3);
     let key = cluster.key("t", 0);
     cluster.kill(NodeId(2));
-    cluster.pass_ms(LONG_MS);
+    cluster.advance_ms(LONG_MS);
     let copy = cluster.node(RESTORED).disk.image();
-    write(&mut cluster, RESTORED, "b");
-    cluster.pass_ms(LONG_MS);
+    wait_and_produce(&mut cluster, RESTORED, "b");
+    cluster.advance_ms(LONG_MS);
     cluster.kill(NodeId(1));
-    restore(&mut cluster, RESTORED, &copy);
+    stop_and_restore_disk(&mut cluster, RESTORED, &copy);
     cluster.restart(NodeId(2));
     cluster.restart(RESTORED);
-    write(&mut cluster, RESTORED, "c");
+    wait_and_produce(&mut cluster, RESTORED, "c");
 
     cluster.restart(NodeId(1));
     cluster.wait_for("a new replica", |cluster| {
@@ -241,13 +241,13 @@ fn a_split_that_no_peer_could_prevent_is_repaired_and_the_minority_keeps_its_fil
         host.replica(key).is_some_and(|replica| replica.member().generation > 0)
     });
     cluster.wait_for("the recovery", |cluster| !is_recovering(cluster, RESTORED));
-    write(&mut cluster, RESTORED, "d");
+    wait_and_produce(&mut cluster, RESTORED, "d");
     for node in NODES {
-        assert_holds(&mut cluster, node, &["a", "c", "d"]);
+        assert_serves_values(&mut cluster, node, &["a", "c", "d"]);
     }
     cluster.kill(NodeId(1));
     cluster.restart(NodeId(1));
-    cluster.pass_ms(LONG_MS);
+    cluster.advance_ms(LONG_MS);
     let directory = format!("{}-{}", key.topic, key.partition);
     assert!(is_marked_diverged(&cluster.node(NodeId(1)).disk, &directory).unwrap());
 }

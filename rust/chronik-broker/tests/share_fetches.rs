@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::task::Poll;
 
-use crate::harness::client::{PRODUCE_VERSION, one, produce_request};
+use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record};
 use crate::harness::{Options, TestCluster, connection};
 use chronik_broker::Connection;
 use chronik_coordinator::share::ShareKey;
@@ -49,7 +49,7 @@ fn cluster_with(extra: &[(&str, &str)]) -> TestCluster {
 /// A cluster whose share groups begin with the first record.
 fn cluster() -> TestCluster {
     let mut cluster = cluster_with(&[]);
-    cluster.set_of_group("share.auto.offset.reset", "earliest");
+    cluster.set_group_config("share.auto.offset.reset", "earliest");
     cluster
 }
 
@@ -81,7 +81,7 @@ impl Member {
 /// First and last offset and what is said of those in between.
 type AckRange = (i64, i64, Vec<i8>);
 
-fn batches(acks: &[AckRange]) -> Vec<AcknowledgementBatch> {
+fn acknowledgement_batches(acks: &[AckRange]) -> Vec<AcknowledgementBatch> {
     let batch = |(first_offset, last_offset, types): &AckRange| AcknowledgementBatch {
         first_offset: *first_offset,
         last_offset: *last_offset,
@@ -90,7 +90,7 @@ fn batches(acks: &[AckRange]) -> Vec<AcknowledgementBatch> {
     acks.iter().map(batch).collect()
 }
 
-fn values(data: &PartitionData) -> Vec<(i64, String, i16)> {
+fn acquired_values(data: &PartitionData) -> Vec<(i64, String, i16)> {
     let mut values = Vec::new();
     for batch in split_batches(data.records.to_bytes()) {
         for record in batch.expect("whole batches").records().expect("records") {
@@ -110,7 +110,7 @@ fn values(data: &PartitionData) -> Vec<(i64, String, i16)> {
 }
 
 impl TestCluster {
-    fn set_of_group(&mut self, name: &str, value: &str) {
+    fn set_group_config(&mut self, name: &str, value: &str) {
         let op = ConfigOp { name: name.to_owned(), kind: OpKind::Set, value: Some(value.to_owned()) };
         let resource = ConfigResource::Group(GROUP.to_owned());
         let changes = vec![ConfigChange { resource, change: Change::Incremental(vec![op]) }];
@@ -122,32 +122,35 @@ impl TestCluster {
     }
 
     fn acknowledge_request(&self, member: &Member, epoch: i32, acks: &[AckRange]) -> ShareAcknowledgeRequest {
-        let partition = AcknowledgePartition { partition_index: 0, acknowledgement_batches: batches(acks) };
+        let partition = AcknowledgePartition {
+            partition_index: 0,
+            acknowledgement_batches: acknowledgement_batches(acks),
+        };
         ShareAcknowledgeRequest {
             group_id: Some(GROUP.to_owned()),
             member_id: Some(member.name.clone()),
             share_session_epoch: epoch,
             is_renew_ack: acks.iter().any(|(_, _, types)| types.contains(&RENEW)),
             topics: vec![AcknowledgeTopic {
-                topic_id: self.key_of("t", 0).topic,
+                topic_id: self.key_at_running_node("t", 0).topic,
                 partitions: vec![partition],
             }],
         }
     }
 
     /// The key of a topic's partition, whichever nodes live.
-    fn key_of(&self, topic: &str, partition: i32) -> PartitionKey {
+    fn key_at_running_node(&self, topic: &str, partition: i32) -> PartitionKey {
         let node = self.nodes.values().next().expect("a node lives");
         let id = node.broker.node().image().topic(topic).expect("the topic").id;
         PartitionKey::new(id, PartitionIndex(partition))
     }
 
     fn share_leader(&mut self) -> NodeId {
-        let key = self.key_of("t", 0);
-        self.leader_of(key)
+        let key = self.key_at_running_node("t", 0);
+        self.await_leader(key)
     }
 
-    fn leader_of(&mut self, key: PartitionKey) -> NodeId {
+    fn await_leader(&mut self, key: PartitionKey) -> NodeId {
         for _ in 0..1_000 {
             let live: Vec<NodeId> = self.nodes.keys().copied().collect();
             for node in live {
@@ -156,15 +159,17 @@ impl TestCluster {
                     return leader;
                 }
             }
-            self.pass_ms(10);
+            self.advance_ms(10);
         }
         panic!("no leader in time");
     }
 
-    fn share_request(&self, member: &mut Member, acks: &[AckRange], wait_ms: i32) -> ShareFetchRequest {
+    fn share_fetch_request(&self, member: &mut Member, acks: &[AckRange], wait_ms: i32) -> ShareFetchRequest {
         let epoch = member.next_epoch();
-        let partition = FetchPartition { partition_index: 0, acknowledgement_batches: batches(acks) };
-        let topic = FetchTopic { topic_id: self.key_of("t", 0).topic, partitions: vec![partition] };
+        let partition =
+            FetchPartition { partition_index: 0, acknowledgement_batches: acknowledgement_batches(acks) };
+        let topic =
+            FetchTopic { topic_id: self.key_at_running_node("t", 0).topic, partitions: vec![partition] };
         ShareFetchRequest {
             group_id: Some(GROUP.to_owned()),
             member_id: Some(member.name.clone()),
@@ -197,7 +202,7 @@ impl TestCluster {
         acks: &[AckRange],
         wait_ms: i32,
     ) -> PartitionData {
-        let request = self.share_request(member, acks, wait_ms);
+        let request = self.share_fetch_request(member, acks, wait_ms);
         let pending = self.start_share_fetch(node, member, &request);
         let response = self.run(pending);
         assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");
@@ -233,7 +238,7 @@ impl TestCluster {
 
     fn send_all(&mut self, values: &[&str]) {
         for value in values {
-            self.send_at_leader(one(value));
+            self.send_at_leader(single_record(value));
         }
     }
 
@@ -243,22 +248,22 @@ impl TestCluster {
         assert_eq!(result.error_code, ErrorCode::NONE, "{result:?}");
     }
 
-    fn counter(&self, name: &str) -> u64 {
-        self.nodes.values().map(|node| node.counted()[name]).sum()
+    fn counter_total(&self, name: &str) -> u64 {
+        self.nodes.values().map(|node| node.counter_values()[name]).sum()
     }
 
     /// The node that has the state of the group's only partition.
     fn share_coordinator(&mut self) -> NodeId {
-        let topic = self.key_of("t", 0);
+        let topic = self.key_at_running_node("t", 0);
         let name = ShareKey { group: GROUP.into(), topic: topic.topic, partition: topic.partition }.name();
         let partition = chronik_coordinator::coordinator::partition_for(&name, 2);
-        let key = self.key_of("__share_group_state", partition);
-        self.leader_of(key)
+        let key = self.key_at_running_node("__share_group_state", partition);
+        self.await_leader(key)
     }
 }
 
 /// Completes when everything that can happen has had a turn.
-async fn a_step() {
+async fn yield_once() {
     let mut polled = false;
     std::future::poll_fn(
         |_| {
@@ -268,24 +273,24 @@ async fn a_step() {
     .await;
 }
 
-fn offsets(data: &PartitionData) -> Vec<i64> {
-    values(data).into_iter().map(|(offset, _, _)| offset).collect()
+fn acquired_offsets(data: &PartitionData) -> Vec<i64> {
+    acquired_values(data).into_iter().map(|(offset, _, _)| offset).collect()
 }
 
 #[test]
-fn members_share_a_partition_and_what_is_accepted_never_comes_again() {
+fn members_share_a_partition_and_accepted_records_are_not_redelivered() {
     let mut cluster = cluster();
     cluster.send_all(&["a", "b", "c"]);
     let (mut one, mut two) = (Member::new("one"), Member::new("two"));
     let first = cluster.share_fetch(&mut one, &[], 1_000);
     assert_eq!((first.error_code, first.acquired_records.len()), (ErrorCode::NONE, 1));
     assert_eq!(
-        values(&first).iter().map(|(_, value, _)| value.as_str()).collect::<Vec<_>>(),
+        acquired_values(&first).iter().map(|(_, value, _)| value.as_str()).collect::<Vec<_>>(),
         ["a", "b", "c"]
     );
-    assert_eq!(values(&cluster.share_fetch(&mut two, &[], 0)), [], "they are somebody's");
+    assert_eq!(acquired_values(&cluster.share_fetch(&mut two, &[], 0)), [], "they are somebody's");
     cluster.send_all(&["d"]);
-    assert_eq!(offsets(&cluster.share_fetch(&mut two, &[], 1_000)), [3]);
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut two, &[], 1_000)), [3]);
     // Said on the way, and with a request of its own.
     let result = cluster.share_fetch(&mut one, &[(0, 1, vec![ACCEPT]), (2, 2, vec![REJECT])], 0);
     assert_eq!((result.acknowledge_error_code, result.acquired_records.len()), (ErrorCode::NONE, 0));
@@ -295,86 +300,86 @@ fn members_share_a_partition_and_what_is_accepted_never_comes_again() {
         ErrorCode::NONE,
         "of what is done nobody minds"
     );
-    cluster.pass_ms(2 * LOCK_MS);
-    assert_eq!(values(&cluster.share_fetch(&mut one, &[], 0)), []);
-    assert_eq!(cluster.counter("share_acknowledgements_refused"), 0);
-    assert!(cluster.counter("share_state_writes") >= 2);
+    cluster.advance_ms(2 * LOCK_MS);
+    assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 0)), []);
+    assert_eq!(cluster.counter_total("share_acknowledgements_refused"), 0);
+    assert!(cluster.counter_total("share_state_writes") >= 2);
 }
 
 #[test]
-fn a_released_record_goes_to_another_member_with_a_higher_count_and_wakes_it() {
+fn released_record_wakes_another_member_and_has_a_higher_delivery_count() {
     let mut cluster = cluster();
     cluster.send_all(&["a", "b"]);
     let (mut one, mut two) = (Member::new("one"), Member::new("two"));
-    assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1]);
-    let request = cluster.share_request(&mut two, &[], 30_000);
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1]);
+    let request = cluster.share_fetch_request(&mut two, &[], 30_000);
     let leader = cluster.share_leader();
     let waiting = cluster.start_share_fetch(leader, &two, &request);
     let epoch = one.next_epoch();
-    let saying = cluster.acknowledge_request(&one, epoch, &[(0, 1, vec![RELEASE, ACCEPT])]);
-    let saying = cluster.start_request_on(&one.connection, leader, VERSION, &saying);
+    let ack_request = cluster.acknowledge_request(&one, epoch, &[(0, 1, vec![RELEASE, ACCEPT])]);
+    let ack_request = cluster.start_request_on(&one.connection, leader, VERSION, &ack_request);
     let started_ms = cluster.now_ms();
     let (response, ack_response) = cluster.run(async {
         tokio::join!(waiting, async {
             // The other one waits by then.
             for _ in 0..20 {
-                a_step().await;
+                yield_once().await;
             }
-            saying.await.expect("open").expect("answered")
+            ack_request.await.expect("open").expect("answered")
         })
     });
     assert_eq!(ack_response.responses[0].partitions[0].error_code, ErrorCode::NONE);
     assert!(cluster.now_ms() - started_ms < LOCK_MS, "woken, not by the clock");
-    assert_eq!(values(&response.responses[0].partitions[0]), [(0, "a".to_owned(), 2)]);
-    assert!(cluster.counter("share_fetches_parked") >= 1);
+    assert_eq!(acquired_values(&response.responses[0].partitions[0]), [(0, "a".to_owned(), 2)]);
+    assert!(cluster.counter_total("share_fetches_parked") >= 1);
 }
 
 #[test]
-fn a_lock_runs_out_by_the_clock_unless_it_is_renewed() {
+fn acquisition_lock_expires_unless_it_is_renewed() {
     let mut cluster = cluster();
     cluster.send_all(&["a", "b"]);
     let (mut one, mut two) = (Member::new("one"), Member::new("two"));
     let leader = cluster.share_leader();
-    let request = cluster.share_request(&mut one, &[], 1_000);
+    let request = cluster.share_fetch_request(&mut one, &[], 1_000);
     let pending = cluster.start_share_fetch(leader, &one, &request);
     let response = cluster.run(pending);
     assert_eq!(response.acquisition_lock_timeout_ms, LOCK_MS as i32);
-    assert_eq!(offsets(&response.responses[0].partitions[0]), [0, 1]);
-    cluster.pass_ms(LOCK_MS / 2);
+    assert_eq!(acquired_offsets(&response.responses[0].partitions[0]), [0, 1]);
+    cluster.advance_ms(LOCK_MS / 2);
     assert_eq!(cluster.acknowledge(&mut one, &[(0, 0, vec![RENEW])]), ErrorCode::NONE);
     // Whoever waits is woken when the time of the other record is over.
     let result = cluster.share_fetch(&mut two, &[], 10_000);
-    assert_eq!(values(&result), [(1, "b".to_owned(), 2)]);
-    assert_eq!(cluster.counter("share_locks_expired"), 1);
+    assert_eq!(acquired_values(&result), [(1, "b".to_owned(), 2)]);
+    assert_eq!(cluster.counter_total("share_locks_expired"), 1);
     let late = cluster.acknowledge(&mut one, &[(1, 1, vec![ACCEPT])]);
     assert_eq!(late, ErrorCode::INVALID_RECORD_STATE);
     assert_eq!(cluster.acknowledge(&mut one, &[(0, 0, vec![ACCEPT])]), ErrorCode::NONE);
 }
 
 #[test]
-fn a_record_is_given_up_after_so_many_deliveries() {
+fn record_is_archived_at_the_delivery_count_limit() {
     let mut cluster = cluster();
-    cluster.set_of_group("share.delivery.count.limit", "2");
+    cluster.set_group_config("share.delivery.count.limit", "2");
     cluster.send_all(&["a"]);
     let mut one = Member::new("one");
-    assert_eq!(values(&cluster.share_fetch(&mut one, &[], 1_000)), [(0, "a".to_owned(), 1)]);
+    assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 1_000)), [(0, "a".to_owned(), 1)]);
     let again = cluster.share_fetch(&mut one, &[(0, 0, vec![RELEASE])], 1_000);
-    assert_eq!(values(&again), [(0, "a".to_owned(), 2)]);
-    assert_eq!(values(&cluster.share_fetch(&mut one, &[(0, 0, vec![RELEASE])], 100)), []);
+    assert_eq!(acquired_values(&again), [(0, "a".to_owned(), 2)]);
+    assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[(0, 0, vec![RELEASE])], 100)), []);
     cluster.send_all(&["b"]);
-    assert_eq!(values(&cluster.share_fetch(&mut one, &[], 1_000)), [(1, "b".to_owned(), 1)]);
+    assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 1_000)), [(1, "b".to_owned(), 1)]);
 }
 
 #[test]
-fn a_connection_that_ends_gives_back_what_its_member_had() {
+fn closing_a_connection_or_session_releases_the_members_records() {
     let mut cluster = cluster();
     cluster.send_all(&["a", "b", "c"]);
     let (mut one, mut two, mut three) = (Member::new("one"), Member::new("two"), Member::new("three"));
-    assert_eq!(offsets(&cluster.share_fetch(&mut three, &[], 1_000)), [0, 1, 2]);
-    assert_eq!(values(&cluster.share_fetch(&mut one, &[], 0)), []);
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut three, &[], 1_000)), [0, 1, 2]);
+    assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 0)), []);
     // Its connection breaks.
     drop(three);
-    assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1, 2]);
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1, 2]);
     // One closes its session with a last word.
     let leader = cluster.share_leader();
     let result = cluster.share_acknowledge(leader, &mut one, -1, &[(0, 0, vec![ACCEPT])]);
@@ -382,32 +387,32 @@ fn a_connection_that_ends_gives_back_what_its_member_had() {
         (result.error_code, result.responses[0].partitions[0].error_code),
         (ErrorCode::NONE, ErrorCode::NONE)
     );
-    assert_eq!(offsets(&cluster.share_fetch(&mut two, &[], 1_000)), [1, 2]);
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut two, &[], 1_000)), [1, 2]);
     let gone = cluster.share_acknowledge(leader, &mut one, -1, &[]);
     assert_eq!(gone.error_code, ErrorCode::SHARE_SESSION_NOT_FOUND);
 }
 
 #[test]
-fn a_group_that_comes_back_at_once_has_one_leader() {
+fn immediate_reconnect_reloads_the_share_partition_only_once() {
     let mut cluster = cluster();
     cluster.send_all(&["a", "b"]);
     let mut one = Member::new("one");
-    assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1]);
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1]);
     // What it gives back is still being written down when the group is there again.
     let leader = cluster.share_leader();
     assert_eq!(cluster.share_acknowledge(leader, &mut one, -1, &[]).error_code, ErrorCode::NONE);
     one.reconnect();
-    let loaded = cluster.counter("share_partitions_loaded");
-    assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1]);
-    cluster.pass_ms(100);
+    let loaded = cluster.counter_total("share_partitions_loaded");
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1]);
+    cluster.advance_ms(100);
     for _ in 0..3 {
-        assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 0)), Vec::<i64>::new());
+        assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 0)), Vec::<i64>::new());
     }
-    assert_eq!(cluster.counter("share_partitions_loaded"), loaded + 1, "the old one took none along");
+    assert_eq!(cluster.counter_total("share_partitions_loaded"), loaded + 1, "the old one took none along");
 }
 
 #[test]
-fn requests_of_the_wrong_epoch_do_nothing() {
+fn invalid_share_requests_are_rejected_without_effect() {
     let mut cluster = cluster();
     cluster.send_all(&["a"]);
     let mut one = Member::new("one");
@@ -420,7 +425,7 @@ fn requests_of_the_wrong_epoch_do_nothing() {
         assert_eq!((result.error_code, result.responses.len()), (code, 0));
     }
     let mut unknown_member = Member { name: "other".to_owned(), connection: connection(false), epoch: 3 };
-    let request = cluster.share_request(&mut unknown_member, &[], 0);
+    let request = cluster.share_fetch_request(&mut unknown_member, &[], 0);
     let pending = cluster.start_share_fetch(leader, &unknown_member, &request);
     assert_eq!(cluster.run(pending).error_code, ErrorCode::SHARE_SESSION_NOT_FOUND);
     for (group, member) in
@@ -439,12 +444,12 @@ fn requests_of_the_wrong_epoch_do_nothing() {
 }
 
 #[test]
-fn there_are_no_more_sessions_than_configured() {
+fn share_session_limit_is_enforced() {
     let mut cluster = cluster_with(&[("group.share.max.share.sessions", "1")]);
     let (mut one, mut two) = (Member::new("one"), Member::new("two"));
     let leader = cluster.share_leader();
     cluster.share_fetch(&mut one, &[], 0);
-    let request = cluster.share_request(&mut two, &[], 200);
+    let request = cluster.share_fetch_request(&mut two, &[], 200);
     let started_ms = cluster.now_ms();
     let pending = cluster.start_share_fetch(leader, &two, &request);
     assert_eq!(cluster.run(pending).error_code, ErrorCode::SHARE_SESSION_LIMIT_REACHED);
@@ -452,11 +457,11 @@ fn there_are_no_more_sessions_than_configured() {
 }
 
 #[test]
-fn a_new_group_begins_where_it_is_told() {
+fn new_group_starts_at_the_latest_offset_and_keeps_it_across_failover() {
     let mut cluster = cluster_with(&[]);
     cluster.send_all(&["old"]);
     let mut one = Member::new("one");
-    assert_eq!(values(&cluster.share_fetch(&mut one, &[], 3_000)), [], "behind what is there");
+    assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 3_000)), [], "behind what is there");
     cluster.send_all(&["new"]);
     // Decided and written down when it came: also a new leader begins there.
     let leader = cluster.share_leader();
@@ -467,14 +472,14 @@ fn a_new_group_begins_where_it_is_told() {
     let mut seen = Vec::new();
     for _ in 0..100 {
         let at = cluster.share_leader();
-        let request = cluster.share_request(&mut one, &[], 500);
+        let request = cluster.share_fetch_request(&mut one, &[], 500);
         let pending = cluster.start_share_fetch(at, &one, &request);
         let response = cluster.run(pending);
         if response.error_code != ErrorCode::NONE {
             one.reconnect();
             continue;
         }
-        seen.extend(response.responses.iter().flat_map(|topic| &topic.partitions).flat_map(values));
+        seen.extend(response.responses.iter().flat_map(|topic| &topic.partitions).flat_map(acquired_values));
         if !seen.is_empty() {
             break;
         }
@@ -483,12 +488,12 @@ fn a_new_group_begins_where_it_is_told() {
 }
 
 #[test]
-fn a_leader_that_is_not_one_says_who_is() {
+fn follower_rejects_share_requests_and_returns_the_current_leader() {
     let mut cluster = cluster();
     let leader = cluster.share_leader();
     let other = *cluster.nodes.keys().find(|node| **node != leader).expect("another node");
     let mut one = Member::new("one");
-    let request = cluster.share_request(&mut one, &[], 0);
+    let request = cluster.share_fetch_request(&mut one, &[], 0);
     let pending = cluster.start_share_fetch(other, &one, &request);
     let response = cluster.run(pending);
     let data = &response.responses[0].partitions[0];
@@ -506,7 +511,7 @@ fn a_leader_that_is_not_one_says_who_is() {
 }
 
 #[test]
-fn a_leader_that_is_cut_off_hands_out_nothing() {
+fn isolated_leader_delivers_no_records() {
     let mut cluster = cluster();
     cluster.send_all(&["a"]);
     let leader = cluster.share_leader();
@@ -518,11 +523,11 @@ fn a_leader_that_is_cut_off_hands_out_nothing() {
 }
 
 #[test]
-fn what_was_accepted_survives_the_leader_and_what_was_not_comes_again() {
+fn only_unaccepted_records_are_redelivered_after_leader_failover() {
     let mut cluster = cluster();
     cluster.send_all(&["a", "b", "c", "d"]);
     let (mut one, mut two) = (Member::new("one"), Member::new("two"));
-    assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1, 2, 3]);
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1, 2, 3]);
     assert_eq!(
         cluster.acknowledge(&mut one, &[(0, 0, vec![ACCEPT]), (2, 2, vec![ACCEPT]), (3, 3, vec![RELEASE])]),
         ErrorCode::NONE
@@ -534,7 +539,7 @@ fn what_was_accepted_survives_the_leader_and_what_was_not_comes_again() {
         two.reconnect();
         let at = cluster.share_leader();
         let data = cluster.share_fetch_at(at, &mut two, &[], 500);
-        seen.extend(values(&data).into_iter().map(|(offset, _, count)| (offset, count)));
+        seen.extend(acquired_values(&data).into_iter().map(|(offset, _, count)| (offset, count)));
         if seen.len() == 2 {
             break;
         }
@@ -544,11 +549,11 @@ fn what_was_accepted_survives_the_leader_and_what_was_not_comes_again() {
 }
 
 #[test]
-fn a_coordinator_that_dies_costs_nothing_that_was_said() {
+fn share_coordinator_failover_loses_no_acknowledgements() {
     let mut cluster = cluster();
     cluster.send_all(&["a", "b", "c"]);
     let mut one = Member::new("one");
-    assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1, 2]);
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1, 2]);
     assert_eq!(cluster.acknowledge(&mut one, &[(0, 0, vec![ACCEPT])]), ErrorCode::NONE);
     let (leader, coordinator) = (cluster.share_leader(), cluster.share_coordinator());
     if leader == coordinator {
@@ -557,7 +562,7 @@ fn a_coordinator_that_dies_costs_nothing_that_was_said() {
         cluster.node(leader).host.borrow_mut().transfer_leader(key, to).expect("led here");
         cluster.wait_for("another leader", |cluster| cluster.leader(key) == Some(to));
         one.reconnect();
-        assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [1, 2]);
+        assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [1, 2]);
     }
     cluster.kill(coordinator);
     // Said while nobody has the state: it waits for the next coordinator.
@@ -567,7 +572,7 @@ fn a_coordinator_that_dies_costs_nothing_that_was_said() {
     );
     let mut two = Member::new("two");
     assert_eq!(
-        values(&cluster.share_fetch(&mut two, &[], 1_000))
+        acquired_values(&cluster.share_fetch(&mut two, &[], 1_000))
             .iter()
             .map(|(offset, _, _)| *offset)
             .collect::<Vec<_>>(),
@@ -576,18 +581,18 @@ fn a_coordinator_that_dies_costs_nothing_that_was_said() {
 }
 
 #[test]
-fn without_a_coordinator_nothing_counts_and_the_member_keeps_its_records() {
+fn acknowledgement_fails_without_a_coordinator_and_the_record_is_redelivered() {
     let mut cluster = cluster();
-    cluster.set_of_group("share.record.lock.duration.ms", "60000");
+    cluster.set_group_config("share.record.lock.duration.ms", "60000");
     cluster.send_all(&["a"]);
     let mut one = Member::new("one");
-    assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0]);
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0]);
     let leader = cluster.share_leader();
     cluster.isolate(leader);
     let code = cluster.acknowledge_at(leader, &mut one, &[(0, 0, vec![ACCEPT])]);
     assert_ne!(code, ErrorCode::NONE, "nobody has written it down");
-    cluster.recover();
-    cluster.pass_ms(2_000);
+    cluster.heal_links();
+    cluster.advance_ms(2_000);
     // Wherever the partition is led now, the record is not lost.
     let mut two = Member::new("two");
     let mut seen = BTreeSet::new();
@@ -598,7 +603,7 @@ fn without_a_coordinator_nothing_counts_and_the_member_keeps_its_records() {
             cluster.acknowledge_at(leader, &mut one, &[(0, 0, vec![RELEASE])]);
         }
         two.reconnect();
-        seen.extend(offsets(&cluster.share_fetch_at(at, &mut two, &[], 500)));
+        seen.extend(acquired_offsets(&cluster.share_fetch_at(at, &mut two, &[], 500)));
         if !seen.is_empty() {
             break;
         }
@@ -615,12 +620,12 @@ impl TestCluster {
 }
 
 #[test]
-fn committed_readers_get_neither_markers_nor_what_was_aborted() {
+fn read_committed_group_skips_markers_and_aborted_records() {
     let mut cluster = cluster();
-    cluster.set_of_group("share.isolation.level", "read_committed");
+    cluster.set_group_config("share.isolation.level", "read_committed");
     let leader = cluster.share_leader();
     let write = |cluster: &mut TestCluster, producer: i64, value: &str| {
-        let batch = one(value).producer(producer, 0, 0).transactional();
+        let batch = single_record(value).producer(producer, 0, 0).transactional();
         let mut request = produce_request("t", 0, batch, -1, 1_000);
         request.transactional_id = Some("mine".to_owned());
         let response = cluster.call(leader, PRODUCE_VERSION, &request);
@@ -642,29 +647,29 @@ fn committed_readers_get_neither_markers_nor_what_was_aborted() {
     write(&mut cluster, 1, "aborted");
     write(&mut cluster, 2, "committed");
     let mut one = Member::new("one");
-    assert_eq!(values(&cluster.share_fetch(&mut one, &[], 100)), [], "nothing is decided");
+    assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 100)), [], "nothing is decided");
     end(&mut cluster, 1, false);
     end(&mut cluster, 2, true);
     cluster.send_all(&["plain"]);
     let mut seen = Vec::new();
     for _ in 0..3 {
-        seen.extend(values(&cluster.share_fetch(&mut one, &[], 100)));
+        seen.extend(acquired_values(&cluster.share_fetch(&mut one, &[], 100)));
     }
     assert_eq!(seen, [(1, "committed".to_owned(), 1), (4, "plain".to_owned(), 1)]);
     assert_eq!(cluster.acknowledge(&mut one, &[(1, 1, vec![ACCEPT]), (4, 4, vec![ACCEPT])]), ErrorCode::NONE);
     // Nobody waits for the records between: the group is at the end.
     let mut two = Member::new("two");
     cluster.send_all(&["next"]);
-    assert_eq!(offsets(&cluster.share_fetch(&mut two, &[], 1_000)), [5]);
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut two, &[], 1_000)), [5]);
 }
 
 #[test]
-fn the_log_start_moves_the_group_on() {
+fn advancing_the_log_start_advances_the_share_partition() {
     let mut cluster = cluster();
     cluster.send_all(&["a", "b", "c"]);
     let mut one = Member::new("one");
-    cluster.set_of_group("share.record.lock.duration.ms", "60000");
-    assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1, 2]);
+    cluster.set_group_config("share.record.lock.duration.ms", "60000");
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1, 2]);
     let (leader, key) = (cluster.share_leader(), cluster.key("t", 0));
     let to = chronik_wire::types::Offset(2);
     cluster.node(leader).host.borrow_mut().move_log_start(key, to).expect("within the log");
@@ -672,14 +677,14 @@ fn the_log_start_moves_the_group_on() {
         cluster.node(leader).host.borrow().view(key).expect("a replica").log_start == to
     });
     cluster.send_all(&["d"]);
-    assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [3]);
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [3]);
     assert_eq!(cluster.acknowledge(&mut one, &[(0, 3, vec![ACCEPT])]), ErrorCode::NONE);
     let mut two = Member::new("two");
-    assert_eq!(offsets(&cluster.share_fetch(&mut two, &[], 100)), Vec::<i64>::new());
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut two, &[], 100)), Vec::<i64>::new());
 }
 
 #[test]
-fn a_strict_member_gets_no_more_than_it_wants() {
+fn record_limit_mode_acquires_at_most_max_records() {
     let mut cluster = cluster();
     let batch = ["a", "b", "c"].iter().fold(BatchBuilder::new(), |batch, value| {
         batch.record(1_700_000_000_000, None, Some(value.as_bytes()))
@@ -690,29 +695,29 @@ fn a_strict_member_gets_no_more_than_it_wants() {
     let strict = ShareFetchRequest {
         share_acquire_mode: 1,
         max_records: 2,
-        ..cluster.share_request(&mut one, &[], 1_000)
+        ..cluster.share_fetch_request(&mut one, &[], 1_000)
     };
     let pending = cluster.start_share_fetch(leader, &one, &strict);
     let response = cluster.run(pending);
-    assert_eq!(offsets(&response.responses[0].partitions[0]), [0, 1]);
-    assert_eq!(offsets(&cluster.share_fetch(&mut two, &[], 1_000)), [2]);
+    assert_eq!(acquired_offsets(&response.responses[0].partitions[0]), [0, 1]);
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut two, &[], 1_000)), [2]);
 }
 
 #[test]
-fn memory_is_bounded_by_the_records_under_way() {
+fn in_flight_records_are_limited_by_max_record_locks() {
     let mut cluster = cluster_with(&[("group.share.partition.max.record.locks", "100")]);
-    cluster.set_of_group("share.auto.offset.reset", "earliest");
+    cluster.set_group_config("share.auto.offset.reset", "earliest");
     for _ in 0..3 {
         let batch =
             (0..60).fold(BatchBuilder::new(), |batch, _| batch.record(1_700_000_000_000, None, Some(b"x")));
         cluster.send_at_leader(batch);
     }
     let mut one = Member::new("one");
-    assert_eq!(offsets(&cluster.share_fetch(&mut one, &[], 1_000)).len(), 120);
-    assert_eq!(values(&cluster.share_fetch(&mut one, &[], 100)), [], "as many as may be");
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)).len(), 120);
+    assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 100)), [], "as many as may be");
     let more = cluster.share_fetch(&mut one, &[(0, 59, vec![ACCEPT])], 1_000);
     assert_eq!(more.acknowledge_error_code, ErrorCode::NONE);
     let more =
         if more.acquired_records.is_empty() { cluster.share_fetch(&mut one, &[], 1_000) } else { more };
-    assert_eq!(offsets(&more).len(), 60);
+    assert_eq!(acquired_offsets(&more).len(), 60);
 }

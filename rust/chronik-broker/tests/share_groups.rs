@@ -50,14 +50,14 @@ fn heartbeat(member: &str, epoch: i32) -> ShareGroupHeartbeatRequest {
     }
 }
 
-fn given(response: &ShareGroupHeartbeatResponse) -> Vec<i32> {
+fn assigned_partitions(response: &ShareGroupHeartbeatResponse) -> Vec<i32> {
     let assignment = response.assignment.as_ref().expect("told what it has");
     assignment.topic_partitions.iter().flat_map(|topic| topic.partitions.clone()).collect()
 }
 
 impl TestCluster {
     /// The node with the group's active coordinator.
-    fn coordinating(&mut self, via: NodeId) -> NodeId {
+    fn await_share_group_coordinator(&mut self, via: NodeId) -> NodeId {
         let request = FindCoordinatorRequest {
             coordinator_keys: vec![GROUP.to_owned()],
             ..FindCoordinatorRequest::default()
@@ -67,12 +67,12 @@ impl TestCluster {
             let node = NodeId(found.node_id);
             // A node that has just died may still be named.
             if found.error_code.is_none() && self.nodes.contains_key(&node) {
-                let not_yet = [ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ErrorCode::NOT_COORDINATOR];
-                if !not_yet.contains(&self.describe(node).error_code) {
+                let retriable = [ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ErrorCode::NOT_COORDINATOR];
+                if !retriable.contains(&self.describe_share_group(node).error_code) {
                     return node;
                 }
             }
-            self.pass_ms(10);
+            self.advance_ms(10);
         }
         panic!("no coordinator became active in time");
     }
@@ -85,18 +85,18 @@ impl TestCluster {
         self.call(node, 1, request)
     }
 
-    fn join(&mut self, node: NodeId, member: &str) -> ShareGroupHeartbeatResponse {
+    fn join_share_group(&mut self, node: NodeId, member: &str) -> ShareGroupHeartbeatResponse {
         let joined = self.share_heartbeat(node, &heartbeat(member, 0));
         assert_eq!(joined.error_code, ErrorCode::NONE, "{joined:?}");
         joined
     }
 
-    fn describe(&mut self, node: NodeId) -> DescribedGroup {
+    fn describe_share_group(&mut self, node: NodeId) -> DescribedGroup {
         let request = ShareGroupDescribeRequest { group_ids: vec![GROUP.to_owned()], ..Default::default() };
         self.call(node, 1, &request).groups.remove(0)
     }
 
-    fn offsets(
+    fn describe_share_offsets(
         &mut self,
         node: NodeId,
         topics: Option<&[(&str, &[i32])]>,
@@ -114,15 +114,20 @@ impl TestCluster {
     }
 
     /// Start and lag of partitions of `t`.
-    fn starts(&mut self, node: NodeId, partitions: &[i32]) -> Vec<(i64, i64)> {
-        let mut group = self.offsets(node, Some(&[("t", partitions)]));
+    fn start_offsets_and_lags(&mut self, node: NodeId, partitions: &[i32]) -> Vec<(i64, i64)> {
+        let mut group = self.describe_share_offsets(node, Some(&[("t", partitions)]));
         assert_eq!(group.error_code, ErrorCode::NONE);
         let partitions = group.topics.remove(0).partitions;
-        assert!(partitions.iter().all(|one| one.error_code.is_none()), "{partitions:?}");
+        assert!(partitions.iter().all(|partition| partition.error_code.is_none()), "{partitions:?}");
         partitions.iter().map(|partition| (partition.start_offset, partition.lag)).collect()
     }
 
-    fn alter(&mut self, node: NodeId, topic: &str, starts: &[(i32, i64)]) -> (ErrorCode, Vec<ErrorCode>) {
+    fn alter_share_offsets(
+        &mut self,
+        node: NodeId,
+        topic: &str,
+        start_offsets: &[(i32, i64)],
+    ) -> (ErrorCode, Vec<ErrorCode>) {
         let partition = |&(partition_index, start_offset): &(i32, i64)| {
             AlterShareGroupOffsetsRequestPartition { partition_index, start_offset }
         };
@@ -130,7 +135,7 @@ impl TestCluster {
             group_id: GROUP.to_owned(),
             topics: vec![AlterShareGroupOffsetsRequestTopic {
                 topic_name: topic.to_owned(),
-                partitions: starts.iter().map(partition).collect(),
+                partitions: start_offsets.iter().map(partition).collect(),
             }],
         };
         let response = self.call(node, 0, &request);
@@ -138,7 +143,7 @@ impl TestCluster {
         (response.error_code, partitions.map(|partition| partition.error_code).collect())
     }
 
-    fn forget(&mut self, node: NodeId, topics: &[&str]) -> (ErrorCode, Vec<ErrorCode>) {
+    fn delete_share_offsets(&mut self, node: NodeId, topics: &[&str]) -> (ErrorCode, Vec<ErrorCode>) {
         let topic = |name: &&str| DeleteShareGroupOffsetsRequestTopic { topic_name: (*name).to_owned() };
         let request = DeleteShareGroupOffsetsRequest {
             group_id: GROUP.to_owned(),
@@ -148,26 +153,26 @@ impl TestCluster {
         (response.error_code, response.responses.into_iter().map(|topic| topic.error_code).collect())
     }
 
-    fn delete(&mut self, node: NodeId) -> ErrorCode {
+    fn delete_share_group(&mut self, node: NodeId) -> ErrorCode {
         let request = DeleteGroupsRequest { groups_names: vec![GROUP.to_owned()] };
         self.call(node, 2, &request).results[0].error_code
     }
 }
 
 #[test]
-fn a_member_has_its_partitions_with_its_first_heartbeat() {
+fn first_heartbeat_returns_the_assignment() {
     let mut cluster = cluster();
-    let node = cluster.coordinating(BOOTSTRAP_NODE);
-    let joined = cluster.join(node, "a");
-    assert_eq!(given(&joined), [0, 1, 2]);
-    let quiet = cluster.share_heartbeat(node, &heartbeat("a", joined.member_epoch));
-    assert_eq!((quiet.error_code, quiet.assignment), (ErrorCode::NONE, None));
-    let b = cluster.join(node, "b");
+    let node = cluster.await_share_group_coordinator(BOOTSTRAP_NODE);
+    let joined = cluster.join_share_group(node, "a");
+    assert_eq!(assigned_partitions(&joined), [0, 1, 2]);
+    let unchanged = cluster.share_heartbeat(node, &heartbeat("a", joined.member_epoch));
+    assert_eq!((unchanged.error_code, unchanged.assignment), (ErrorCode::NONE, None));
+    let b = cluster.join_share_group(node, "b");
     let a = cluster.share_heartbeat(node, &heartbeat("a", joined.member_epoch));
-    let mut both = [given(&a), given(&b)].concat();
+    let mut both = [assigned_partitions(&a), assigned_partitions(&b)].concat();
     both.sort_unstable();
     assert_eq!(both, [0, 1, 2]);
-    let described = cluster.describe(node);
+    let described = cluster.describe_share_group(node);
     assert_eq!((&*described.group_state, described.members.len()), ("Stable", 2));
     assert_eq!(described.members[0].assignment.topic_partitions[0].topic_name, "t");
     let request = ListGroupsRequest { types_filter: vec!["share".to_owned()], ..Default::default() };
@@ -175,79 +180,91 @@ fn a_member_has_its_partitions_with_its_first_heartbeat() {
     assert_eq!(listed.len(), 1);
     assert_eq!((&*listed[0].group_id, &*listed[0].group_type), (GROUP, "share"));
     let other = if node == NodeId(1) { NodeId(2) } else { NodeId(1) };
-    assert_eq!(cluster.describe(other).error_code, ErrorCode::NOT_COORDINATOR);
+    assert_eq!(cluster.describe_share_group(other).error_code, ErrorCode::NOT_COORDINATOR);
     assert_eq!(cluster.share_heartbeat(other, &heartbeat("a", 3)).error_code, ErrorCode::NOT_COORDINATOR);
-    assert_eq!(cluster.offsets(other, None).error_code, ErrorCode::NOT_COORDINATOR);
-    let starts = cluster.starts(node, &[0, 1, 2]);
+    assert_eq!(cluster.describe_share_offsets(other, None).error_code, ErrorCode::NOT_COORDINATOR);
+    let starts = cluster.start_offsets_and_lags(node, &[0, 1, 2]);
     assert_eq!(starts, [(-1, -1); 3], "nobody has read, so nobody has decided");
 }
 
 #[test]
-fn a_group_survives_its_coordinator() {
+fn share_group_survives_coordinator_failover() {
     let mut cluster = cluster();
-    let node = cluster.coordinating(BOOTSTRAP_NODE);
-    let joined = cluster.join(node, "a");
-    assert_eq!(cluster.alter(node, "t", &[(0, 1)]).0, ErrorCode::NON_EMPTY_GROUP);
+    let node = cluster.await_share_group_coordinator(BOOTSTRAP_NODE);
+    let joined = cluster.join_share_group(node, "a");
+    assert_eq!(cluster.alter_share_offsets(node, "t", &[(0, 1)]).0, ErrorCode::NON_EMPTY_GROUP);
     cluster.kill(node);
     let via = cluster.nodes.keys().copied().next().expect("two are left");
-    let next = cluster.coordinating(via);
+    let next = cluster.await_share_group_coordinator(via);
     assert_ne!(next, node);
-    let described = cluster.describe(next);
+    let described = cluster.describe_share_group(next);
     assert_eq!((described.members.len(), described.group_epoch), (1, joined.member_epoch));
     let known = cluster.share_heartbeat(next, &heartbeat("a", joined.member_epoch));
     assert_eq!((known.error_code, known.assignment), (ErrorCode::NONE, None), "nothing has changed for it");
-    let again = cluster.join(next, "a");
-    assert_eq!(given(&again), [0, 1, 2]);
+    let again = cluster.join_share_group(next, "a");
+    assert_eq!(assigned_partitions(&again), [0, 1, 2]);
     assert_eq!(cluster.share_heartbeat(next, &heartbeat("a", -1)).error_code, ErrorCode::NONE);
-    assert_eq!(cluster.describe(next).group_state, "Empty");
+    assert_eq!(cluster.describe_share_group(next).group_state, "Empty");
 }
 
 #[test]
-fn a_group_without_members_is_moved_forgotten_and_deleted() {
+fn empty_group_allows_altering_and_deleting_offsets_and_group_deletion() {
     let mut cluster = cluster();
     for value in ["1", "2", "3", "4"] {
         cluster.send("t", value);
     }
-    let node = cluster.coordinating(BOOTSTRAP_NODE);
+    let node = cluster.await_share_group_coordinator(BOOTSTRAP_NODE);
     let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
     assert_eq!(
-        cluster.alter(node, "t", &[(0, 1), (9, 0)]),
+        cluster.alter_share_offsets(node, "t", &[(0, 1), (9, 0)]),
         (ErrorCode::NONE, vec![ErrorCode::NONE, unknown])
     );
-    assert_eq!(cluster.alter(node, "nope", &[(0, 1)]), (ErrorCode::NONE, vec![unknown]));
-    assert_eq!(cluster.starts(node, &[0]), [(1, 3)]);
-    assert_eq!(cluster.alter(node, "t", &[(0, 0)]).1, [ErrorCode::NONE], "back as well as forth");
+    assert_eq!(cluster.alter_share_offsets(node, "nope", &[(0, 1)]), (ErrorCode::NONE, vec![unknown]));
+    assert_eq!(cluster.start_offsets_and_lags(node, &[0]), [(1, 3)]);
     assert_eq!(
-        cluster.alter(node, "t", &[(0, -2)]).1,
+        cluster.alter_share_offsets(node, "t", &[(0, 0)]).1,
+        [ErrorCode::NONE],
+        "back as well as forth"
+    );
+    assert_eq!(
+        cluster.alter_share_offsets(node, "t", &[(0, -2)]).1,
         [ErrorCode::INVALID_REQUEST],
         "and nothing is forgotten"
     );
-    assert_eq!(cluster.starts(node, &[0, 1]), [(0, 4), (-1, -1)]);
-    let all = cluster.offsets(node, None);
+    assert_eq!(cluster.start_offsets_and_lags(node, &[0, 1]), [(0, 4), (-1, -1)]);
+    let all = cluster.describe_share_offsets(node, None);
     assert_eq!((all.topics.len(), &*all.topics[0].topic_name), (1, "t"));
     assert_eq!(all.topics[0].partitions.len(), 1, "that of which something is known");
-    let absent = cluster.offsets(node, Some(&[("nope", &[3])])).topics.remove(0).partitions.remove(0);
+    let absent =
+        cluster.describe_share_offsets(node, Some(&[("nope", &[3])])).topics.remove(0).partitions.remove(0);
     assert_eq!((absent.start_offset, absent.error_code), (-1, ErrorCode::NONE));
-    assert_eq!(cluster.forget(node, &["t", "nope"]), (ErrorCode::NONE, vec![ErrorCode::NONE, unknown]));
-    assert_eq!(cluster.forget(node, &["t"]), (ErrorCode::NONE, vec![unknown]), "nothing is left of it");
-    assert_eq!(cluster.starts(node, &[0]), [(-1, -1)]);
-    let joined = cluster.join(node, "a");
-    assert_eq!(given(&joined), [0, 1, 2], "it begins anew");
-    assert_eq!(cluster.delete(node), ErrorCode::NON_EMPTY_GROUP);
-    assert_eq!(cluster.forget(node, &["t"]).0, ErrorCode::NON_EMPTY_GROUP);
+    assert_eq!(
+        cluster.delete_share_offsets(node, &["t", "nope"]),
+        (ErrorCode::NONE, vec![ErrorCode::NONE, unknown])
+    );
+    assert_eq!(
+        cluster.delete_share_offsets(node, &["t"]),
+        (ErrorCode::NONE, vec![unknown]),
+        "nothing is left of it"
+    );
+    assert_eq!(cluster.start_offsets_and_lags(node, &[0]), [(-1, -1)]);
+    let joined = cluster.join_share_group(node, "a");
+    assert_eq!(assigned_partitions(&joined), [0, 1, 2], "it begins anew");
+    assert_eq!(cluster.delete_share_group(node), ErrorCode::NON_EMPTY_GROUP);
+    assert_eq!(cluster.delete_share_offsets(node, &["t"]).0, ErrorCode::NON_EMPTY_GROUP);
     cluster.share_heartbeat(node, &heartbeat("a", -1));
-    assert_eq!(cluster.alter(node, "t", &[(2, 0)]).1, [ErrorCode::NONE]);
-    assert_eq!(cluster.delete(node), ErrorCode::NONE);
-    assert_eq!(cluster.delete(node), ErrorCode::GROUP_ID_NOT_FOUND);
-    assert_eq!(cluster.describe(node).error_code, ErrorCode::GROUP_ID_NOT_FOUND);
-    assert_eq!(cluster.starts(node, &[2]), [(-1, -1)], "no state outlives its group");
+    assert_eq!(cluster.alter_share_offsets(node, "t", &[(2, 0)]).1, [ErrorCode::NONE]);
+    assert_eq!(cluster.delete_share_group(node), ErrorCode::NONE);
+    assert_eq!(cluster.delete_share_group(node), ErrorCode::GROUP_ID_NOT_FOUND);
+    assert_eq!(cluster.describe_share_group(node).error_code, ErrorCode::GROUP_ID_NOT_FOUND);
+    assert_eq!(cluster.start_offsets_and_lags(node, &[2]), [(-1, -1)], "no state outlives its group");
 }
 
 #[test]
-fn a_groups_own_session_counts_at_once() {
+fn group_session_timeout_override_applies_immediately() {
     let mut cluster = cluster();
-    let node = cluster.coordinating(BOOTSTRAP_NODE);
-    let joined = cluster.join(node, "a");
+    let node = cluster.await_share_group_coordinator(BOOTSTRAP_NODE);
+    let joined = cluster.join_share_group(node, "a");
     let config = |name: &str, value: &str| AlterableConfig {
         name: name.to_owned(),
         config_operation: 0,
@@ -262,10 +279,10 @@ fn a_groups_own_session_counts_at_once() {
         cluster.share_heartbeat(node, &heartbeat("a", joined.member_epoch)).heartbeat_interval_ms,
         100
     );
-    cluster.pass_ms(600);
-    assert_eq!(cluster.describe(node).members.len(), 1);
-    cluster.pass_ms(200);
-    assert_eq!(cluster.describe(node).members.len(), 0);
+    cluster.advance_ms(600);
+    assert_eq!(cluster.describe_share_group(node).members.len(), 1);
+    cluster.advance_ms(200);
+    assert_eq!(cluster.describe_share_group(node).members.len(), 0);
     assert_eq!(
         cluster.share_heartbeat(node, &heartbeat("a", joined.member_epoch)).error_code,
         ErrorCode::UNKNOWN_MEMBER_ID
@@ -273,16 +290,16 @@ fn a_groups_own_session_counts_at_once() {
 }
 
 #[test]
-fn nameless_and_unknown_groups_get_kafkas_codes() {
+fn empty_ids_and_unknown_groups_get_kafka_error_codes() {
     let mut cluster = cluster();
-    let node = cluster.coordinating(BOOTSTRAP_NODE);
+    let node = cluster.await_share_group_coordinator(BOOTSTRAP_NODE);
     assert_eq!(cluster.share_heartbeat(node, &heartbeat("a", 1)).error_code, ErrorCode::GROUP_ID_NOT_FOUND);
     assert_eq!(cluster.share_heartbeat(node, &heartbeat("", 0)).error_code, ErrorCode::INVALID_REQUEST);
-    assert_eq!(cluster.forget(node, &["t"]).0, ErrorCode::GROUP_ID_NOT_FOUND);
+    assert_eq!(cluster.delete_share_offsets(node, &["t"]).0, ErrorCode::GROUP_ID_NOT_FOUND);
     let nameless = AlterShareGroupOffsetsRequest::default();
     assert_eq!(cluster.call(node, 0, &nameless).error_code, ErrorCode::INVALID_GROUP_ID);
     let nameless = DeleteShareGroupOffsetsRequest::default();
     assert_eq!(cluster.call(node, 0, &nameless).error_code, ErrorCode::INVALID_GROUP_ID);
-    let nothing = cluster.offsets(node, None);
+    let nothing = cluster.describe_share_offsets(node, None);
     assert_eq!((nothing.error_code, nothing.topics.len()), (ErrorCode::NONE, 0));
 }

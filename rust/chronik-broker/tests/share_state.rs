@@ -16,7 +16,7 @@ use chronik_wire::messages::write_share_group_state::{self as write, WriteShareG
 use chronik_wire::types::{NodeId, PartitionIndex, TopicId};
 
 const GROUP: &str = "workers";
-const LOADING: [ErrorCode; 3] = [
+const RETRIABLE_ERRORS: [ErrorCode; 3] = [
     ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
     ErrorCode::COORDINATOR_NOT_AVAILABLE,
     ErrorCode::NOT_COORDINATOR,
@@ -35,7 +35,7 @@ impl TestCluster {
         node.broker.node().image().topic("t").expect("the topic").id
     }
 
-    fn find(&mut self, key: &str) -> (ErrorCode, NodeId) {
+    fn find_share_coordinator(&mut self, key: &str) -> (ErrorCode, NodeId) {
         let request = FindCoordinatorRequest {
             key_type: SHARE,
             coordinator_keys: vec![key.to_owned()],
@@ -46,29 +46,29 @@ impl TestCluster {
         (found.error_code, NodeId(found.node_id))
     }
 
-    fn state_coordinator(&mut self) -> NodeId {
+    fn await_state_coordinator(&mut self) -> NodeId {
         let key = ShareKey { group: GROUP.into(), topic: self.topic_id(), partition: PartitionIndex(0) };
         for _ in 0..1_000 {
-            let (code, node) = self.find(&key.name());
+            let (code, node) = self.find_share_coordinator(&key.name());
             if code == ErrorCode::NONE
                 && self.nodes.contains_key(&node)
-                && !LOADING.contains(&self.read(node, -1).error_code)
+                && !RETRIABLE_ERRORS.contains(&self.read_state(node, -1).error_code)
             {
                 return node;
             }
-            self.pass_ms(10);
+            self.advance_ms(10);
         }
         panic!("no coordinator in time");
     }
 
-    fn initialize(&mut self, node: NodeId, state_epoch: i32, start_offset: i64) -> ErrorCode {
+    fn initialize_state(&mut self, node: NodeId, state_epoch: i32, start_offset: i64) -> ErrorCode {
         let partitions = vec![initialize::PartitionData { partition: 0, state_epoch, start_offset }];
         let topics = vec![initialize::InitializeStateData { topic_id: self.topic_id(), partitions }];
         let request = InitializeShareGroupStateRequest { group_id: GROUP.to_owned(), topics };
         self.call(node, 0, &request).results[0].partitions[0].error_code
     }
 
-    fn read(&mut self, node: NodeId, leader_epoch: i32) -> read::PartitionResult {
+    fn read_state(&mut self, node: NodeId, leader_epoch: i32) -> read::PartitionResult {
         let partitions = vec![read::PartitionData { partition: 0, leader_epoch }];
         let topics = vec![read::ReadStateData { topic_id: self.topic_id(), partitions }];
         let request = ReadShareGroupStateRequest { group_id: GROUP.to_owned(), topics };
@@ -80,7 +80,7 @@ impl TestCluster {
         node: NodeId,
         (state_epoch, leader_epoch): (i32, i32),
         start_offset: i64,
-        done: &[i64],
+        acknowledged_offsets: &[i64],
     ) -> ErrorCode {
         let batch = |offset: &i64| StateBatch {
             first_offset: *offset,
@@ -88,7 +88,7 @@ impl TestCluster {
             delivery_state: 2,
             delivery_count: 1,
         };
-        let state_batches = done.iter().map(batch).collect();
+        let state_batches = acknowledged_offsets.iter().map(batch).collect();
         let data = write::PartitionData {
             partition: 0,
             state_epoch,
@@ -102,7 +102,7 @@ impl TestCluster {
         self.call(node, 1, &request).results[0].partitions[0].error_code
     }
 
-    fn summary(&mut self, node: NodeId) -> summary::PartitionResult {
+    fn read_state_summary(&mut self, node: NodeId) -> summary::PartitionResult {
         let partitions = vec![summary::PartitionData { partition: 0, leader_epoch: -1 }];
         let topics = vec![summary::ReadStateSummaryData { topic_id: self.topic_id(), partitions }];
         let request = ReadShareGroupStateSummaryRequest { group_id: GROUP.to_owned(), topics };
@@ -120,43 +120,43 @@ impl TestCluster {
 }
 
 #[test]
-fn a_state_is_kept_by_one_node_and_survives_it() {
+fn state_is_served_only_by_its_coordinator_and_survives_failover() {
     let mut cluster = cluster();
-    let node = cluster.state_coordinator();
+    let node = cluster.await_state_coordinator();
     let other = *cluster.nodes.keys().find(|other| **other != node).expect("another node");
-    assert_eq!(cluster.initialize(other, 0, 0), ErrorCode::NOT_COORDINATOR);
-    assert_eq!(cluster.read(node, 1).error_code, ErrorCode::INVALID_REQUEST, "never begun");
-    assert_eq!(cluster.initialize(node, 0, 5), ErrorCode::NONE);
-    assert_eq!(cluster.read(node, 3).error_code, ErrorCode::NONE);
+    assert_eq!(cluster.initialize_state(other, 0, 0), ErrorCode::NOT_COORDINATOR);
+    assert_eq!(cluster.read_state(node, 1).error_code, ErrorCode::INVALID_REQUEST, "never begun");
+    assert_eq!(cluster.initialize_state(node, 0, 5), ErrorCode::NONE);
+    assert_eq!(cluster.read_state(node, 3).error_code, ErrorCode::NONE);
     assert_eq!(cluster.write_state(node, (0, 3), 6, &[8, 9]), ErrorCode::NONE);
     cluster.kill(node);
-    let node = cluster.state_coordinator();
-    let persisted = cluster.read(node, 4);
+    let node = cluster.await_state_coordinator();
+    let persisted = cluster.read_state(node, 4);
     assert_eq!(
         (persisted.error_code, persisted.start_offset, persisted.state_epoch),
         (ErrorCode::NONE, 6, 0)
     );
     let batch = StateBatch { first_offset: 8, last_offset: 9, delivery_state: 2, delivery_count: 1 };
     assert_eq!(persisted.state_batches, [batch]);
-    let far = cluster.summary(node);
-    assert_eq!((far.start_offset, far.delivery_complete_count, far.leader_epoch), (6, 2, 4));
+    let summary = cluster.read_state_summary(node);
+    assert_eq!((summary.start_offset, summary.delivery_complete_count, summary.leader_epoch), (6, 2, 4));
     // Whoever led before is fenced by whoever has read since, and everybody by a new state.
     assert_eq!(cluster.write_state(node, (0, 3), 7, &[]), ErrorCode::FENCED_LEADER_EPOCH);
-    assert_eq!(cluster.initialize(node, 1, 0), ErrorCode::NONE);
+    assert_eq!(cluster.initialize_state(node, 1, 0), ErrorCode::NONE);
     assert_eq!(cluster.write_state(node, (0, 4), 7, &[]), ErrorCode::FENCED_STATE_EPOCH);
-    assert_eq!(cluster.summary(node).start_offset, 0);
+    assert_eq!(cluster.read_state_summary(node).start_offset, 0);
     assert_eq!(cluster.delete_state(node, 0), ErrorCode::NONE);
-    assert_eq!(cluster.read(node, 5).error_code, ErrorCode::INVALID_REQUEST);
-    assert_eq!(cluster.summary(node).start_offset, -1);
+    assert_eq!(cluster.read_state(node, 5).error_code, ErrorCode::INVALID_REQUEST);
+    assert_eq!(cluster.read_state_summary(node).start_offset, -1);
 }
 
 #[test]
 fn invalid_partitions_and_coordinator_keys_are_rejected() {
     let mut cluster = cluster();
-    let node = cluster.state_coordinator();
+    let node = cluster.await_state_coordinator();
     assert_eq!(cluster.delete_state(node, -1), ErrorCode::INVALID_REQUEST);
     assert_eq!(cluster.delete_state(node, 1), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     for key in ["", "workers", "workers:nonsense:0", "workers:AAAAAAAAAAAAAAAAAAAAAQ:x"] {
-        assert_eq!(cluster.find(key).0, ErrorCode::INVALID_REQUEST, "{key}");
+        assert_eq!(cluster.find_share_coordinator(key).0, ErrorCode::INVALID_REQUEST, "{key}");
     }
 }

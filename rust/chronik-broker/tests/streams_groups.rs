@@ -28,13 +28,13 @@ fn cluster() -> TestCluster {
 }
 
 /// An application that counts what is in `orders`.
-fn joining(member: &str, config: (&str, &str)) -> StreamsGroupHeartbeatRequest {
+fn join_request(member: &str, config: (&str, &str)) -> StreamsGroupHeartbeatRequest {
     let changelog = TopicInfo {
         name: CHANGELOG.to_owned(),
         topic_configs: vec![KeyValue { key: config.0.to_owned(), value: config.1.to_owned() }],
         ..TopicInfo::default()
     };
-    let part = Subtopology {
+    let subtopology = Subtopology {
         subtopology_id: "0".to_owned(),
         source_topics: vec!["orders".to_owned()],
         state_changelog_topics: vec![changelog],
@@ -42,7 +42,7 @@ fn joining(member: &str, config: (&str, &str)) -> StreamsGroupHeartbeatRequest {
     };
     StreamsGroupHeartbeatRequest {
         rebalance_timeout_ms: 60_000,
-        topology: Some(Topology { epoch: 0, subtopologies: vec![part] }),
+        topology: Some(Topology { epoch: 0, subtopologies: vec![subtopology] }),
         active_tasks: Some(Vec::new()),
         standby_tasks: Some(Vec::new()),
         warmup_tasks: Some(Vec::new()),
@@ -73,40 +73,40 @@ impl TestCluster {
     }
 
     /// The node with the application's active coordinator.
-    fn application_coordinator(&mut self) -> NodeId {
+    fn await_application_coordinator(&mut self) -> NodeId {
         let coordinator_keys = vec![APPLICATION.to_owned()];
         let request = FindCoordinatorRequest { coordinator_keys, ..Default::default() };
         for _ in 0..1_000 {
             let via = self.nodes.keys().copied().next().expect("a node");
             let found = self.call(via, 4, &request).coordinators.remove(0);
             let node = NodeId(found.node_id);
-            let not_yet = [ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ErrorCode::NOT_COORDINATOR];
+            let retriable = [ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ErrorCode::NOT_COORDINATOR];
             // A node that has just died may still be named.
             if found.error_code.is_none()
                 && self.nodes.contains_key(&node)
-                && !not_yet.contains(&self.describe_application(node).error_code)
+                && !retriable.contains(&self.describe_application(node).error_code)
             {
                 return node;
             }
-            self.pass_ms(10);
+            self.advance_ms(10);
         }
         panic!("no coordinator became active in time");
     }
 }
 
-fn codes(response: &StreamsGroupHeartbeatResponse) -> Vec<i8> {
+fn status_codes(response: &StreamsGroupHeartbeatResponse) -> Vec<i8> {
     response.status.iter().flatten().map(|status| status.status_code).collect()
 }
 
 #[test]
-fn an_application_has_its_topics_and_tasks_with_its_first_heartbeat() {
+fn first_heartbeat_creates_internal_topics_and_assigns_tasks() {
     let mut cluster = cluster();
-    let node = cluster.application_coordinator();
-    let joined = cluster.call(node, 0, &joining("a", COMPACTED));
-    assert_eq!((joined.error_code, codes(&joined)), (ErrorCode::NONE, vec![]), "{joined:?}");
+    let node = cluster.await_application_coordinator();
+    let joined = cluster.call(node, 0, &join_request("a", COMPACTED));
+    assert_eq!((joined.error_code, status_codes(&joined)), (ErrorCode::NONE, vec![]), "{joined:?}");
     assert_eq!(joined.active_tasks, all_tasks());
-    for one in cluster.nodes.values() {
-        let image = one.broker.node().image();
+    for test_node in cluster.nodes.values() {
+        let image = test_node.broker.node().image();
         let changelog = image.topic(CHANGELOG).expect("known everywhere");
         assert_eq!(changelog.partitions.len(), 3);
         assert_eq!(changelog.configs.get("cleanup.policy").map(String::as_str), Some("compact"));
@@ -119,27 +119,30 @@ fn an_application_has_its_topics_and_tasks_with_its_first_heartbeat() {
 }
 
 #[test]
-fn a_topic_that_cannot_be_created_is_told_with_the_reason() {
+fn failed_internal_topic_creation_is_reported_with_the_reason() {
     let mut cluster = cluster();
-    let node = cluster.application_coordinator();
-    let joined = cluster.call(node, 0, &joining("a", ("cleanup.policy", "shred")));
-    assert_eq!((joined.error_code, codes(&joined)), (ErrorCode::NONE, vec![status::MISSING_INTERNAL_TOPICS]));
+    let node = cluster.await_application_coordinator();
+    let joined = cluster.call(node, 0, &join_request("a", ("cleanup.policy", "shred")));
+    assert_eq!(
+        (joined.error_code, status_codes(&joined)),
+        (ErrorCode::NONE, vec![status::MISSING_INTERNAL_TOPICS])
+    );
     let detail = &joined.status.as_ref().expect("one")[0].status_detail;
     assert!(detail.contains(CHANGELOG) && detail.contains("cleanup.policy"), "{detail}");
     assert_eq!(joined.active_tasks, Some(Vec::new()));
     // Somebody else creates it.
     cluster.create_topic(CHANGELOG, 3, &[]);
     let next = cluster.call(node, 0, &heartbeat("a", joined.member_epoch));
-    assert_eq!((codes(&next), next.active_tasks), (vec![], all_tasks()));
+    assert_eq!((status_codes(&next), next.active_tasks), (vec![], all_tasks()));
 }
 
 #[test]
-fn an_application_outlives_its_coordinator() {
+fn streams_group_survives_coordinator_failover() {
     let mut cluster = cluster();
-    let node = cluster.application_coordinator();
-    let joined = cluster.call(node, 0, &joining("a", COMPACTED));
+    let node = cluster.await_application_coordinator();
+    let joined = cluster.call(node, 0, &join_request("a", COMPACTED));
     cluster.kill(node);
-    let next = cluster.application_coordinator();
+    let next = cluster.await_application_coordinator();
     assert_ne!(next, node);
     let known = cluster.call(next, 0, &heartbeat("a", joined.member_epoch));
     assert_eq!((known.error_code, known.active_tasks), (ErrorCode::NONE, None), "nothing has changed for it");

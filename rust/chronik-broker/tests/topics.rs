@@ -11,8 +11,8 @@ use chronik_wire::messages::create_topics::{
 use chronik_wire::messages::delete_topics::{DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest};
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey, TopicId};
 
-const CREATE: i16 = 7;
-const DELETE: i16 = 6;
+const CREATE_VERSION: i16 = 7;
+const DELETE_VERSION: i16 = 6;
 
 fn topic(name: &str) -> CreatableTopic {
     CreatableTopic {
@@ -29,7 +29,7 @@ fn request(topics: Vec<CreatableTopic>) -> CreateTopicsRequest {
 }
 
 fn create(cluster: &mut TestCluster, node: i32, topic: CreatableTopic) -> CreatableTopicResult {
-    let mut response = cluster.call(NodeId(node), CREATE, &request(vec![topic]));
+    let mut response = cluster.call(NodeId(node), CREATE_VERSION, &request(vec![topic]));
     response.topics.pop().expect("one result")
 }
 
@@ -37,7 +37,7 @@ fn delete(cluster: &mut TestCluster, node: i32, names: &[&str]) -> Vec<Deletable
     let topics =
         names.iter().map(|name| DeleteTopicState { name: Some((*name).to_owned()), topic_id: TopicId::ZERO });
     let request = DeleteTopicsRequest { topics: topics.collect(), timeout_ms: 5_000, ..Default::default() };
-    cluster.call(NodeId(node), DELETE, &request).responses
+    cluster.call(NodeId(node), DELETE_VERSION, &request).responses
 }
 
 fn knows_leaders(cluster: &TestCluster, node: i32, id: TopicId, partitions: i32) -> bool {
@@ -48,7 +48,7 @@ fn knows_leaders(cluster: &TestCluster, node: i32, id: TopicId, partitions: i32)
 }
 
 #[test]
-fn when_the_answer_is_here_every_node_knows_every_leader() {
+fn every_node_knows_every_leader_when_create_topics_returns() {
     let mut cluster = TestCluster::start(3, &Options::default());
     for round in 0..20 {
         let name = format!("t{round}");
@@ -85,7 +85,7 @@ fn every_version_creates_and_deletes() {
 }
 
 #[test]
-fn each_topic_of_a_request_succeeds_or_fails_alone() {
+fn each_topic_of_a_request_succeeds_or_fails_independently() {
     let mut cluster = TestCluster::start(3, &Options::default());
     create(&mut cluster, 1, topic("taken"));
     let assignment =
@@ -105,7 +105,7 @@ fn each_topic_of_a_request_succeeds_or_fails_alone() {
         topic("twice"),
         topic("twice"),
     ];
-    let results = cluster.call(NodeId(2), CREATE, &request(topics)).topics;
+    let results = cluster.call(NodeId(2), CREATE_VERSION, &request(topics)).topics;
     let codes: Vec<_> = results.iter().map(|result| (result.name.as_str(), result.error_code)).collect();
     let expected = [
         ("good", ErrorCode::NONE),
@@ -127,10 +127,10 @@ fn each_topic_of_a_request_succeeds_or_fails_alone() {
     let manual = &image.topic("manual").expect("created").partitions[0];
     assert_eq!((manual.replicas.as_slice(), manual.designated), (&[NodeId(2), NodeId(1)][..], NodeId(2)));
     assert_eq!(cluster.leader(cluster.key("manual", 0)), Some(NodeId(2)), "the first replica leads");
-    let shown =
+    let retention =
         results[8].configs.as_ref().expect("shown").iter().find(|config| config.name == "retention.ms");
-    let shown = shown.expect("every key is shown");
-    assert_eq!((shown.value.as_deref(), shown.config_source), (Some("7"), 1));
+    let retention = retention.expect("every key is shown");
+    assert_eq!((retention.value.as_deref(), retention.config_source), (Some("7"), 1));
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn a_request_that_only_validates_changes_nothing() {
     let create_request =
         CreateTopicsRequest { validate_only: true, ..request(vec![topic("new"), topic("taken")]) };
     for node in 1..=3 {
-        let results = cluster.call(NodeId(node), CREATE, &create_request).topics;
+        let results = cluster.call(NodeId(node), CREATE_VERSION, &create_request).topics;
         assert_eq!((results[0].error_code, results[0].num_partitions), (ErrorCode::NONE, 1));
         assert_eq!(results[1].error_code, ErrorCode::TOPIC_ALREADY_EXISTS);
     }
@@ -160,7 +160,7 @@ fn defaults_come_from_the_brokers_configuration() {
 }
 
 #[test]
-fn a_dead_node_does_not_hold_up_a_creation_and_leads_nothing_new() {
+fn dead_node_does_not_delay_topic_creation_or_lead_new_partitions() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.freeze(NodeId(2));
     cluster.wait_for("node 2 to be missed", |cluster| {
@@ -179,12 +179,12 @@ fn a_dead_node_does_not_hold_up_a_creation_and_leads_nothing_new() {
 }
 
 #[test]
-fn without_a_majority_the_answer_is_timed_out_in_bounded_time() {
+fn without_a_majority_create_topics_times_out_promptly() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.isolate(NodeId(1));
     let started_ms = cluster.now_ms();
     let create_request = CreateTopicsRequest { timeout_ms: 700, ..request(vec![topic("t")]) };
-    let results = cluster.call(NodeId(1), CREATE, &create_request).topics;
+    let results = cluster.call(NodeId(1), CREATE_VERSION, &create_request).topics;
     assert_eq!(results[0].error_code, ErrorCode::REQUEST_TIMED_OUT);
     assert!(cluster.now_ms() - started_ms < 1_500);
     assert_eq!(create(&mut cluster, 2, topic("u")).error_code, ErrorCode::NONE, "the majority goes on");
@@ -207,7 +207,7 @@ fn a_deleted_topic_is_gone_at_every_node_and_its_name_is_free() {
 }
 
 #[test]
-fn deletions_are_refused_one_by_one() {
+fn each_topic_deletion_is_validated_independently() {
     let mut cluster = TestCluster::start(1, &Options::default());
     let kept = create(&mut cluster, 1, topic("kept")).topic_id;
     let gone = create(&mut cluster, 1, topic("gone")).topic_id;
@@ -222,7 +222,7 @@ fn deletions_are_refused_one_by_one() {
         state(Some("kept"), TopicId::ZERO),
     ];
     let request = DeleteTopicsRequest { topics, timeout_ms: 5_000, ..Default::default() };
-    let results = cluster.call(NodeId(1), DELETE, &request).responses;
+    let results = cluster.call(NodeId(1), DELETE_VERSION, &request).responses;
     let codes: Vec<_> = results.iter().map(|result| result.error_code).collect();
     let invalid = ErrorCode::INVALID_REQUEST;
     assert_eq!(
@@ -242,13 +242,13 @@ fn deletions_are_refused_one_by_one() {
 }
 
 #[test]
-fn names_that_metrics_would_confuse_are_refused() {
+fn topic_names_that_collide_in_metrics_are_rejected() {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("a.b_c", 1, &[]);
     let mut created = |name: &str| {
         let topics = vec![topic(name)];
         let request = CreateTopicsRequest { topics, timeout_ms: 1_000, ..CreateTopicsRequest::default() };
-        cluster.call(NodeId(1), CREATE, &request).topics[0].error_code
+        cluster.call(NodeId(1), CREATE_VERSION, &request).topics[0].error_code
     };
     assert_eq!(created("a_b.c"), ErrorCode::INVALID_TOPIC_EXCEPTION);
     assert_eq!(created("a.b_c"), ErrorCode::TOPIC_ALREADY_EXISTS);
@@ -265,7 +265,7 @@ fn deletion_can_be_switched_off() {
 }
 
 #[test]
-fn a_lost_question_does_not_hold_up_a_creation() {
+fn await_topics_resends_a_lost_request_to_a_peer() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     let id = cluster.key("t", 0).topic;
@@ -273,12 +273,12 @@ fn a_lost_question_does_not_hold_up_a_creation() {
     let applied = broker.node().image().offset;
     let (started_ms, deadline_ms) = (cluster.now_ms(), cluster.now_ms() + 30_000);
     // The first question of node 1 gets lost; nobody is down for it.
-    cluster.cut(NodeId(1), NodeId(3));
+    cluster.cut_link(NodeId(1), NodeId(3));
     let mut known = Box::pin(async move { broker.await_topics(applied, &[id], deadline_ms).await });
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     assert!(std::future::Future::poll(known.as_mut(), &mut context).is_pending());
-    cluster.pass_ms(20);
-    cluster.recover();
+    cluster.advance_ms(20);
+    cluster.heal_links();
     assert!(cluster.run(known), "every node knows the topic");
     assert!(cluster.now_ms() - started_ms < 1_000, "after {} ms", cluster.now_ms() - started_ms);
 }

@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::task::{Context, Waker};
 
-use crate::harness::client::{FETCH_VERSION, PRODUCE_VERSION, fetch_request, one, produce_request};
+use crate::harness::client::{FETCH_VERSION, PRODUCE_VERSION, fetch_request, produce_request, single_record};
 use crate::harness::{Options, TestCluster};
 use chronik_broker::{NodeMessage, PeerMessage};
 use chronik_metadata::Action;
@@ -24,9 +24,9 @@ use chronik_wire::messages::txn_offset_commit::{
 };
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 
-const ID: &str = "payments";
+const TRANSACTIONAL_ID: &str = "payments";
 const GROUP_ID: &str = "copier";
-const NOT_NOW: [ErrorCode; 5] = [
+const RETRIABLE_ERRORS: [ErrorCode; 5] = [
     ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
     ErrorCode::COORDINATOR_NOT_AVAILABLE,
     ErrorCode::NOT_COORDINATOR,
@@ -52,55 +52,55 @@ struct Producer {
 
 /// A client that goes on until it is told something final, as real ones do.
 impl TestCluster {
-    fn any(&self) -> NodeId {
+    fn any_running_node(&self) -> NodeId {
         *self.nodes.keys().next().expect("a node lives")
     }
 
     /// The coordinator of a key, as a live node names it.
-    fn coordinator(&mut self, key_type: i8, key: &str) -> NodeId {
+    fn find_coordinator(&mut self, key_type: i8, key: &str) -> NodeId {
         let request =
             FindCoordinatorRequest { key_type, coordinator_keys: vec![key.to_owned()], ..Default::default() };
         for _ in 0..1_000 {
-            let via = self.any();
+            let via = self.any_running_node();
             let found = self.call(via, 4, &request).coordinators.remove(0);
             if found.error_code == ErrorCode::NONE && self.nodes.contains_key(&NodeId(found.node_id)) {
                 return NodeId(found.node_id);
             }
-            self.pass_ms(10);
+            self.advance_ms(10);
         }
         panic!("no coordinator in time");
     }
 
     /// Asks the coordinator of a key until the answer is final.
-    fn finally<T>(
+    fn retry_at_coordinator<T>(
         &mut self,
         (key_type, key): (i8, &str),
         mut send_request: impl FnMut(&mut TestCluster, NodeId) -> (ErrorCode, T),
     ) -> (ErrorCode, T) {
         for _ in 0..1_000 {
-            let node = self.coordinator(key_type, key);
+            let node = self.find_coordinator(key_type, key);
             let (code, response) = send_request(self, node);
-            if !NOT_NOW.contains(&code) {
+            if !RETRIABLE_ERRORS.contains(&code) {
                 return (code, response);
             }
-            self.pass_ms(10);
+            self.advance_ms(10);
         }
         panic!("no final answer in time");
     }
 
-    fn init(&mut self) -> Producer {
-        self.init_again(None)
+    fn init_producer(&mut self) -> Producer {
+        self.init_producer_from(None)
     }
 
     /// A producer asks for an id, or for its own once more.
-    fn init_again(&mut self, present: Option<&Producer>) -> Producer {
+    fn init_producer_from(&mut self, current: Option<&Producer>) -> Producer {
         let request = InitProducerIdRequest {
-            transactional_id: Some(ID.to_owned()),
+            transactional_id: Some(TRANSACTIONAL_ID.to_owned()),
             transaction_timeout_ms: 10_000,
-            producer_id: present.map_or(-1, |present| present.id),
-            producer_epoch: present.map_or(-1, |present| present.epoch),
+            producer_id: current.map_or(-1, |current| current.id),
+            producer_epoch: current.map_or(-1, |current| current.epoch),
         };
-        let (code, response) = self.finally((TRANSACTION, ID), |cluster, node| {
+        let (code, response) = self.retry_at_coordinator((TRANSACTION, TRANSACTIONAL_ID), |cluster, node| {
             let response = cluster.call(node, 4, &request);
             (response.error_code, response)
         });
@@ -108,9 +108,9 @@ impl TestCluster {
         Producer { id: response.producer_id, epoch: response.producer_epoch, sequences: [0; 2] }
     }
 
-    fn add(&mut self, producer: &Producer, partitions: &[i32]) -> ErrorCode {
+    fn add_partitions(&mut self, producer: &Producer, partitions: &[i32]) -> ErrorCode {
         let request = AddPartitionsToTxnRequest {
-            v3_and_below_transactional_id: ID.to_owned(),
+            v3_and_below_transactional_id: TRANSACTIONAL_ID.to_owned(),
             v3_and_below_producer_id: producer.id,
             v3_and_below_producer_epoch: producer.epoch,
             v3_and_below_topics: vec![AddPartitionsToTxnTopic {
@@ -119,53 +119,55 @@ impl TestCluster {
             }],
             ..AddPartitionsToTxnRequest::default()
         };
-        let result = self.finally((TRANSACTION, ID), |cluster, node| {
+        let result = self.retry_at_coordinator((TRANSACTION, TRANSACTIONAL_ID), |cluster, node| {
             let response = cluster.call(node, 3, &request);
             (response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code, ())
         });
         result.0
     }
 
-    fn write(&mut self, producer: &mut Producer, partition: i32, value: &str) -> ErrorCode {
+    fn produce_in_transaction(&mut self, producer: &mut Producer, partition: i32, value: &str) -> ErrorCode {
         let sequence = producer.sequences[partition as usize];
         producer.sequences[partition as usize] += 1;
         for _ in 0..1_000 {
-            let key = self.key_at(partition);
-            let leader = self.node(self.any()).broker.node().view(|view| view.leader(key));
+            let key = self.key_of_partition(partition);
+            let leader = self.node(self.any_running_node()).broker.node().view(|view| view.leader(key));
             if let Some((leader, _)) = leader.filter(|(leader, _)| self.nodes.contains_key(leader)) {
-                let batch = one(value).producer(producer.id, producer.epoch, sequence).transactional();
+                let batch =
+                    single_record(value).producer(producer.id, producer.epoch, sequence).transactional();
                 let mut request = produce_request("t", partition, batch, -1, 1_000);
-                request.transactional_id = Some(ID.to_owned());
+                request.transactional_id = Some(TRANSACTIONAL_ID.to_owned());
                 let response = self.call(leader, PRODUCE_VERSION, &request);
                 let code = response.responses[0].partition_responses[0].error_code;
-                if !NOT_NOW.contains(&code) {
+                if !RETRIABLE_ERRORS.contains(&code) {
                     return code;
                 }
             }
-            self.pass_ms(10);
+            self.advance_ms(10);
         }
         panic!("no final answer in time");
     }
 
-    fn key_at(&self, partition: i32) -> PartitionKey {
-        let image = self.node(self.any()).broker.node().image();
+    fn key_of_partition(&self, partition: i32) -> PartitionKey {
+        let image = self.node(self.any_running_node()).broker.node().image();
         PartitionKey::new(image.topic("t").expect("the topic is known").id, PartitionIndex(partition))
     }
 
     fn end_transaction(&mut self, producer: &Producer, committed: bool) -> ErrorCode {
         let request = EndTxnRequest {
-            transactional_id: ID.to_owned(),
+            transactional_id: TRANSACTIONAL_ID.to_owned(),
             producer_id: producer.id,
             producer_epoch: producer.epoch,
             committed,
         };
-        let result =
-            self.finally((TRANSACTION, ID), |cluster, node| (cluster.call(node, 3, &request).error_code, ()));
+        let result = self.retry_at_coordinator((TRANSACTION, TRANSACTIONAL_ID), |cluster, node| {
+            (cluster.call(node, 3, &request).error_code, ())
+        });
         result.0
     }
 
     /// The last stable offset of a partition and the number of aborted transactions below, as one node tells.
-    fn stable(&mut self, node: NodeId, partition: i32) -> (i64, usize) {
+    fn stable_state(&mut self, node: NodeId, partition: i32) -> (i64, usize) {
         let mut request = fetch_request("t", 0, 0);
         request.isolation_level = 1;
         request.topics[0].partitions[0].partition = partition;
@@ -174,142 +176,155 @@ impl TestCluster {
         (response.last_stable_offset, response.aborted_transactions.map_or(0, |aborted| aborted.len()))
     }
 
-    fn at_every_node(&mut self, partition: i32) -> Vec<(i64, usize)> {
+    fn stable_state_at_every_node(&mut self, partition: i32) -> Vec<(i64, usize)> {
         let nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
-        nodes.into_iter().map(|node| self.stable(node, partition)).collect()
+        nodes.into_iter().map(|node| self.stable_state(node, partition)).collect()
     }
 }
 
 #[test]
 fn a_commit_is_visible_at_every_node_when_it_is_acknowledged() {
     let mut cluster = cluster();
-    let mut producer = cluster.init();
+    let mut producer = cluster.init_producer();
     for round in 0..5 {
-        assert_eq!(cluster.add(&producer, &[0, 1]), ErrorCode::NONE);
+        assert_eq!(cluster.add_partitions(&producer, &[0, 1]), ErrorCode::NONE);
         for partition in [0, 1] {
-            assert_eq!(cluster.write(&mut producer, partition, "v"), ErrorCode::NONE);
-            assert_eq!(cluster.at_every_node(partition), vec![(2 * round, 0); 3], "open, so hidden");
+            assert_eq!(cluster.produce_in_transaction(&mut producer, partition, "v"), ErrorCode::NONE);
+            assert_eq!(
+                cluster.stable_state_at_every_node(partition),
+                vec![(2 * round, 0); 3],
+                "open, so hidden"
+            );
         }
         assert_eq!(cluster.end_transaction(&producer, true), ErrorCode::NONE);
         for partition in [0, 1] {
-            assert_eq!(cluster.at_every_node(partition), vec![(2 * round + 2, 0); 3], "with its marker");
+            assert_eq!(
+                cluster.stable_state_at_every_node(partition),
+                vec![(2 * round + 2, 0); 3],
+                "with its marker"
+            );
         }
     }
-    assert_eq!(cluster.add(&producer, &[0]), ErrorCode::NONE);
-    assert_eq!(cluster.write(&mut producer, 0, "x"), ErrorCode::NONE);
+    assert_eq!(cluster.add_partitions(&producer, &[0]), ErrorCode::NONE);
+    assert_eq!(cluster.produce_in_transaction(&mut producer, 0, "x"), ErrorCode::NONE);
     assert_eq!(cluster.end_transaction(&producer, false), ErrorCode::NONE);
-    assert_eq!(cluster.at_every_node(0), vec![(12, 1); 3], "named as aborted, everywhere");
+    assert_eq!(cluster.stable_state_at_every_node(0), vec![(12, 1); 3], "named as aborted, everywhere");
 }
 
 /// The coordinator is cut off, and alone holds a partition of the transaction: it could write the marker there.
 #[test]
 fn no_marker_is_written_before_the_decision_is_committed() {
     let mut cluster = cluster();
-    let mut producer = cluster.init();
-    let node = cluster.coordinator(TRANSACTION, ID);
-    let alone =
+    let mut producer = cluster.init_producer();
+    let node = cluster.find_coordinator(TRANSACTION, TRANSACTIONAL_ID);
+    let single_replica =
         AlterReassignment { topic: "t".to_owned(), partition: PartitionIndex(0), replicas: Some(vec![node]) };
     let action = Action::AlterReassignments(AlterReassignments {
-        partitions: vec![alone],
+        partitions: vec![single_replica],
         allow_replication_factor_change: true,
     });
     cluster.call_controller(node, action);
-    let key = cluster.key_at(0);
+    let key = cluster.key_of_partition(0);
     cluster.wait_for("the coordinator to hold the partition alone", |cluster| {
         let image = cluster.node(node).broker.node().image();
         let leads = cluster.node(node).broker.node().view(|view| view.leader(key)).map(|(leader, _)| leader);
         image.assignment(key).is_some_and(|now| now.replicas == [node] && !now.is_moving())
             && leads == Some(node)
     });
-    assert_eq!(cluster.add(&producer, &[0]), ErrorCode::NONE);
-    assert_eq!(cluster.write(&mut producer, 0, "v"), ErrorCode::NONE);
-    assert_eq!(cluster.coordinator(TRANSACTION, ID), node);
+    assert_eq!(cluster.add_partitions(&producer, &[0]), ErrorCode::NONE);
+    assert_eq!(cluster.produce_in_transaction(&mut producer, 0, "v"), ErrorCode::NONE);
+    assert_eq!(cluster.find_coordinator(TRANSACTION, TRANSACTIONAL_ID), node);
     cluster.isolate(node);
     let request = EndTxnRequest {
-        transactional_id: ID.to_owned(),
+        transactional_id: TRANSACTIONAL_ID.to_owned(),
         producer_id: producer.id,
         producer_epoch: producer.epoch,
         committed: true,
     };
     let mut response = pin!(cluster.start_request(node, false, 3, &request));
     assert!(response.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
-    cluster.pass_ms(100);
+    cluster.advance_ms(100);
     let view = cluster.node(node).host.borrow().view(key).expect("it is there");
     assert_eq!((view.last_stable_offset.0, view.high_watermark.0), (0, 1), "open, without a marker");
 }
 
 #[test]
-fn a_newer_producer_of_the_same_id_fences_the_older_and_aborts_what_it_left() {
+fn new_producer_fences_the_old_one_and_aborts_its_open_transaction() {
     let mut cluster = cluster();
-    let mut old = cluster.init();
-    assert_eq!(cluster.add(&old, &[0]), ErrorCode::NONE);
-    assert_eq!(cluster.write(&mut old, 0, "left"), ErrorCode::NONE);
-    let new = cluster.init();
+    let mut old = cluster.init_producer();
+    assert_eq!(cluster.add_partitions(&old, &[0]), ErrorCode::NONE);
+    assert_eq!(cluster.produce_in_transaction(&mut old, 0, "left"), ErrorCode::NONE);
+    let new = cluster.init_producer();
     assert_eq!((new.id, new.epoch > old.epoch), (old.id, true));
-    assert_eq!(cluster.at_every_node(0), vec![(2, 1); 3], "decided before the newer one is let in");
+    assert_eq!(
+        cluster.stable_state_at_every_node(0),
+        vec![(2, 1); 3],
+        "decided before the newer one is let in"
+    );
     assert_ne!(cluster.end_transaction(&old, true), ErrorCode::NONE);
-    assert_ne!(cluster.write(&mut old, 0, "zombie"), ErrorCode::NONE);
-    assert_eq!(cluster.at_every_node(0), vec![(2, 1); 3]);
+    assert_ne!(cluster.produce_in_transaction(&mut old, 0, "zombie"), ErrorCode::NONE);
+    assert_eq!(cluster.stable_state_at_every_node(0), vec![(2, 1); 3]);
 }
 
 #[test]
-fn a_transaction_goes_on_when_its_coordinator_dies() {
+fn transaction_survives_coordinator_failover() {
     let mut cluster = cluster();
-    let mut producer = cluster.init();
-    assert_eq!(cluster.add(&producer, &[0, 1]), ErrorCode::NONE);
+    let mut producer = cluster.init_producer();
+    assert_eq!(cluster.add_partitions(&producer, &[0, 1]), ErrorCode::NONE);
     for partition in [0, 1] {
-        assert_eq!(cluster.write(&mut producer, partition, "v"), ErrorCode::NONE);
+        assert_eq!(cluster.produce_in_transaction(&mut producer, partition, "v"), ErrorCode::NONE);
     }
-    let node = cluster.coordinator(TRANSACTION, ID);
+    let node = cluster.find_coordinator(TRANSACTION, TRANSACTIONAL_ID);
     cluster.kill(node);
     assert_eq!(cluster.end_transaction(&producer, true), ErrorCode::NONE);
     for partition in [0, 1] {
-        assert_eq!(cluster.at_every_node(partition), vec![(2, 0); 2]);
+        assert_eq!(cluster.stable_state_at_every_node(partition), vec![(2, 0); 2]);
     }
-    assert_eq!(cluster.add(&producer, &[0]), ErrorCode::NONE);
-    assert_eq!(cluster.write(&mut producer, 0, "w"), ErrorCode::NONE);
+    assert_eq!(cluster.add_partitions(&producer, &[0]), ErrorCode::NONE);
+    assert_eq!(cluster.produce_in_transaction(&mut producer, 0, "w"), ErrorCode::NONE);
     assert_eq!(cluster.end_transaction(&producer, true), ErrorCode::NONE);
 }
 
 #[test]
-fn a_transaction_that_is_over_its_time_is_aborted() {
+fn timed_out_transaction_is_aborted() {
     let mut cluster = cluster();
-    let mut producer = cluster.init();
-    assert_eq!(cluster.add(&producer, &[0]), ErrorCode::NONE);
-    assert_eq!(cluster.write(&mut producer, 0, "v"), ErrorCode::NONE);
-    cluster.pass_ms(8_000);
-    assert_eq!(cluster.at_every_node(0), vec![(0, 0); 3]);
-    cluster.pass_ms(4_000);
-    assert_eq!(cluster.at_every_node(0), vec![(2, 1); 3]);
+    let mut producer = cluster.init_producer();
+    assert_eq!(cluster.add_partitions(&producer, &[0]), ErrorCode::NONE);
+    assert_eq!(cluster.produce_in_transaction(&mut producer, 0, "v"), ErrorCode::NONE);
+    cluster.advance_ms(8_000);
+    assert_eq!(cluster.stable_state_at_every_node(0), vec![(0, 0); 3]);
+    cluster.advance_ms(4_000);
+    assert_eq!(cluster.stable_state_at_every_node(0), vec![(2, 1); 3]);
     assert_ne!(cluster.end_transaction(&producer, true), ErrorCode::NONE, "too late");
     // It may ask for its id again and go on (KIP-588).
-    let mut again = cluster.init_again(Some(&producer));
+    let mut again = cluster.init_producer_from(Some(&producer));
     assert_eq!(again.id, producer.id);
     assert!(again.epoch > producer.epoch);
-    assert_eq!(cluster.add(&again, &[0]), ErrorCode::NONE);
-    assert_eq!(cluster.write(&mut again, 0, "w"), ErrorCode::NONE);
+    assert_eq!(cluster.add_partitions(&again, &[0]), ErrorCode::NONE);
+    assert_eq!(cluster.produce_in_transaction(&mut again, 0, "w"), ErrorCode::NONE);
     assert_eq!(cluster.end_transaction(&again, true), ErrorCode::NONE);
 }
 
 #[test]
-fn offsets_committed_in_a_transaction_count_when_it_does() {
+fn transactional_offsets_become_visible_only_if_the_transaction_commits() {
     let mut cluster = cluster();
-    let producer = cluster.init();
+    let producer = cluster.init_producer();
     for (committed, expected) in [(false, -1), (true, 7)] {
         let add = AddOffsetsToTxnRequest {
-            transactional_id: ID.to_owned(),
+            transactional_id: TRANSACTIONAL_ID.to_owned(),
             producer_id: producer.id,
             producer_epoch: producer.epoch,
             group_id: GROUP_ID.to_owned(),
         };
-        let added =
-            cluster.finally((TRANSACTION, ID), |cluster, node| (cluster.call(node, 3, &add).error_code, ()));
+        let added = cluster.retry_at_coordinator((TRANSACTION, TRANSACTIONAL_ID), |cluster, node| {
+            (cluster.call(node, 3, &add).error_code, ())
+        });
         assert_eq!(added.0, ErrorCode::NONE);
-        let commit = offset_commit(&producer, GROUP_ID);
-        let taken = cluster.finally((GROUP, GROUP_ID), |cluster, node| {
+        let commit = txn_offset_commit_request(&producer, GROUP_ID);
+        let commit_result = cluster.retry_at_coordinator((GROUP, GROUP_ID), |cluster, node| {
             (cluster.call(node, 3, &commit).topics[0].partitions[0].error_code, ())
         });
-        assert_eq!(taken.0, ErrorCode::NONE);
+        assert_eq!(commit_result.0, ErrorCode::NONE);
         assert_eq!(cluster.end_transaction(&producer, committed), ErrorCode::NONE);
         let fetch = OffsetFetchRequest {
             groups: vec![OffsetFetchRequestGroup {
@@ -324,7 +339,7 @@ fn offsets_committed_in_a_transaction_count_when_it_does() {
             require_stable: true,
             ..OffsetFetchRequest::default()
         };
-        let (code, offset) = cluster.finally((GROUP, GROUP_ID), |cluster, node| {
+        let (code, offset) = cluster.retry_at_coordinator((GROUP, GROUP_ID), |cluster, node| {
             let group = cluster.call(node, 8, &fetch).groups.remove(0);
             (group.error_code, group.topics[0].partitions[0].committed_offset)
         });
@@ -332,9 +347,9 @@ fn offsets_committed_in_a_transaction_count_when_it_does() {
     }
 }
 
-fn offset_commit(producer: &Producer, group: &str) -> TxnOffsetCommitRequest {
+fn txn_offset_commit_request(producer: &Producer, group: &str) -> TxnOffsetCommitRequest {
     TxnOffsetCommitRequest {
-        transactional_id: ID.to_owned(),
+        transactional_id: TRANSACTIONAL_ID.to_owned(),
         group_id: group.to_owned(),
         producer_id: producer.id,
         producer_epoch: producer.epoch,
@@ -351,39 +366,50 @@ fn offset_commit(producer: &Producer, group: &str) -> TxnOffsetCommitRequest {
 }
 
 #[test]
-fn offsets_that_were_verified_before_the_transaction_ended_are_not_written_after_it() {
+fn offsets_verified_before_a_transaction_marker_are_not_appended_after_it() {
     let mut cluster = cluster();
-    let producer = cluster.init();
-    let transactions = cluster.coordinator(TRANSACTION, ID);
+    let producer = cluster.init_producer();
+    let txn_coordinator = cluster.find_coordinator(TRANSACTION, TRANSACTIONAL_ID);
     let group = (0..100)
         .map(|number| format!("copier-{number}"))
-        .find(|group| cluster.coordinator(GROUP, group) != transactions);
+        .find(|group| cluster.find_coordinator(GROUP, group) != txn_coordinator);
     let group = group.expect("the groups are spread over nodes");
-    let groups = cluster.coordinator(GROUP, &group);
+    let group_coordinator = cluster.find_coordinator(GROUP, &group);
     let add = AddOffsetsToTxnRequest {
-        transactional_id: ID.to_owned(),
+        transactional_id: TRANSACTIONAL_ID.to_owned(),
         producer_id: producer.id,
         producer_epoch: producer.epoch,
         group_id: group.clone(),
     };
-    let added =
-        cluster.finally((TRANSACTION, ID), |cluster, node| (cluster.call(node, 3, &add).error_code, ()));
+    let added = cluster.retry_at_coordinator((TRANSACTION, TRANSACTIONAL_ID), |cluster, node| {
+        (cluster.call(node, 3, &add).error_code, ())
+    });
     assert_eq!(added.0, ErrorCode::NONE);
     // The transaction's coordinator agrees, and while its word is under way the marker is written.
     let is_verification_reply =
         |message: &PeerMessage| matches!(message, PeerMessage::Node(NodeMessage::ForwardReply { .. }));
-    cluster.hold(transactions, groups);
-    let mut commit = Box::pin(cluster.start_request(groups, false, 3, &offset_commit(&producer, &group)));
-    while cluster.held(transactions, groups, is_verification_reply) == 0 {
-        cluster.release_before(transactions, groups, is_verification_reply);
+    cluster.hold_link(txn_coordinator, group_coordinator);
+    let mut commit = Box::pin(cluster.start_request(
+        group_coordinator,
+        false,
+        3,
+        &txn_offset_commit_request(&producer, &group),
+    ));
+    while cluster.count_held(txn_coordinator, group_coordinator, is_verification_reply) == 0 {
+        cluster.release_before(txn_coordinator, group_coordinator, is_verification_reply);
         let polled = commit.as_mut().poll(&mut Context::from_waker(Waker::noop()));
         assert!(polled.is_pending(), "it waits for the word");
-        cluster.pass_ms(1);
+        cluster.advance_ms(1);
     }
-    let image = cluster.node(groups).broker.node().image();
+    let image = cluster.node(group_coordinator).broker.node().image();
     let offsets = image.topic("__consumer_offsets").expect("the topic");
     let led = offsets.keyed_partitions().map(|(key, _)| key).filter(|key| {
-        cluster.node(groups).host.borrow().view(*key).is_ok_and(|view| view.leader == Some(groups))
+        cluster
+            .node(group_coordinator)
+            .host
+            .borrow()
+            .view(*key)
+            .is_ok_and(|view| view.leader == Some(group_coordinator))
     });
     for key in led.collect::<Vec<_>>() {
         let marker = EndMarker {
@@ -394,29 +420,29 @@ fn offsets_that_were_verified_before_the_transaction_ended_are_not_written_after
             bumps_epoch: false,
             timestamp_ms: 0,
         };
-        drop(cluster.node(groups).host.borrow_mut().append_marker(key, marker, u64::MAX));
+        drop(cluster.node(group_coordinator).host.borrow_mut().append_marker(key, marker, u64::MAX));
     }
-    cluster.release(transactions, groups);
+    cluster.release_link(txn_coordinator, group_coordinator);
     let response = cluster.run(commit).expect("the connection stays open").expect("there is an answer");
     let code = response.topics[0].partitions[0].error_code;
     assert_eq!(code, ErrorCode::NOT_COORDINATOR, "it is to be asked again");
-    let counters = cluster.node(groups).counted();
+    let counters = cluster.node(group_coordinator).counter_values();
     assert_eq!(counters["verifications_lapsed"], 1);
     // The transaction goes on as far as its coordinator knows, so it is verified anew.
-    let taken = cluster.finally((GROUP, &group), |cluster, node| {
-        let response = cluster.call(node, 3, &offset_commit(&producer, &group));
+    let commit_result = cluster.retry_at_coordinator((GROUP, &group), |cluster, node| {
+        let response = cluster.call(node, 3, &txn_offset_commit_request(&producer, &group));
         (response.topics[0].partitions[0].error_code, ())
     });
-    assert_eq!(taken.0, ErrorCode::NONE);
+    assert_eq!(commit_result.0, ErrorCode::NONE);
     assert_eq!(cluster.end_transaction(&producer, true), ErrorCode::NONE);
 }
 
 #[test]
-fn a_coordinator_lists_its_transactions_and_nobody_elses() {
+fn each_node_lists_only_the_transactions_that_it_coordinates() {
     let mut cluster = cluster();
-    let producer = cluster.init();
-    assert_eq!(cluster.add(&producer, &[0]), ErrorCode::NONE);
-    let node = cluster.coordinator(TRANSACTION, ID);
+    let producer = cluster.init_producer();
+    assert_eq!(cluster.add_partitions(&producer, &[0]), ErrorCode::NONE);
+    let node = cluster.find_coordinator(TRANSACTION, TRANSACTIONAL_ID);
     for via in [1, 2, 3].map(NodeId) {
         let listed = cluster.call(via, 1, &ListTransactionsRequest::default());
         let states: Vec<_> = listed
@@ -424,20 +450,20 @@ fn a_coordinator_lists_its_transactions_and_nobody_elses() {
             .iter()
             .map(|listed| (&listed.transactional_id[..], &listed.transaction_state[..]))
             .collect();
-        let expected = if via == node { vec![(ID, "Ongoing")] } else { Vec::new() };
+        let expected = if via == node { vec![(TRANSACTIONAL_ID, "Ongoing")] } else { Vec::new() };
         assert_eq!((listed.error_code, states), (ErrorCode::NONE, expected), "at node {via}");
     }
 }
 
 #[test]
-fn thousands_of_transactions_that_time_out_together_are_aborted_in_portions() {
+fn thousands_of_transactions_that_time_out_together_are_aborted_in_batches() {
     const COUNT: usize = 2_100;
     const TIMEOUT_MS: u64 = 200;
     let config = [("transaction.state.log.num.partitions".to_owned(), "1".to_owned())].into();
     let mut cluster = TestCluster::start(3, &Options { config, ..Options::default() });
     cluster.create_topic("t", 1, &[]);
-    cluster.init();
-    let node = cluster.coordinator(TRANSACTION, ID);
+    cluster.init_producer();
+    let node = cluster.find_coordinator(TRANSACTION, TRANSACTIONAL_ID);
     let init = |number| InitProducerIdRequest {
         transactional_id: Some(format!("id-{number}")),
         transaction_timeout_ms: TIMEOUT_MS as i32,
@@ -465,18 +491,18 @@ fn thousands_of_transactions_that_time_out_together_are_aborted_in_portions() {
     assert_eq!(cluster.call(node, 1, &in_state("Ongoing")).transaction_states.len(), COUNT);
 
     // Nothing is committed while the deadlines pass, so the coordinator must stop after one portion.
-    cluster.pass_ms(TIMEOUT_MS - 60);
-    let batches = |cluster: &TestCluster| cluster.node(node).counted()["coordinator_batches"];
+    cluster.advance_ms(TIMEOUT_MS - 60);
+    let batches = |cluster: &TestCluster| cluster.node(node).counter_values()["coordinator_batches"];
     let before = batches(&cluster);
     let followers: Vec<NodeId> = cluster.nodes.keys().copied().filter(|other| *other != node).collect();
-    followers.iter().for_each(|follower| cluster.hold(node, *follower));
-    cluster.pass_ms(70);
+    followers.iter().for_each(|follower| cluster.hold_link(node, *follower));
+    cluster.advance_ms(70);
     let appended = batches(&cluster) - before;
     assert!((1..2_000).contains(&appended), "{appended} batches");
 
     // A request waits for all deadlines that passed before it.
     let ongoing = cluster.start_request(node, false, 1, &in_state("Ongoing"));
-    followers.iter().for_each(|follower| cluster.release(node, *follower));
+    followers.iter().for_each(|follower| cluster.release_link(node, *follower));
     assert_eq!(cluster.run(ongoing).unwrap().unwrap().transaction_states.len(), 0);
     cluster.wait_for("all aborts to complete", |cluster| batches(cluster) - before == 2 * COUNT as u64);
     assert_eq!(cluster.call(node, 1, &in_state("CompleteAbort")).transaction_states.len(), COUNT);

@@ -4,7 +4,9 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
-use crate::harness::client::{FETCH_VERSION, PRODUCE_VERSION, fetch_request, one, produce_request, values};
+use crate::harness::client::{
+    FETCH_VERSION, PRODUCE_VERSION, fetch_request, produce_request, single_record, values,
+};
 use crate::harness::{Options, TestCluster};
 use chronik_wire::batch::{BatchBuilder, BatchHeader, ControlMarker, split_batches};
 use chronik_wire::error_code::ErrorCode;
@@ -39,11 +41,11 @@ fn follower(cluster: &TestCluster) -> NodeId {
 }
 
 fn transactional_batch(producer: i64, epoch: i16, sequence: i32, value: &str) -> BatchBuilder {
-    one(value).producer(producer, epoch, sequence).transactional()
+    single_record(value).producer(producer, epoch, sequence).transactional()
 }
 
 /// Produces a batch in the name of a transaction; the code and the offset.
-fn write(cluster: &mut TestCluster, node: NodeId, batch: BatchBuilder) -> (ErrorCode, i64) {
+fn produce_transactional(cluster: &mut TestCluster, node: NodeId, batch: BatchBuilder) -> (ErrorCode, i64) {
     let mut request = produce_request("t", 0, batch, -1, 1_000);
     request.transactional_id = Some("mine".to_owned());
     let response = cluster.call(node, PRODUCE_VERSION, &request);
@@ -62,13 +64,13 @@ fn marker(producer_id: i64, commit: bool) -> WritableTxnMarker {
     }
 }
 
-fn end(cluster: &mut TestCluster, node: NodeId, marker: WritableTxnMarker) -> ErrorCode {
+fn write_marker(cluster: &mut TestCluster, node: NodeId, marker: WritableTxnMarker) -> ErrorCode {
     let response = cluster.call(node, 2, &WriteTxnMarkersRequest { markers: vec![marker] });
     response.markers[0].topics[0].partitions[0].error_code
 }
 
 /// A fetch of committed records.
-fn fetch(cluster: &mut TestCluster, node: NodeId, offset: i64, wait_ms: i32) -> PartitionData {
+fn fetch_read_committed(cluster: &mut TestCluster, node: NodeId, offset: i64, wait_ms: i32) -> PartitionData {
     let mut request = fetch_request("t", offset, wait_ms);
     request.isolation_level = 1;
     cluster.fetch_version(node, FETCH_VERSION, request)
@@ -90,8 +92,9 @@ fn committed_values(data: &PartitionData) -> Vec<String> {
         if header.attributes.is_control() {
             ignored.remove(&header.producer_id);
         } else if !header.attributes.is_transactional() || !ignored.contains(&header.producer_id) {
-            let one = PartitionData { records: batch.into_bytes().into(), ..PartitionData::default() };
-            seen.extend(values(&one));
+            let single_batch =
+                PartitionData { records: batch.into_bytes().into(), ..PartitionData::default() };
+            seen.extend(values(&single_batch));
         }
     }
     seen
@@ -100,7 +103,7 @@ fn committed_values(data: &PartitionData) -> Vec<String> {
 /// What each node shows a consumer of committed records from the start.
 fn committed_values_at_every_node(cluster: &mut TestCluster) -> Vec<Vec<String>> {
     let nodes: Vec<NodeId> = cluster.nodes.keys().copied().collect();
-    nodes.into_iter().map(|node| committed_values(&fetch(cluster, node, 0, 0))).collect()
+    nodes.into_iter().map(|node| committed_values(&fetch_read_committed(cluster, node, 0, 0))).collect()
 }
 
 fn end_offset(cluster: &mut TestCluster, node: NodeId, isolation_level: i8) -> i64 {
@@ -112,22 +115,28 @@ fn end_offset(cluster: &mut TestCluster, node: NodeId, isolation_level: i8) -> i
     response.topics[0].partitions[0].offset
 }
 
-fn describe(cluster: &mut TestCluster, node: NodeId) -> PartitionResponse {
+fn describe_producers(cluster: &mut TestCluster, node: NodeId) -> PartitionResponse {
     let topics = vec![TopicRequest { name: "t".to_owned(), partition_indexes: vec![0] }];
     let response = cluster.call(node, 0, &DescribeProducersRequest { topics });
     response.topics[0].partitions[0].clone()
 }
 
 #[test]
-fn aborted_records_are_shown_at_no_node_and_committed_ones_at_each_after_the_marker() {
+fn every_node_hides_aborted_records_and_returns_committed_ones() {
     let mut cluster = cluster();
     let leader = leader(&cluster);
     for round in 0..3 {
-        assert_eq!(write(&mut cluster, leader, transactional_batch(1, 0, round, "gone")).0, ErrorCode::NONE);
-        assert_eq!(write(&mut cluster, leader, transactional_batch(2, 0, round, "kept")).0, ErrorCode::NONE);
+        assert_eq!(
+            produce_transactional(&mut cluster, leader, transactional_batch(1, 0, round, "gone")).0,
+            ErrorCode::NONE
+        );
+        assert_eq!(
+            produce_transactional(&mut cluster, leader, transactional_batch(2, 0, round, "kept")).0,
+            ErrorCode::NONE
+        );
         cluster.send("t", "plain");
-        assert_eq!(end(&mut cluster, leader, marker(1, false)), ErrorCode::NONE);
-        assert_eq!(end(&mut cluster, leader, marker(2, true)), ErrorCode::NONE);
+        assert_eq!(write_marker(&mut cluster, leader, marker(1, false)), ErrorCode::NONE);
+        assert_eq!(write_marker(&mut cluster, leader, marker(2, true)), ErrorCode::NONE);
         let expected: Vec<&str> = ["kept", "plain"].repeat(round as usize + 1);
         assert_eq!(committed_values_at_every_node(&mut cluster), vec![expected; 3]);
     }
@@ -136,28 +145,28 @@ fn aborted_records_are_shown_at_no_node_and_committed_ones_at_each_after_the_mar
     assert_eq!(everything.aborted_transactions, None, "whoever reads everything needs no list");
     assert_eq!(everything.high_watermark, 15);
     assert!(cluster.node(follower).served_as_follower() > 0);
-    let tail = fetch(&mut cluster, follower, 11, 0);
-    let named: Vec<_> = tail.aborted_transactions.clone().expect("a list");
-    assert_eq!(named.len(), 1, "of a range only those that concern it: {named:?}");
+    let tail = fetch_read_committed(&mut cluster, follower, 11, 0);
+    let aborted: Vec<_> = tail.aborted_transactions.clone().expect("a list");
+    assert_eq!(aborted.len(), 1, "of a range only those that concern it: {aborted:?}");
     assert_eq!(committed_values(&tail), ["kept", "plain"]);
 }
 
 #[test]
-fn the_oldest_open_transaction_is_the_end_for_readers_of_committed_records() {
+fn read_committed_stops_at_the_oldest_open_transaction() {
     let mut cluster = cluster();
     let (leader, follower) = (leader(&cluster), follower(&cluster));
     cluster.send("t", "first");
-    write(&mut cluster, leader, transactional_batch(1, 0, 0, "one"));
-    write(&mut cluster, leader, transactional_batch(2, 0, 0, "two"));
-    end(&mut cluster, leader, marker(2, true));
+    produce_transactional(&mut cluster, leader, transactional_batch(1, 0, 0, "one"));
+    produce_transactional(&mut cluster, leader, transactional_batch(2, 0, 0, "two"));
+    write_marker(&mut cluster, leader, marker(2, true));
     for node in [leader, follower] {
-        let data = fetch(&mut cluster, node, 0, 0);
+        let data = fetch_read_committed(&mut cluster, node, 0, 0);
         assert_eq!((data.last_stable_offset, data.high_watermark), (1, 4));
         assert_eq!(committed_values(&data), ["first"]);
         assert_eq!((end_offset(&mut cluster, node, 1), end_offset(&mut cluster, node, 0)), (1, 4));
     }
     // Between the last stable offset and the high watermark a reader waits, without an error.
-    let waiting = fetch(&mut cluster, follower, 3, 50);
+    let waiting = fetch_read_committed(&mut cluster, follower, 3, 50);
     assert_eq!((waiting.error_code, waiting.records.len()), (ErrorCode::NONE, 0));
     let mut request = fetch_request("t", 1, 5_000);
     request.isolation_level = 1;
@@ -167,9 +176,9 @@ fn the_oldest_open_transaction_is_the_end_for_readers_of_committed_records() {
         let early = cluster
             .run(std::future::poll_fn(|task| std::task::Poll::Ready(parked.as_mut().poll(task).is_ready())));
         assert!(!early);
-        cluster.pass_ms(100);
+        cluster.advance_ms(100);
         let before_ms = cluster.now_ms();
-        assert_eq!(end(&mut cluster, leader, marker(1, true)), ErrorCode::NONE);
+        assert_eq!(write_marker(&mut cluster, leader, marker(1, true)), ErrorCode::NONE);
         let response = cluster.run(parked).expect("open").expect("answered");
         assert!(cluster.now_ms() - before_ms < 100, "woken by the marker");
         response
@@ -182,12 +191,12 @@ fn the_oldest_open_transaction_is_the_end_for_readers_of_committed_records() {
 }
 
 #[test]
-fn a_leader_dies_between_batch_and_marker() {
+fn open_transaction_survives_leader_failover_before_its_marker() {
     let mut cluster = cluster();
     let first = leader(&cluster);
-    write(&mut cluster, first, transactional_batch(1, 0, 0, "gone"));
-    write(&mut cluster, first, transactional_batch(2, 0, 0, "kept"));
-    end(&mut cluster, first, marker(1, false));
+    produce_transactional(&mut cluster, first, transactional_batch(1, 0, 0, "gone"));
+    produce_transactional(&mut cluster, first, transactional_batch(2, 0, 0, "kept"));
+    write_marker(&mut cluster, first, marker(1, false));
     cluster.kill(first);
     let key = {
         let any = *cluster.nodes.keys().next().expect("a node");
@@ -202,60 +211,63 @@ fn a_leader_dies_between_batch_and_marker() {
     };
     cluster.wait_for("another leader", |cluster| next_leader(cluster).is_some());
     let second = next_leader(&cluster).expect("a leader");
-    assert_eq!(fetch(&mut cluster, second, 0, 0).last_stable_offset, 1);
-    assert_eq!(end(&mut cluster, second, marker(2, true)), ErrorCode::NONE);
+    assert_eq!(fetch_read_committed(&mut cluster, second, 0, 0).last_stable_offset, 1);
+    assert_eq!(write_marker(&mut cluster, second, marker(2, true)), ErrorCode::NONE);
     assert_eq!(
-        end(&mut cluster, second, marker(1, false)),
+        write_marker(&mut cluster, second, marker(1, false)),
         ErrorCode::NONE,
         "repeated, it ends nothing more"
     );
     cluster.restart(first);
     assert_eq!(committed_values_at_every_node(&mut cluster), [["kept"], ["kept"], ["kept"]]);
-    assert_eq!(fetch(&mut cluster, first, 0, 0).high_watermark, 4);
+    assert_eq!(fetch_read_committed(&mut cluster, first, 0, 0).high_watermark, 4);
 }
 
 #[test]
-fn what_does_not_belong_into_a_transaction_is_refused_with_kafkas_codes() {
+fn invalid_transactional_batches_and_markers_get_kafka_error_codes() {
     let mut cluster = cluster();
     let (leader, follower) = (leader(&cluster), follower(&cluster));
-    let nameless = cluster.produce(leader, "t", transactional_batch(1, 0, 0, "v"));
-    assert_eq!(nameless.error_code, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+    let without_id = cluster.produce(leader, "t", transactional_batch(1, 0, 0, "v"));
+    assert_eq!(without_id.error_code, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
     let control = BatchBuilder::new().producer(1, 0, 0).end_transaction(5, ControlMarker::Commit, 0);
-    assert_eq!(write(&mut cluster, leader, control).0, ErrorCode::INVALID_RECORD);
-    assert_eq!(write(&mut cluster, leader, transactional_batch(1, 0, 0, "v")), (ErrorCode::NONE, 0));
-    let plain = cluster.produce(leader, "t", one("v").producer(1, 0, 1));
+    assert_eq!(produce_transactional(&mut cluster, leader, control).0, ErrorCode::INVALID_RECORD);
+    assert_eq!(
+        produce_transactional(&mut cluster, leader, transactional_batch(1, 0, 0, "v")),
+        (ErrorCode::NONE, 0)
+    );
+    let plain = cluster.produce(leader, "t", single_record("v").producer(1, 0, 1));
     assert_eq!(plain.error_code, ErrorCode::INVALID_TXN_STATE);
     assert_eq!(
-        write(&mut cluster, leader, transactional_batch(1, 0, 0, "v")),
+        produce_transactional(&mut cluster, leader, transactional_batch(1, 0, 0, "v")),
         (ErrorCode::NONE, 0),
         "repeated"
     );
     assert_eq!(
-        write(&mut cluster, follower, transactional_batch(1, 0, 1, "v")).0,
+        produce_transactional(&mut cluster, follower, transactional_batch(1, 0, 1, "v")).0,
         ErrorCode::NOT_LEADER_OR_FOLLOWER
     );
 
-    assert_eq!(end(&mut cluster, follower, marker(1, true)), ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(write_marker(&mut cluster, follower, marker(1, true)), ErrorCode::NOT_LEADER_OR_FOLLOWER);
     let mut unknown = marker(1, true);
     unknown.topics[0].name = "unknown".to_owned();
-    assert_eq!(end(&mut cluster, leader, unknown), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    assert_eq!(write_marker(&mut cluster, leader, unknown), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     let raised = WritableTxnMarker { producer_epoch: 1, coordinator_epoch: 7, ..marker(1, true) };
-    assert_eq!(end(&mut cluster, leader, raised.clone()), ErrorCode::NONE);
+    assert_eq!(write_marker(&mut cluster, leader, raised.clone()), ErrorCode::NONE);
     assert_eq!(
-        write(&mut cluster, leader, transactional_batch(1, 0, 1, "v")).0,
+        produce_transactional(&mut cluster, leader, transactional_batch(1, 0, 1, "v")).0,
         ErrorCode::INVALID_PRODUCER_EPOCH
     );
-    assert_eq!(end(&mut cluster, leader, marker(1, true)), ErrorCode::INVALID_PRODUCER_EPOCH);
+    assert_eq!(write_marker(&mut cluster, leader, marker(1, true)), ErrorCode::INVALID_PRODUCER_EPOCH);
     let deposed = WritableTxnMarker { coordinator_epoch: 6, ..raised };
-    assert_eq!(end(&mut cluster, leader, deposed), ErrorCode::TRANSACTION_COORDINATOR_FENCED);
+    assert_eq!(write_marker(&mut cluster, leader, deposed), ErrorCode::TRANSACTION_COORDINATOR_FENCED);
 }
 
 #[test]
-fn nothing_opens_a_transaction_without_the_word_of_its_coordinator() {
+fn transactional_produce_requires_verification_by_the_coordinator() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     let leader = leader(&cluster);
-    let (code, _) = write(&mut cluster, leader, transactional_batch(1, 0, 0, "v"));
+    let (code, _) = produce_transactional(&mut cluster, leader, transactional_batch(1, 0, 0, "v"));
     assert_ne!(code, ErrorCode::NONE);
     let counters = &cluster.node(leader).counters;
     assert_eq!(counters.transactions_verified.load(Ordering::Relaxed), 1);
@@ -264,7 +276,7 @@ fn nothing_opens_a_transaction_without_the_word_of_its_coordinator() {
 }
 
 #[test]
-fn on_the_pinned_address_a_transaction_is_carried_to_the_leader_with_its_name() {
+fn pinned_address_forwards_a_produce_with_its_transactional_id() {
     let mut cluster = cluster();
     let (leader, follower) = (leader(&cluster), follower(&cluster));
     let mut request = produce_request("t", 0, transactional_batch(1, 0, 0, "v"), -1, 1_000);
@@ -274,17 +286,17 @@ fn on_the_pinned_address_a_transaction_is_carried_to_the_leader_with_its_name() 
     let result = &response.responses[0].partition_responses[0];
     assert_eq!((result.error_code, result.base_offset), (ErrorCode::NONE, 0), "{result:?}");
     assert_eq!(cluster.node(follower).counters.produces_forwarded.load(Ordering::Relaxed), 1);
-    assert_eq!(fetch(&mut cluster, leader, 0, 0).last_stable_offset, 0);
+    assert_eq!(fetch_read_committed(&mut cluster, leader, 0, 0).last_stable_offset, 0);
 }
 
 #[test]
 fn every_replica_describes_the_producers() {
     let mut cluster = cluster();
     let (leader, follower) = (leader(&cluster), follower(&cluster));
-    cluster.produce(leader, "t", one("v").producer(1, 4, 0));
-    write(&mut cluster, leader, transactional_batch(2, 0, 0, "v"));
-    end(&mut cluster, leader, marker(2, true));
-    write(&mut cluster, leader, transactional_batch(2, 0, 1, "v"));
+    cluster.produce(leader, "t", single_record("v").producer(1, 4, 0));
+    produce_transactional(&mut cluster, leader, transactional_batch(2, 0, 0, "v"));
+    write_marker(&mut cluster, leader, marker(2, true));
+    produce_transactional(&mut cluster, leader, transactional_batch(2, 0, 1, "v"));
     let idempotent = ProducerState {
         producer_id: 1,
         producer_epoch: 4,
@@ -303,20 +315,20 @@ fn every_replica_describes_the_producers() {
     };
     for node in [leader, follower] {
         assert_eq!(
-            describe(&mut cluster, node).active_producers,
+            describe_producers(&mut cluster, node).active_producers,
             [idempotent.clone(), transactional.clone()]
         );
     }
     cluster.isolate(leader);
-    let deposed = describe(&mut cluster, leader);
+    let deposed = describe_producers(&mut cluster, leader);
     assert_eq!(deposed.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER, "what it has may be old");
 }
 
 #[test]
-fn a_session_tells_of_a_moved_last_stable_offset() {
+fn incremental_fetch_reports_a_changed_last_stable_offset() {
     let mut cluster = cluster();
     let leader = leader(&cluster);
-    write(&mut cluster, leader, transactional_batch(1, 0, 0, "v"));
+    produce_transactional(&mut cluster, leader, transactional_batch(1, 0, 0, "v"));
     let session_fetch = |cluster: &mut TestCluster, session_id, session_epoch, offset| {
         let mut request = fetch_request("t", offset, 0);
         (request.isolation_level, request.session_id, request.session_epoch) = (1, session_id, session_epoch);
@@ -327,7 +339,7 @@ fn a_session_tells_of_a_moved_last_stable_offset() {
     };
     let session = session_fetch(&mut cluster, 0, 0, 1).session_id;
     assert!(session_fetch(&mut cluster, session, 1, 1).responses.is_empty(), "nothing has changed");
-    end(&mut cluster, leader, marker(1, false));
+    write_marker(&mut cluster, leader, marker(1, false));
     let update = session_fetch(&mut cluster, session, 2, 1);
     let data = &update.responses[0].partitions[0];
     assert_eq!((data.last_stable_offset, committed_values(data).len()), (2, 0));

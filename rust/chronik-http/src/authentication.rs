@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use chronik_broker::inspection::log_in;
+use chronik_broker::inspection::authenticate;
 use chronik_broker::security::{Mechanism, SaslSettings};
 
 use crate::health;
@@ -30,7 +30,7 @@ pub(crate) async fn principal(
     if !node.state().membership.has_caught_up() {
         return Err(health::unavailable(node.state()));
     }
-    match log_in(node.state(), settings, (mechanism, &token), node.wall_ms()) {
+    match authenticate(node.state(), settings, (mechanism, &token), node.wall_ms()) {
         Ok(principal) => Ok(principal),
         Err(error) => {
             tracing::info!(%client, %error, "HTTP authentication failed");

@@ -37,7 +37,7 @@ impl<'a> RequestContext<'a> {
         client: ForwardedClient,
     ) -> Result<RequestContext<'a>, HttpError> {
         let state = node.state();
-        let visibility = Visibility::of(state, &client).ok_or_else(|| health::unavailable(state))?;
+        let visibility = Visibility::for_client(state, &client).ok_or_else(|| health::unavailable(state))?;
         Ok(RequestContext { node, client, visibility, image: state.image() })
     }
 
@@ -50,12 +50,12 @@ impl<'a> RequestContext<'a> {
     }
 
     pub(crate) fn live_nodes(&self) -> Vec<NodeId> {
-        self.state().view(|view| view.live())
+        self.state().view(|view| view.live_nodes())
     }
 
     /// The topics that the client may know of, by name.
     pub(crate) fn topics(&self) -> impl Iterator<Item = &Topic> {
-        self.image.topics().map(Arc::as_ref).filter(|topic| self.visibility.of_topic(&topic.name))
+        self.image.topics().map(Arc::as_ref).filter(|topic| self.visibility.may_describe_topic(&topic.name))
     }
 
     /// One of them. Who has no right does not learn whether it exists.

@@ -11,7 +11,7 @@ pub(crate) fn not_ready(node: &NodeState) -> Option<String> {
     let id = node.config.node;
     if let Some(error) = node.undecodable.error() {
         Some(format!("node {id} has stopped a replica: {error}"))
-    } else if let Some((open, all)) = node.background_tasks.opening() {
+    } else if let Some((open, all)) = node.background_tasks.opening_progress() {
         Some(format!("node {id} is starting: {open} of {all} replicas are open"))
     } else if controller(node).is_none() {
         Some(format!(
@@ -40,7 +40,8 @@ pub(crate) fn ready(node: &NodeState) -> Response {
 /// `/healthz`: fails only where a restart may help, so neither during a start nor for want of other nodes.
 pub(crate) async fn alive(node: &dyn LocalNode) -> Response {
     let state = node.state();
-    let is_starting = !state.membership.is_registered() || state.background_tasks.opening().is_some();
+    let is_starting =
+        !state.membership.is_registered() || state.background_tasks.opening_progress().is_some();
     let shards_respond = on_shard(node, async |broker| {
         for reply in broker.hosts().query_each(|_| ()) {
             reply.await.ok()?;

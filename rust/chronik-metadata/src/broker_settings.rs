@@ -61,7 +61,11 @@ impl ConnectionSettings {
 
 impl BrokerSettings {
     /// What an image says of `node`, which was started with `statics`.
-    pub(crate) fn of(image: &MetaImage, node: NodeId, statics: &BTreeMap<String, String>) -> BrokerSettings {
+    pub(crate) fn resolve(
+        image: &MetaImage,
+        node: NodeId,
+        statics: &BTreeMap<String, String>,
+    ) -> BrokerSettings {
         let text = |name: &str| image.broker_config(name, node, statics).and_then(|resolved| resolved.value);
         let number = |name: &str| text(name).and_then(|value| value.trim().parse::<i64>().ok());
         let size = |name: &str| number(name).and_then(|value| usize::try_from(value).ok()).unwrap_or(0);

@@ -81,8 +81,8 @@ impl Controller {
     }
 
     /// What applying the action would answer now; changes nothing.
-    pub fn check(&self, action: &Action) -> CommandReply {
-        let body = match self.admit(action, limits::SETTINGS_BYTES_MAX) {
+    pub fn dry_run(&self, action: &Action) -> CommandReply {
+        let body = match self.check_size_limit(action, limits::SETTINGS_BYTES_MAX) {
             Ok(()) => apply::run(&mut self.state.clone(), action),
             Err(error) => ReplyBody::Rejected(error),
         };
@@ -93,8 +93,8 @@ impl Controller {
     ///
     /// # Errors
     /// The action grows the settings beyond `settings_bytes_max`.
-    pub fn admit(&self, action: &Action, settings_bytes_max: usize) -> Result<(), ItemError> {
-        size::admit(&self.state, action, settings_bytes_max)
+    pub fn check_size_limit(&self, action: &Action, settings_bytes_max: usize) -> Result<(), ItemError> {
+        size::check_size_limit(&self.state, action, settings_bytes_max)
     }
 
     /// The image as of the last command.

@@ -49,7 +49,7 @@ pub struct Bounded {
 
 impl Bounded {
     /// What a broker says about a group key.
-    pub fn of(source: &BrokerValues<'_>, key: &'static str) -> Bounded {
+    pub fn resolve(source: &BrokerValues<'_>, key: &'static str) -> Bounded {
         let bounds = config_catalogue::group_bounds(key);
         let number = |name: Option<&'static str>| name.map(|name| source.number(name));
         let default = number(bounds.map(|bounds| bounds.broker)).unwrap_or(0);
@@ -116,10 +116,10 @@ pub struct ShareSettings {
 
 impl ShareSettings {
     /// What holds for `group` at `node`, which was started with `statics`.
-    pub fn of(image: &MetaImage, node: NodeId, statics: &Statics, group: &str) -> ShareSettings {
+    pub fn resolve(image: &MetaImage, node: NodeId, statics: &Statics, group: &str) -> ShareSettings {
         let source = BrokerValues { image, node, statics };
         let overrides = image.group_overrides(group);
-        let number = |key| Bounded::of(&source, key).for_group(overrides);
+        let number = |key| Bounded::resolve(&source, key).for_group(overrides);
         let own = |key: &str| overrides.get(key).map(|value| value.trim());
         let reset = own("share.auto.offset.reset").and_then(AutoOffsetReset::from_name);
         let isolation = match own("share.isolation.level") {
@@ -152,12 +152,12 @@ pub(crate) fn check_overrides(
     let source = BrokerValues { image, node, statics };
     for key in config_catalogue::group_keys() {
         if config_catalogue::group_bounds(key.name).is_some() {
-            Bounded::of(&source, key.name).check(overrides)?;
+            Bounded::resolve(&source, key.name).check(overrides)?;
         }
     }
     for (session, heartbeat) in config_catalogue::SESSIONS {
         let touched = [session, heartbeat].iter().any(|key| overrides.contains_key(**key));
-        let value = |key| Bounded::of(&source, key).for_group(overrides);
+        let value = |key| Bounded::resolve(&source, key).for_group(overrides);
         if touched && value(session) <= value(heartbeat) {
             let message = format!("{session} must be greater than {heartbeat}");
             return Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
@@ -179,7 +179,7 @@ mod tests {
     }
 
     fn settings(image: &MetaImage, group: &str) -> ShareSettings {
-        ShareSettings::of(image, NodeId(1), &Statics::new(), group)
+        ShareSettings::resolve(image, NodeId(1), &Statics::new(), group)
     }
 
     #[test]

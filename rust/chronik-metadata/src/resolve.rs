@@ -164,7 +164,7 @@ impl MetaImage {
 
     /// The typed configuration of a broker.
     pub fn broker_settings(&self, node: NodeId, statics: &Statics) -> BrokerSettings {
-        BrokerSettings::of(self, node, statics)
+        BrokerSettings::resolve(self, node, statics)
     }
 
     /// The typed configuration of a topic as `node` sees it.

@@ -13,7 +13,7 @@ use crate::image::MetaImage;
 use crate::reply::ItemError;
 
 /// Rejects an action that grows the settings beyond `bytes_max`.
-pub(crate) fn admit(state: &State, action: &Action, bytes_max: usize) -> Result<(), ItemError> {
+pub(crate) fn check_size_limit(state: &State, action: &Action, bytes_max: usize) -> Result<(), ItemError> {
     if !may_add_settings(action) {
         return Ok(());
     }
@@ -94,7 +94,7 @@ mod tests {
     fn only_growth_beyond_the_limit_is_rejected() {
         let mut controller = Controller::new();
         controller.apply(&command(0, set_user("alice", Some(600))), Offset(0));
-        let admit = |action, limit| controller.admit(&action, limit).map_err(|error| error.code);
+        let admit = |action, limit| controller.check_size_limit(&action, limit).map_err(|error| error.code);
         assert_eq!(admit(set_user("bob", Some(200)), 1_000), Ok(()));
         assert_eq!(admit(set_user("bob", Some(600)), 1_000), Err(ErrorCode::POLICY_VIOLATION));
         for salt_bytes in [Some(600), Some(500), None] {

@@ -13,7 +13,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 use common::{Rig, broker, topic};
 
-fn grow(rig: &mut Rig, requests: Vec<MorePartitions>) -> Vec<Option<ErrorCode>> {
+fn create_partitions(rig: &mut Rig, requests: Vec<MorePartitions>) -> Vec<Option<ErrorCode>> {
     let action = Action::CreatePartitions(CreatePartitions { topics: requests, live: vec![] });
     match rig.run(action).body {
         ReplyBody::PartitionsCreated(outcomes) => {
@@ -36,7 +36,7 @@ fn rig() -> Rig {
     let mut rig = Rig::new(3);
     let mut new = topic("t", 7);
     (new.partitions, new.replication_factor) = (2, 2);
-    assert_eq!(rig.create(new), None);
+    assert_eq!(rig.create_topic(new), None);
     rig
 }
 
@@ -44,7 +44,7 @@ fn rig() -> Rig {
 fn new_partitions_have_the_replication_factor_of_the_old_and_leave_those_alone() {
     let mut rig = rig();
     let before = rig.controller.image().topic("t").expect("there").partitions.clone();
-    assert_eq!(grow(&mut rig, vec![more("t", 5, None)]), [None]);
+    assert_eq!(create_partitions(&mut rig, vec![more("t", 5, None)]), [None]);
     let image = rig.controller.image();
     let after = &image.topic("t").expect("there").partitions;
     assert_eq!((after.len(), &after[..2], image.partition_count()), (5, &before[..], 5));
@@ -56,7 +56,7 @@ fn new_partitions_have_the_replication_factor_of_the_old_and_leave_those_alone()
 #[test]
 fn replicas_chosen_by_hand_are_taken_in_order() {
     let mut rig = rig();
-    assert_eq!(grow(&mut rig, vec![more("t", 4, Some(&[&[3, 1], &[2, 3]]))]), [None]);
+    assert_eq!(create_partitions(&mut rig, vec![more("t", 4, Some(&[&[3, 1], &[2, 3]]))]), [None]);
     let image = rig.controller.image();
     let chosen: Vec<_> =
         image.topic("t").expect("there").partitions[2..].iter().map(|held| held.replicas.clone()).collect();
@@ -80,9 +80,9 @@ fn bad_growth_gets_kafkas_codes_and_changes_nothing() {
         (more("t", 3, Some(&[&[]])), assigned),
     ];
     for (request, expected) in cases {
-        assert_eq!(grow(&mut rig, vec![request.clone()]), [Some(expected)], "{request:?}");
+        assert_eq!(create_partitions(&mut rig, vec![request.clone()]), [Some(expected)], "{request:?}");
     }
-    let twice = grow(&mut rig, vec![more("t", 3, None), more("t", 4, None)]);
+    let twice = create_partitions(&mut rig, vec![more("t", 3, None), more("t", 4, None)]);
     assert_eq!(twice, [Some(ErrorCode::INVALID_REQUEST); 2]);
     assert_eq!(rig.controller.image().partition_count(), 2);
 }
@@ -96,7 +96,7 @@ fn change(entity: &[Named<'_>], ops: &[(&str, Option<f64>)]) -> QuotaChange {
     }
 }
 
-fn alter(rig: &mut Rig, entries: Vec<QuotaChange>) -> Vec<Result<(), ItemError>> {
+fn alter_quotas(rig: &mut Rig, entries: Vec<QuotaChange>) -> Vec<Result<(), ItemError>> {
     match rig.run(Action::AlterQuotas(AlterQuotas { entries })).body {
         ReplyBody::QuotasAltered(outcomes) => outcomes,
         other => panic!("no quotas: {other:?}"),
@@ -109,7 +109,7 @@ fn quotas_are_kept_changed_removed_and_restored() {
     let client = [("client-id", Some("a"))];
     let set = change(&client, &[("producer_byte_rate", Some(10.0)), ("request_percentage", Some(0.5))]);
     let default = change(&[("user", None), ("client-id", None)], &[("consumer_byte_rate", Some(5.0))]);
-    assert_eq!(alter(&mut rig, vec![set, default]), [Ok(()), Ok(())]);
+    assert_eq!(alter_quotas(&mut rig, vec![set, default]), [Ok(()), Ok(())]);
     let entity = QuotaEntity::from([(EntityKind::ClientId, Some("a".to_owned()))]);
     assert_eq!(rig.controller.image().quotas[&entity]["producer_byte_rate"].get(), 10.0);
     assert_eq!(rig.controller.image().quotas.len(), 2);
@@ -118,10 +118,10 @@ fn quotas_are_kept_changed_removed_and_restored() {
     assert_eq!(restored, rig.controller);
 
     let less = change(&client, &[("producer_byte_rate", None), ("request_percentage", Some(1.5))]);
-    assert_eq!(alter(&mut rig, vec![less]), [Ok(())]);
+    assert_eq!(alter_quotas(&mut rig, vec![less]), [Ok(())]);
     assert_eq!(rig.controller.image().quotas[&entity].len(), 1);
     let none = change(&client, &[("request_percentage", None), ("consumer_byte_rate", None)]);
-    assert_eq!(alter(&mut rig, vec![none]), [Ok(())]);
+    assert_eq!(alter_quotas(&mut rig, vec![none]), [Ok(())]);
     assert!(!rig.controller.image().quotas.contains_key(&entity), "nothing empty is kept");
 }
 
@@ -149,11 +149,11 @@ fn quotas_that_make_no_sense_are_refused_and_change_nothing() {
         ),
     ];
     for case in cases {
-        let outcome = alter(&mut rig, vec![case.clone()]).pop().expect("one outcome");
+        let outcome = alter_quotas(&mut rig, vec![case.clone()]).pop().expect("one outcome");
         assert_eq!(outcome.map_err(|error| error.code), Err(ErrorCode::INVALID_REQUEST), "{case:?}");
     }
     let same = || change(&[("user", Some("a"))], &rate);
-    assert!(alter(&mut rig, vec![same(), same()]).iter().all(Result::is_err));
+    assert!(alter_quotas(&mut rig, vec![same(), same()]).iter().all(Result::is_err));
     assert!(rig.controller.image().quotas.is_empty());
 }
 
@@ -241,8 +241,11 @@ fn new_topics_and_new_partitions_use_every_rack_before_one_twice() {
         rig.run(Action::RegisterBroker(BrokerRegistration { rack: Some(rack.into()), ..broker(id) }));
     }
     for (name, id) in [("t", 11), ("u", 12), ("v", 13)] {
-        assert_eq!(rig.create(NewTopic { partitions: 5, replication_factor: 3, ..topic(name, id) }), None);
-        assert_eq!(grow(&mut rig, vec![more(name, 17, None)]), [None]);
+        assert_eq!(
+            rig.create_topic(NewTopic { partitions: 5, replication_factor: 3, ..topic(name, id) }),
+            None
+        );
+        assert_eq!(create_partitions(&mut rig, vec![more(name, 17, None)]), [None]);
     }
     let image = rig.controller.image();
     let rack_of = |node: &NodeId| racks.iter().find(|(id, _)| *id == node.0).expect("a broker").1;

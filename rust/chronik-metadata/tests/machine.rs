@@ -199,7 +199,7 @@ proptest! {
         for (offset, command) in (0..).zip(&commands) {
             controller.apply(command, Offset(offset));
         }
-        let foretold = controller.check(&last);
+        let foretold = controller.dry_run(&last);
         let fresh = Command { id: id(1_000), action: last };
         prop_assert_eq!(controller.apply(&fresh, Offset(1_000)).body, foretold.body);
     }

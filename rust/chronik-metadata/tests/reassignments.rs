@@ -22,11 +22,11 @@ fn nodes(ids: &[i32]) -> Vec<NodeId> {
 fn rig(brokers: i32) -> Rig {
     let mut rig = Rig::new(brokers);
     let manual = NewTopic { assignments: vec![(P, nodes(&[1, 2, 3]))], ..topic("t", T.0) };
-    assert_eq!(rig.create(manual), None);
+    assert_eq!(rig.create_topic(manual), None);
     rig
 }
 
-fn alter(rig: &mut Rig, topic: &str, replicas: Option<&[i32]>, change_factor: bool) -> Option<ErrorCode> {
+fn reassign(rig: &mut Rig, topic: &str, replicas: Option<&[i32]>, change_factor: bool) -> Option<ErrorCode> {
     let replicas = replicas.map(nodes);
     let partitions = vec![AlterReassignment { topic: topic.into(), partition: P, replicas }];
     let alter = AlterReassignments { partitions, allow_replication_factor_change: change_factor };
@@ -70,12 +70,12 @@ fn drain(rig: &mut Rig, id: i32, live: &[i32]) -> ReplyBody {
 fn impossible_wishes_are_refused_with_kafkas_codes() {
     let mut rig = rig(4);
     let before = rig.controller.snapshot();
-    assert_eq!(alter(&mut rig, "x", Some(&[1]), true), Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
-    assert_eq!(alter(&mut rig, "t", None, true), Some(ErrorCode::NO_REASSIGNMENT_IN_PROGRESS));
+    assert_eq!(reassign(&mut rig, "x", Some(&[1]), true), Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+    assert_eq!(reassign(&mut rig, "t", None, true), Some(ErrorCode::NO_REASSIGNMENT_IN_PROGRESS));
     for wrong in [&[][..], &[1, 1, 2], &[1, 2, 9], &[-1, 2, 3]] {
-        assert_eq!(alter(&mut rig, "t", Some(wrong), true), Some(ErrorCode::INVALID_REPLICA_ASSIGNMENT));
+        assert_eq!(reassign(&mut rig, "t", Some(wrong), true), Some(ErrorCode::INVALID_REPLICA_ASSIGNMENT));
     }
-    assert_eq!(alter(&mut rig, "t", Some(&[1, 2]), false), Some(ErrorCode::INVALID_REPLICATION_FACTOR));
+    assert_eq!(reassign(&mut rig, "t", Some(&[1, 2]), false), Some(ErrorCode::INVALID_REPLICATION_FACTOR));
     assert_eq!(assignment(&rig), assignment(&self::rig(4)));
     assert_ne!(before, rig.controller.snapshot(), "the replies are remembered");
 }
@@ -83,7 +83,7 @@ fn impossible_wishes_are_refused_with_kafkas_codes() {
 #[test]
 fn a_reassignment_ends_when_its_own_target_is_reached() {
     let mut rig = rig(5);
-    assert_eq!(alter(&mut rig, "t", Some(&[4, 1, 2]), false), None);
+    assert_eq!(reassign(&mut rig, "t", Some(&[4, 1, 2]), false), None);
     let in_progress = assignment(&rig);
     assert_eq!(in_progress.replicas, nodes(&[4, 1, 2, 3]));
     let late = vec![ArrivedPartition {
@@ -92,7 +92,7 @@ fn a_reassignment_ends_when_its_own_target_is_reached() {
         members: in_progress.target_members().map(|member| (member.node, member.generation)).collect(),
     }];
     // A new target: the report about the former one is out of date.
-    assert_eq!(alter(&mut rig, "t", Some(&[5, 1, 2]), false), None);
+    assert_eq!(reassign(&mut rig, "t", Some(&[5, 1, 2]), false), None);
     rig.run(Action::CompleteReassignments { arrived: late });
     assert!(assignment(&rig).is_moving());
     arrive(&mut rig);
@@ -113,12 +113,12 @@ fn an_emptied_broker_gives_its_replicas_away_and_gets_no_new_ones() {
     let rejected = rig.run(Action::UnregisterBroker { id: NodeId(3) }).body;
     assert!(rejected.rejection().is_some(), "its replicas are still there");
     for number in 0..6 {
-        assert_eq!(rig.create(topic(&format!("n{number}"), 100 + number)), None);
+        assert_eq!(rig.create_topic(topic(&format!("n{number}"), 100 + number)), None);
         let image = rig.controller.image();
         let new = image.topic(&format!("n{number}")).unwrap();
         assert!(!new.partitions[0].replicas.contains(&NodeId(3)));
     }
-    assert_eq!(alter(&mut rig, "t", Some(&[1, 2, 3]), true), Some(ErrorCode::INVALID_REPLICA_ASSIGNMENT));
+    assert_eq!(reassign(&mut rig, "t", Some(&[1, 2, 3]), true), Some(ErrorCode::INVALID_REPLICA_ASSIGNMENT));
     arrive(&mut rig);
     assert_eq!(rig.run(Action::UnregisterBroker { id: NodeId(3) }).body, ReplyBody::Done);
     let image = rig.controller.image();

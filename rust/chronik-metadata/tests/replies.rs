@@ -14,7 +14,7 @@ use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, TopicId};
 use common::{Rig, broker, create, topic};
 
-fn code(error: Option<ItemError>) -> ErrorCode {
+fn error_code(error: Option<ItemError>) -> ErrorCode {
     error.map_or(ErrorCode::NONE, |error| {
         assert!(!error.message.is_empty());
         error.code
@@ -30,10 +30,14 @@ fn topic_names_are_checked_at_their_bounds() {
     let mut rig = Rig::new(1);
     let long = "x".repeat(249);
     for (number, name) in ["a", "A.b_c-9", "...", "_x", "__x", &long].into_iter().enumerate() {
-        assert_eq!(code(rig.create(topic(name, 10 + number as u128))), ErrorCode::NONE, "{name}");
+        assert_eq!(error_code(rig.create_topic(topic(name, 10 + number as u128))), ErrorCode::NONE, "{name}");
     }
     for name in ["", ".", "..", "a b", "ä", "a/b", "__meta", "__cluster_metadata", &(long + "x")] {
-        assert_eq!(code(rig.create(topic(name, 99))), ErrorCode::INVALID_TOPIC_EXCEPTION, "{name}");
+        assert_eq!(
+            error_code(rig.create_topic(topic(name, 99))),
+            ErrorCode::INVALID_TOPIC_EXCEPTION,
+            "{name}"
+        );
     }
 }
 
@@ -51,7 +55,7 @@ fn creation_is_refused_with_kafkas_codes() {
         configs: vec![(name.into(), value.map(str::to_owned))],
         ..topic("c", 60)
     };
-    assert_eq!(code(rig.create(topic("taken", 1_000))), ErrorCode::NONE);
+    assert_eq!(error_code(rig.create_topic(topic("taken", 1_000))), ErrorCode::NONE);
 
     let cases = [
         (topic("taken", 1_001), ErrorCode::TOPIC_ALREADY_EXISTS),
@@ -80,7 +84,7 @@ fn creation_is_refused_with_kafkas_codes() {
     let before = rig.controller.image();
     for (new, expected) in cases {
         let shown = format!("{new:?}");
-        assert_eq!(code(rig.create(new)), expected, "{shown}");
+        assert_eq!(error_code(rig.create_topic(new)), expected, "{shown}");
     }
     let after = rig.controller.image();
     assert_eq!(
@@ -91,14 +95,14 @@ fn creation_is_refused_with_kafkas_codes() {
 
 #[test]
 fn without_brokers_no_replication_factor_is_possible() {
-    assert_eq!(code(Rig::new(0).create(topic("a", 5))), ErrorCode::INVALID_REPLICATION_FACTOR);
+    assert_eq!(error_code(Rig::new(0).create_topic(topic("a", 5))), ErrorCode::INVALID_REPLICATION_FACTOR);
 }
 
 #[test]
 fn defaults_follow_the_proposer_and_the_number_of_brokers() {
     for (brokers, expected) in [(1, 1), (2, 2), (3, 3), (5, 3)] {
         let mut rig = Rig::new(brokers);
-        assert_eq!(code(rig.create(topic("a", 5))), ErrorCode::NONE);
+        assert_eq!(error_code(rig.create_topic(topic("a", 5))), ErrorCode::NONE);
         let image = rig.controller.image();
         assert_eq!(image.topic("a").expect("created").partitions[0].replicas.len(), expected);
     }
@@ -118,7 +122,7 @@ fn a_manual_assignment_is_kept_as_given() {
         (PartitionIndex(1), vec![NodeId(3), NodeId(2)]),
         (PartitionIndex(0), vec![NodeId(2), NodeId(1)]),
     ];
-    assert_eq!(code(rig.create(NewTopic { assignments, ..topic("m", 5) })), ErrorCode::NONE);
+    assert_eq!(error_code(rig.create_topic(NewTopic { assignments, ..topic("m", 5) })), ErrorCode::NONE);
     let image = rig.controller.image();
     let partitions = &image.topic("m").expect("created").partitions;
     assert_eq!(partitions[0].replicas, [NodeId(2), NodeId(1)]);
@@ -129,7 +133,7 @@ fn a_manual_assignment_is_kept_as_given() {
 fn leaders_of_many_small_topics_spread_over_all_live_brokers() {
     let mut rig = Rig::new(3);
     for number in 0..30 {
-        rig.create(topic(&format!("t{number}"), 100 + number));
+        rig.create_topic(topic(&format!("t{number}"), 100 + number));
     }
     let image = rig.controller.image();
     for node in 1..=3 {
@@ -150,7 +154,7 @@ fn one_name_twice_in_a_request_is_refused_and_the_others_are_created() {
     let mut rig = Rig::new(1);
     let reply = rig.run(create(vec![topic("a", 5), topic("b", 6), topic("a", 7)]));
     let ReplyBody::TopicsCreated(outcomes) = reply.body else { panic!("not a creation") };
-    let codes: Vec<_> = outcomes.iter().map(|(_, outcome)| code(outcome.clone().err())).collect();
+    let codes: Vec<_> = outcomes.iter().map(|(_, outcome)| error_code(outcome.clone().err())).collect();
     assert_eq!(codes, [ErrorCode::INVALID_REQUEST, ErrorCode::NONE, ErrorCode::INVALID_REQUEST]);
 }
 
@@ -159,21 +163,21 @@ fn partition_limits_hold_at_the_limit_and_one_past_it() {
     let mut rig = Rig::new(1);
     let most = limits::PARTITIONS_PER_TOPIC_MAX as i32;
     let sized = |id: u128, partitions: i32| NewTopic { partitions, ..topic(&format!("t{id}"), id) };
-    assert_eq!(code(rig.create(sized(5, most + 1))), ErrorCode::INVALID_PARTITIONS);
+    assert_eq!(error_code(rig.create_topic(sized(5, most + 1))), ErrorCode::INVALID_PARTITIONS);
     for id in 5..10 {
-        assert_eq!(code(rig.create(sized(id, most))), ErrorCode::NONE);
+        assert_eq!(error_code(rig.create_topic(sized(id, most))), ErrorCode::NONE);
     }
     assert_eq!(rig.controller.image().partition_count(), limits::PARTITIONS_MAX);
-    assert_eq!(code(rig.create(sized(11, 1))), ErrorCode::POLICY_VIOLATION);
+    assert_eq!(error_code(rig.create_topic(sized(11, 1))), ErrorCode::POLICY_VIOLATION);
     rig.run(Action::DeleteTopics(DeleteTopics { topics: vec![TopicRef::Name("t5".into())] }));
-    assert_eq!(code(rig.create(sized(11, 1))), ErrorCode::NONE);
+    assert_eq!(error_code(rig.create_topic(sized(11, 1))), ErrorCode::NONE);
 }
 
 #[test]
 fn deletion_by_name_and_by_id_frees_the_name() {
     let mut rig = Rig::new(1);
-    rig.create(topic("a", 5));
-    rig.create(topic("b", 6));
+    rig.create_topic(topic("a", 5));
+    rig.create_topic(topic("b", 6));
     let refs = [
         (TopicRef::Name("a".into()), ErrorCode::NONE),
         (TopicRef::Id(TopicId(6)), ErrorCode::NONE),
@@ -187,16 +191,20 @@ fn deletion_by_name_and_by_id_frees_the_name() {
     };
     for ((requested, outcome), (expected_ref, expected)) in outcomes.into_iter().zip(refs) {
         assert_eq!(requested, expected_ref);
-        assert_eq!(code(outcome.err()), expected);
+        assert_eq!(error_code(outcome.err()), expected);
     }
     assert_eq!(rig.controller.image().topic_count(), 0);
-    assert_eq!(code(rig.create(topic("a", 7))), ErrorCode::NONE, "the name is free, under another id");
+    assert_eq!(
+        error_code(rig.create_topic(topic("a", 7))),
+        ErrorCode::NONE,
+        "the name is free, under another id"
+    );
 }
 
-fn alter(rig: &mut Rig, resource: ConfigResource, change: Change) -> ErrorCode {
+fn alter_configs(rig: &mut Rig, resource: ConfigResource, change: Change) -> ErrorCode {
     let resources = vec![ConfigChange { resource, change }];
     match rig.run(Action::AlterConfigs(AlterConfigs::new(resources))).body {
-        ReplyBody::ConfigsAltered(mut outcomes) => code(outcomes.pop().expect("one outcome").1.err()),
+        ReplyBody::ConfigsAltered(mut outcomes) => error_code(outcomes.pop().expect("one outcome").1.err()),
         other => panic!("not an alteration: {other:?}"),
     }
 }
@@ -212,13 +220,13 @@ fn override_of(rig: &Rig, name: &str) -> Option<String> {
 #[test]
 fn topic_configs_change_step_by_step_or_as_a_whole() {
     let mut rig = Rig::new(1);
-    rig.create(topic("t", 5));
+    rig.create_topic(topic("t", 5));
     let t = || ConfigResource::Topic("t".into());
     let set = vec![
         op("retention.ms", OpKind::Set, Some("1")),
         op("cleanup.policy", OpKind::Append, Some("compact")),
     ];
-    assert_eq!(alter(&mut rig, t(), Change::Incremental(set)), ErrorCode::NONE);
+    assert_eq!(alter_configs(&mut rig, t(), Change::Incremental(set)), ErrorCode::NONE);
     assert_eq!(override_of(&rig, "retention.ms").as_deref(), Some("1"));
     assert_eq!(
         override_of(&rig, "cleanup.policy").as_deref(),
@@ -230,12 +238,12 @@ fn topic_configs_change_step_by_step_or_as_a_whole() {
         op("retention.ms", OpKind::Delete, None),
         op("cleanup.policy", OpKind::Subtract, Some("delete")),
     ];
-    assert_eq!(alter(&mut rig, t(), Change::Incremental(step)), ErrorCode::NONE);
+    assert_eq!(alter_configs(&mut rig, t(), Change::Incremental(step)), ErrorCode::NONE);
     assert_eq!(override_of(&rig, "retention.ms"), None);
     assert_eq!(override_of(&rig, "cleanup.policy").as_deref(), Some("compact"));
 
     let whole = Change::Replace(vec![("segment.ms".into(), Some("9".into()))]);
-    assert_eq!(alter(&mut rig, t(), whole), ErrorCode::NONE);
+    assert_eq!(alter_configs(&mut rig, t(), whole), ErrorCode::NONE);
     assert_eq!(override_of(&rig, "cleanup.policy"), None);
     assert_eq!(override_of(&rig, "segment.ms").as_deref(), Some("9"));
 }
@@ -243,7 +251,7 @@ fn topic_configs_change_step_by_step_or_as_a_whole() {
 #[test]
 fn rejected_config_changes_change_nothing() {
     let mut rig = Rig::new(1);
-    rig.create(topic("t", 5));
+    rig.create_topic(topic("t", 5));
     let t = || ConfigResource::Topic("t".into());
     let one = |name: &str, kind, value| Change::Incremental(vec![op(name, kind, value)]);
     let cases = [
@@ -304,7 +312,7 @@ fn rejected_config_changes_change_nothing() {
     ];
     for (resource, change, expected) in cases {
         let shown = format!("{resource:?} {change:?}");
-        assert_eq!(alter(&mut rig, resource, change), expected, "{shown}");
+        assert_eq!(alter_configs(&mut rig, resource, change), expected, "{shown}");
     }
     assert!(rig.controller.image().topic("t").expect("created").configs.is_empty());
     assert!(rig.controller.image().broker_overrides(None).is_empty());
@@ -316,8 +324,8 @@ fn broker_configs_are_kept_per_broker_and_for_all() {
     let mut rig = Rig::new(2);
     let set =
         |value: &str| Change::Incremental(vec![op("log.flush.interval.messages", OpKind::Set, Some(value))]);
-    assert_eq!(alter(&mut rig, ConfigResource::Broker(None), set("5")), ErrorCode::NONE);
-    assert_eq!(alter(&mut rig, ConfigResource::Broker(Some(NodeId(2))), set("7")), ErrorCode::NONE);
+    assert_eq!(alter_configs(&mut rig, ConfigResource::Broker(None), set("5")), ErrorCode::NONE);
+    assert_eq!(alter_configs(&mut rig, ConfigResource::Broker(Some(NodeId(2))), set("7")), ErrorCode::NONE);
     let image = rig.controller.image();
     let shown = |node: i32| {
         let resolved = image.broker_config("log.flush.interval.messages", NodeId(node), &Default::default());
@@ -332,7 +340,7 @@ fn group_configs_are_kept_per_group_and_survive_a_snapshot() {
     let g = || ConfigResource::Group("g".into());
     let key = "share.session.timeout.ms";
     let set = Change::Incremental(vec![op(key, OpKind::Set, Some("50000"))]);
-    assert_eq!(alter(&mut rig, g(), set), ErrorCode::NONE);
+    assert_eq!(alter_configs(&mut rig, g(), set), ErrorCode::NONE);
     let restored = Controller::restore(&rig.controller.snapshot()).expect("our own snapshot");
     for image in [rig.controller.image(), restored.image()] {
         assert_eq!(image.configured_groups().collect::<Vec<_>>(), ["g"]);
@@ -344,19 +352,19 @@ fn group_configs_are_kept_per_group_and_survive_a_snapshot() {
         assert_eq!(names, [key, "group.share.session.timeout.ms"]);
     }
     let delete = Change::Incremental(vec![op(key, OpKind::Delete, None)]);
-    assert_eq!(alter(&mut rig, g(), delete), ErrorCode::NONE);
+    assert_eq!(alter_configs(&mut rig, g(), delete), ErrorCode::NONE);
     assert_eq!(rig.controller.image().configured_groups().len(), 0);
 }
 
 #[test]
 fn one_resource_twice_in_a_request_is_refused() {
     let mut rig = Rig::new(1);
-    rig.create(topic("t", 5));
+    rig.create_topic(topic("t", 5));
     let change =
         ConfigChange { resource: ConfigResource::Topic("t".into()), change: Change::Incremental(vec![]) };
     let reply = rig.run(Action::AlterConfigs(AlterConfigs::new(vec![change.clone(), change])));
     let ReplyBody::ConfigsAltered(outcomes) = reply.body else { panic!("not an alteration") };
-    assert!(outcomes.into_iter().all(|(_, outcome)| code(outcome.err()) == ErrorCode::INVALID_REQUEST));
+    assert!(outcomes.into_iter().all(|(_, outcome)| error_code(outcome.err()) == ErrorCode::INVALID_REQUEST));
 }
 
 #[test]
@@ -376,7 +384,7 @@ fn nothing_new_is_led_by_a_broker_without_a_vote() {
         assert_eq!(placed.len(), 6);
         assert!(placed.iter().all(|partition| !partition.replicas.contains(&NodeId(2))), "{placed:?}");
     }
-    rig.create(NewTopic { replication_factor: 3, ..topic("wide", 7) });
+    rig.create_topic(NewTopic { replication_factor: 3, ..topic("wide", 7) });
     let image = rig.controller.image();
     let placed = &image.topic("wide").expect("created").partitions;
     assert!(placed.iter().all(|partition| partition.replicas.len() == 3), "it still holds replicas");
@@ -397,7 +405,7 @@ fn brokers_register_again_and_leave_only_when_empty() {
     let negative = chronik_metadata::BrokerRegistration { id: NodeId(-1), ..broker(1) };
     assert_eq!(rejection(&rig.run(Action::RegisterBroker(negative)).body), ErrorCode::INVALID_REQUEST);
 
-    rig.create(topic("t", 5));
+    rig.create_topic(topic("t", 5));
     let held = rig.run(Action::UnregisterBroker { id: NodeId(1) });
     assert_eq!(rejection(&held.body), ErrorCode::INVALID_REQUEST);
     let unknown = rig.run(Action::UnregisterBroker { id: NodeId(7) });
@@ -467,7 +475,7 @@ fn a_check_says_what_apply_would_and_changes_nothing() {
     let mut rig = Rig::new(3);
     let action = create(vec![topic("a", 5), topic("__meta", 6)]);
     let before = rig.controller.snapshot();
-    let checked = rig.controller.check(&action);
+    let checked = rig.controller.dry_run(&action);
     assert_eq!(rig.controller.snapshot(), before);
     assert_eq!(checked.at, Offset::UNKNOWN);
     assert_eq!(rig.run(action).body, checked.body);

@@ -241,7 +241,7 @@ pub(crate) fn is_any_node_loading_logs(shard: &Shard) -> bool {
     shard
         .hosted_nodes()
         .iter()
-        .any(|hosted| !hosted.scope.is_frozen() && hosted.state.background_tasks.reads_logs())
+        .any(|hosted| !hosted.scope.is_frozen() && hosted.state.background_tasks.is_reading_logs())
 }
 
 /// Whether every node that runs on this shard has opened its logs, and knows every other one, in its present
@@ -256,8 +256,8 @@ pub(crate) fn have_all_nodes_joined(shard: &Shard) -> bool {
             image.brokers.get(&other.node).is_some_and(|broker| broker.incarnation == other.incarnation())
         });
         registered
-            && hosted.state.background_tasks.opening().is_none()
-            && !hosted.state.background_tasks.reads_logs()
+            && hosted.state.background_tasks.opening_progress().is_none()
+            && !hosted.state.background_tasks.is_reading_logs()
             && hosted.state.view(|view| {
                 hosted_nodes.iter().all(|other| view.is_alive(other.node))
                     && view.leader(chronik_wire::types::PartitionKey::META).is_some()

@@ -18,7 +18,7 @@ pub(crate) struct Calls {
 
 #[derive(Debug, Default)]
 struct State {
-    next: u64,
+    next_id: u64,
     running: BTreeMap<u64, bool>,
 }
 
@@ -42,8 +42,8 @@ impl Calls {
     /// One more call.
     pub(crate) fn begin(self: &Arc<Self>) -> Call {
         let mut state = self.state();
-        let id = state.next;
-        state.next += 1;
+        let id = state.next_id;
+        state.next_id += 1;
         state.running.insert(id, false);
         Call { calls: Arc::clone(self), id }
     }

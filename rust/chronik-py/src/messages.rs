@@ -91,7 +91,7 @@ fn find(name: &str, version: i16) -> Result<(ApiKey, Layout), Failure> {
     let api = *api.ok_or_else(|| {
         Failure::Request(format!("unknown API {name:?}; expected a Kafka API name, such as \"Metadata\""))
     })?;
-    let (first, last) = api.layouts().into_inner();
+    let (first, last) = api.decodable_versions().into_inner();
     if !(first..=last).contains(&version) {
         return Err(Failure::Request(format!("{name} has no version {version}; expected {first} to {last}")));
     }

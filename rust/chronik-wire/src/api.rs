@@ -58,7 +58,7 @@ macro_rules! apis {
 
             /// The versions with a known layout. Narrower than what is advertised only for Produce, whose versions 0-2
             /// clients want to see and nobody sends.
-            pub const fn layouts(self) -> RangeInclusive<i16> {
+            pub const fn decodable_versions(self) -> RangeInclusive<i16> {
                 match self {
                     $(ApiKey::$name => <$request as Message>::VERSIONS,)*
                 }

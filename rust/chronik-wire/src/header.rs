@@ -63,7 +63,7 @@ impl RequestHeader {
         let Some(api) = ApiKey::from_i16(key) else {
             return Err(HeaderError::UnknownApi { key, version, correlation_id });
         };
-        if !api.layouts().contains(&version) {
+        if !api.decodable_versions().contains(&version) {
             return Err(HeaderError::UnsupportedVersion { api, version, correlation_id });
         }
         reader.at("RequestHeader.client_id");

@@ -65,7 +65,7 @@ def bearer(jwt: str, *, header: str = "n,,", scheme: str = "Bearer", extensions:
     return f"{header}\x01auth={scheme} {jwt}\x01{extensions}\x01".encode()
 
 
-def log_in(client: Broker, mechanism: str | None, *tokens: Token, version: int = 2) -> list[str]:
+def authenticate(client: Broker, mechanism: str | None, *tokens: Token, version: int = 2) -> list[str]:
     """What is said to the handshake, if there is a mechanism, and to each token, up to the first error."""
     statuses, challenge, left = [], b"", list(tokens)
     try:
@@ -121,7 +121,7 @@ def outcome(client: Broker, statuses: list[str]) -> dict[str, Any]:
 def attempt(address: str, mechanism: str | None, *tokens: Token, version: int = 2) -> dict[str, Any]:
     """The outcome of a login on a new connection."""
     with Broker(address) as client:
-        return outcome(client, log_in(client, mechanism, *tokens, version=version))
+        return outcome(client, authenticate(client, mechanism, *tokens, version=version))
 
 
 def _made(token: Token, challenge: bytes) -> bytes:

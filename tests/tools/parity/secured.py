@@ -13,7 +13,7 @@ from kafka.protocol.admin import AlterUserScramCredentialsRequest, CreateAclsReq
 from . import configs
 from .broker import Broker, code
 from .listeners import PROTOCOLS
-from .sasl import BEARER, HOUR_MS, PLAIN, SHA_256, SHA_512, Token, log_in, salted, scram
+from .sasl import BEARER, HOUR_MS, PLAIN, SHA_256, SHA_512, Token, authenticate, salted, scram
 
 PASSWORD = "secret"
 MODULES = {
@@ -75,7 +75,7 @@ class Session(Broker):
         self.user, self._mechanism, self._tokens = user, mechanism, tokens
 
     def connected(self) -> None:
-        statuses = log_in(self, self._mechanism, *self._tokens)
+        statuses = authenticate(self, self._mechanism, *self._tokens)
         assert all(one.startswith(("NONE", "for ")) for one in statuses), f"{self.user} is not let in: {statuses}"
 
 

@@ -13,7 +13,7 @@ from chronik._kafka.protocol.messages import PartitionInfo
 from chronik.testing import Connection, wait_for
 
 from .brokers import resident_bytes
-from .measurements import VALUE, create, write
+from .measurements import VALUE, create_topic, write
 from .nodes import NODES, Nodes
 
 RETURN_SECONDS = 600.0
@@ -75,7 +75,7 @@ def stopped(gigabytes: float) -> Iterator[tuple[str, str]]:
 
 def create_led(nodes: Nodes, count: int) -> list[PartitionInfo]:
     """Creates the topic; its partitions, once every node knows that all their replicas are in sync."""
-    create(nodes.addresses[NODES[0]], "large", count, replicas=len(NODES))
+    create_topic(nodes.addresses[NODES[0]], "large", count, replicas=len(NODES))
 
     def is_whole_at(address: str) -> bool:
         return [len(partition.in_sync) for partition in partitions_at(address)] == [len(NODES)] * count

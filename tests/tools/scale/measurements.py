@@ -44,7 +44,7 @@ READING_SECONDS = 4.0
 def starts(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
     """Seconds from the start of the process until a client is served, with files that are not in memory."""
     broker.start()
-    create(broker.address, "large")
+    create_topic(broker.address, "large")
     write(broker.address, "large", int(gigabytes * 1e9 / len(VALUE)))
     for name, signal in (("after a clean stop", SIGTERM), ("after `kill -9`", SIGKILL)):
         broker.end(signal)
@@ -62,12 +62,12 @@ def deletion(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
     disk meanwhile: the last figure shows that without any deletion.
     """
     broker.start()
-    create(broker.address, "small")
+    create_topic(broker.address, "small")
     admin = AdminClient({"bootstrap.servers": broker.address})
     kinds = {"old": "on the disk alone", "wide": f"there in {WIDE_PARTITIONS} partitions", "new": "in memory too"}
     for topic, where in kinds.items():
         width = WIDE_PARTITIONS if topic == "wide" else 1
-        create(broker.address, topic, width)
+        create_topic(broker.address, topic, width)
         write(broker.address, topic, int(gigabytes * 1e9 / len(VALUE)), width)
         if topic != "new":
             forget_cached_files(broker.data)
@@ -105,8 +105,8 @@ def waits_of_a_producer(address: str, seconds: float) -> list[float]:
 def old_reads(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
     """A lone producer, in turns without and with others who read what is not in memory."""
     process = broker.start()
-    create(broker.address, "large")
-    create(broker.address, "small")
+    create_topic(broker.address, "large")
+    create_topic(broker.address, "small")
     write(broker.address, "large", int(gigabytes * 1e9 / len(VALUE)))
     quiet, busy, read = [], [], 0
     with other_process() as other, slow_reads(process, broker.data) as disk:
@@ -131,7 +131,7 @@ def old_reads(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
 def segments(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
     """What a gigabyte costs in segments that hold one batch each, first and when there are many."""
     process = broker.start()
-    create(broker.address, "segments", config={"internal.segment.bytes": str(SEGMENT_BYTES)})
+    create_topic(broker.address, "segments", config={"internal.segment.bytes": str(SEGMENT_BYTES)})
     part = count // 6
     for first in range(0, count, part):
         before = cpu_seconds(process)
@@ -147,7 +147,7 @@ def partitions(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
     topics = [f"many-{number}" for number in range(count // PARTITIONS_OF_A_TOPIC)]
     empty = resident_bytes(process)
     for topic in topics:
-        create(broker.address, topic, PARTITIONS_OF_A_TOPIC)
+        create_topic(broker.address, topic, PARTITIONS_OF_A_TOPIC)
     # Kafka knows a topic some time after it has created it, and a producer that is too early asks again in minutes.
     admin = AdminClient({"bootstrap.servers": broker.address, "log_level": 0})
     wait_for(lambda: admin.list_topics(timeout=60).topics.keys() >= set(topics), START_SECONDS, "all topics")
@@ -173,7 +173,7 @@ def partitions(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
     yield "start with them, until the first is served; the last", "; ".join(seconds)
 
 
-def create(
+def create_topic(
     address: str, topic: str, partitions: int = 1, config: Mapping[str, str] | None = None, replicas: int = 1
 ) -> None:
     admin = AdminClient({"bootstrap.servers": address, "log_level": 0})

@@ -18,7 +18,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from tests.tools.parity.listeners import HOST, PROTOCOLS
 
 from .brokers import Broker, cpu_seconds
-from .measurements import VALUE, create
+from .measurements import VALUE, create_topic
 
 # By listener: the kind of its key, and how openssl makes one.
 KEYS = {"EC": ("P-256", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"), "RSA": ("RSA 2048", "rsa:2048")}
@@ -77,7 +77,7 @@ def _throughput(broker: Broker, process: int) -> Iterator[tuple[str, str]]:
     for number in range(WARM_ROUNDS + ROUNDS):
         clients = {f"encrypted-{number}": encrypted, f"plain-{number}": plain}
         for topic in clients:
-            create(broker.address, topic)
+            create_topic(broker.address, topic)
         for what, run in (("writing", _write), ("reading", _read)):
             rounds[what].append([run(process, client, topic) for topic, client in clients.items()])
     for what, of_it in rounds.items():

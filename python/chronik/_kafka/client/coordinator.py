@@ -10,7 +10,7 @@ from ...errors import ChronikError
 from ..connection.groups import Group, committed_offsets, describe_group, describe_share_group
 from ..exceptions import check
 from .brokers import BrokerConnection, Brokers
-from .offsets import Offsets, by_topic
+from .offsets import Offsets, group_by_topic
 
 T = TypeVar("T")
 
@@ -66,12 +66,12 @@ def commit(brokers: Brokers, group: Group, offsets: Offsets) -> None:
 
     def send(connection: BrokerConnection) -> None:
         if group.type == "share":
-            topics = by_topic(((key, {"start_offset": offset}) for key, offset in offsets.items()), "topic_name")
+            topics = group_by_topic(((key, {"start_offset": offset}) for key, offset in offsets.items()), "topic_name")
             response = connection.request("AlterShareGroupOffsets", group_id=group.name, topics=topics)
             check(response["error_code"], doing, response["error_message"])
             results = response["responses"]
         else:
-            topics = by_topic((key, {"committed_offset": offset}) for key, offset in offsets.items())
+            topics = group_by_topic((key, {"committed_offset": offset}) for key, offset in offsets.items())
             results = connection.request("OffsetCommit", group_id=group.name, topics=topics)["topics"]
         for topic in results:
             for partition in topic["partitions"]:

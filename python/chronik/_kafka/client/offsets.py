@@ -27,7 +27,7 @@ BEGINNING = Position("offset", 0)
 END = Position("before_end", 0)
 
 
-def by_topic(entries: Iterable[tuple[TopicPartition, FieldDict]], name: str = "name") -> list[FieldDict]:
+def group_by_topic(entries: Iterable[tuple[TopicPartition, FieldDict]], name: str = "name") -> list[FieldDict]:
     """Fields of partitions, nested as requests have them."""
     topics: dict[str, list[FieldDict]] = {}
     for (topic, partition), fields in entries:
@@ -94,7 +94,7 @@ def _query_leaders(
         if leader < 0:
             failure = AddressError(f"{'/'.join(map(str, min(led)))} has no leader")
             continue
-        topics = by_topic((key, {"timestamp": timestamp}) for key in led)
+        topics = group_by_topic((key, {"timestamp": timestamp}) for key in led)
         try:
             response = brokers.request(leader, "ListOffsets", isolation_level=isolation, topics=topics)
         except ChronikError as error:

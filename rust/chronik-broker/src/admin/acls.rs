@@ -10,7 +10,7 @@ use crate::admin::configs::invalid_request;
 use crate::request::Context;
 
 /// A filter as the requests state it: numbers are Kafka's.
-pub(crate) struct StatedFilter {
+pub(crate) struct RawAclFilter {
     pub(crate) resource_type: i8,
     pub(crate) pattern_type: i8,
     pub(crate) resource_name: Option<String>,
@@ -20,41 +20,41 @@ pub(crate) struct StatedFilter {
     pub(crate) permission: i8,
 }
 
-impl StatedFilter {
+impl RawAclFilter {
     /// The filter to look with. "Unknown" and what Kafka has no number for match nothing and are refused.
-    pub(crate) fn read(self) -> Result<AclFilter, ItemError> {
+    pub(crate) fn validate(self) -> Result<AclFilter, ItemError> {
         Ok(AclFilter {
-            resource_type: known("resourceType", self.resource_type, 7)?,
-            pattern_type: known("patternType", self.pattern_type, 4)?,
+            resource_type: validate_code("resourceType", self.resource_type, 7)?,
+            pattern_type: validate_code("patternType", self.pattern_type, 4)?,
             resource_name: self.resource_name,
             principal: self.principal,
             host: self.host,
-            operation: known("operation", self.operation, 15)?,
-            permission: known("permissionType", self.permission, 3)?,
+            operation: validate_code("operation", self.operation, 15)?,
+            permission: validate_code("permissionType", self.permission, 3)?,
         })
     }
 }
 
-fn known(what: &str, number: i8, most: u8) -> Result<u8, ItemError> {
-    let known = u8::try_from(number).ok().filter(|number| (1..=most).contains(number));
-    known.ok_or_else(|| {
-        invalid_request(format!("Invalid {what} {number}. Expected a value from 1 (ANY) to {most}."))
+fn validate_code(field: &str, number: i8, max_code: u8) -> Result<u8, ItemError> {
+    let code = u8::try_from(number).ok().filter(|number| (1..=max_code).contains(number));
+    code.ok_or_else(|| {
+        invalid_request(format!("Invalid {field} {number}. Expected a value from 1 (ANY) to {max_code}."))
     })
 }
 
 /// A number of an entry; one that is no byte becomes 0, which the controller refuses.
-pub(crate) fn entry_number(number: i8) -> u8 {
+pub(crate) fn acl_code_from_wire(number: i8) -> u8 {
     u8::try_from(number).unwrap_or(0)
 }
 
 /// The numbers of an entry as answers carry them: resource type, kind of name, operation and permission.
-pub(crate) fn shown_numbers(acl: &Acl) -> [i8; 4] {
+pub(crate) fn acl_codes_to_wire(acl: &Acl) -> [i8; 4] {
     [acl.resource_type, acl.pattern_type, acl.operation, acl.permission]
         .map(|number| i8::try_from(number).unwrap_or(0))
 }
 
 /// Demands an authorizer.
-pub(crate) fn demand_authorizer(context: &Context) -> Result<(), ItemError> {
+pub(crate) fn require_authorizer(context: &Context) -> Result<(), ItemError> {
     let config = &context.broker.node.config;
     let image = context.broker.node.image();
     let resolved = image.broker_config("authorizer.class.name", config.node, &config.broker_config);

@@ -34,23 +34,23 @@ pub(crate) const GROUP: i8 = 32;
 pub(crate) type CheckedConfigChange = Result<ConfigChange, ItemError>;
 
 /// Changes configuration by way of the controller.
-pub(crate) struct Configs {
+pub(crate) struct ConfigAdmin {
     config: Arc<BrokerConfig>,
     metadata: Arc<MetadataState>,
     controller: Rc<ControllerClient>,
 }
 
-impl Configs {
+impl ConfigAdmin {
     pub(crate) fn new(
         config: Arc<BrokerConfig>,
         metadata: Arc<MetadataState>,
         controller: Rc<ControllerClient>,
-    ) -> Configs {
-        Configs { config, metadata, controller }
+    ) -> ConfigAdmin {
+        ConfigAdmin { config, metadata, controller }
     }
 
     /// The resource that a request names.
-    pub(crate) fn resource(&self, kind: i8, name: &str) -> Result<ConfigResource, ItemError> {
+    pub(crate) fn parse_resource(&self, kind: i8, name: &str) -> Result<ConfigResource, ItemError> {
         match kind {
             TOPIC => {
                 if name.is_empty() {
@@ -60,7 +60,7 @@ impl Configs {
                 Ok(ConfigResource::Topic(name.to_owned()))
             }
             BROKER if name.is_empty() => Ok(ConfigResource::Broker(None)),
-            BROKER => self.own_broker(name),
+            BROKER => self.parse_broker_resource(name),
             GROUP if name.is_empty() => {
                 Err(invalid_request("Default group resources are not allowed.".to_owned()))
             }
@@ -72,12 +72,12 @@ impl Configs {
     }
 
     /// A broker's own configuration is changed where it is: that is where clients send it.
-    fn own_broker(&self, name: &str) -> Result<ConfigResource, ItemError> {
-        let own = self.config.node;
+    fn parse_broker_resource(&self, name: &str) -> Result<ConfigResource, ItemError> {
+        let local_node = self.config.node;
         match name.parse().map(NodeId) {
-            Ok(node) if node == own => Ok(ConfigResource::Broker(Some(own))),
+            Ok(node) if node == local_node => Ok(ConfigResource::Broker(Some(local_node))),
             Ok(_) => Err(invalid_request(format!(
-                "Unexpected broker id, expected {own}, but received {name}. Send the request to that broker."
+                "Unexpected broker id, expected {local_node}, but received {name}. Send the request to that broker."
             ))),
             Err(_) => Err(invalid_request(format!("Node id must be an integer, but it is: {name}"))),
         }
@@ -93,12 +93,12 @@ impl Configs {
         let (image, config) = (self.metadata.image(), &self.config);
         if let Change::Incremental(ops) = &mut change {
             // Nothing is left of a setting that nobody could make.
-            ops.retain(|op| op.kind != OpKind::Delete || is_known(&resource, &op.name));
+            ops.retain(|op| op.kind != OpKind::Delete || is_known_key(&resource, &op.name));
         }
         let change = ConfigChange { resource, change };
         image.check_group_change(&change, config.node, &config.broker_config)?;
         image.check_topic_change(&change)?;
-        image.check_broker_change(&change).map_err(of_broker)?;
+        image.check_broker_change(&change).map_err(to_broker_config_error)?;
         Ok(change)
     }
 
@@ -116,25 +116,25 @@ impl Configs {
         let outcomes = if valid_count == 0 {
             Vec::new()
         } else {
-            let carried_out = self.carry_out_alteration(changes, validate_only, deadline_ms).await;
-            carried_out.unwrap_or_else(|error| vec![Err(error); valid_count])
+            let result = self.submit_changes(changes, validate_only, deadline_ms).await;
+            result.unwrap_or_else(|error| vec![Err(error); valid_count])
         };
         let mut outcomes = outcomes.into_iter();
         let outcome = |checked: CheckedConfigChange| {
             let change = checked?;
-            let outcome = outcomes.next().unwrap_or_else(|| Err(no_outcome()));
+            let outcome = outcomes.next().unwrap_or_else(|| Err(missing_result_error()));
             if let (Ok(()), ConfigResource::Topic(topic)) = (&outcome, &change.resource) {
                 warn_of_ineffective_configs(topic, change.change.names());
             }
             outcome.map_err(|error| match &change.resource {
-                ConfigResource::Broker(_) => of_broker(error),
+                ConfigResource::Broker(_) => to_broker_config_error(error),
                 _ => error,
             })
         };
         checked_changes.into_iter().map(outcome).collect()
     }
 
-    async fn carry_out_alteration(
+    async fn submit_changes(
         &self,
         resources: Vec<ConfigChange>,
         validate_only: bool,
@@ -142,7 +142,7 @@ impl Configs {
     ) -> Result<Vec<Result<(), ItemError>>, ItemError> {
         let action = Action::AlterConfigs(AlterConfigs::new(resources));
         let reply = if validate_only {
-            self.controller.check(action, deadline_ms).await
+            self.controller.dry_run(action, deadline_ms).await
         } else {
             self.controller.call(action, deadline_ms).await
         };
@@ -154,17 +154,17 @@ impl Configs {
         let changed = !validate_only && outcomes.iter().any(Result::is_ok);
         if changed && !self.controller.await_topics(reply.at, &[], deadline_ms).await {
             let message = "The request timed out. The configs were changed, but not every broker has applied the change yet.".to_owned();
-            let late = ItemError { code: ErrorCode::REQUEST_TIMED_OUT, message };
+            let timeout_error = ItemError { code: ErrorCode::REQUEST_TIMED_OUT, message };
             outcomes
                 .iter_mut()
                 .filter(|outcome| outcome.is_ok())
-                .for_each(|outcome| *outcome = Err(late.clone()));
+                .for_each(|outcome| *outcome = Err(timeout_error.clone()));
         }
         Ok(outcomes)
     }
 }
 
-fn is_known(resource: &ConfigResource, name: &str) -> bool {
+fn is_known_key(resource: &ConfigResource, name: &str) -> bool {
     match resource {
         ConfigResource::Topic(_) => config_catalogue::topic_key(name).is_some(),
         ConfigResource::Broker(_) => config_catalogue::broker_key(name).is_some(),
@@ -174,14 +174,14 @@ fn is_known(resource: &ConfigResource, name: &str) -> bool {
 
 /// Says in the log which of a topic's settings are kept and change nothing.
 pub(crate) fn warn_of_ineffective_configs<'a>(topic: &str, names: impl Iterator<Item = &'a str>) {
-    let idle = config_catalogue::topic_keys_without_effect(names).join(", ");
-    if !idle.is_empty() {
-        tracing::warn!(topic, settings = idle, "topic settings are stored but have no effect");
+    let ineffective = config_catalogue::topic_keys_without_effect(names).join(", ");
+    if !ineffective.is_empty() {
+        tracing::warn!(topic, settings = ineffective, "topic settings are stored but have no effect");
     }
 }
 
 /// Kafka has another code for a bad setting where a broker is concerned.
-fn of_broker(error: ItemError) -> ItemError {
+fn to_broker_config_error(error: ItemError) -> ItemError {
     if error.code == ErrorCode::INVALID_CONFIG { invalid_request(error.message) } else { error }
 }
 
@@ -190,7 +190,7 @@ pub(crate) fn invalid_request(message: String) -> ItemError {
     ItemError { code: ErrorCode::INVALID_REQUEST, message }
 }
 
-fn no_outcome() -> ItemError {
+fn missing_result_error() -> ItemError {
     let message = "The controller returned no result for this resource.".to_owned();
     ItemError { code: ErrorCode::UNKNOWN_SERVER_ERROR, message }
 }

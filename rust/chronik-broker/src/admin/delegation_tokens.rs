@@ -6,10 +6,10 @@ use chronik_metadata::{Action, CreateDelegationToken, DelegationToken, MetaImage
 use chronik_security::{DelegationKey, hmac_digest, token_id};
 use chronik_wire::error_code::ErrorCode;
 
-use crate::admin::change_everywhere;
+use crate::admin::commit_and_propagate;
 use crate::metadata::view::MetadataView;
 use crate::request::Context;
-use crate::runtime::until;
+use crate::runtime::timeout_at;
 
 /// The cluster's tokens as one request finds them.
 pub(crate) struct DelegationTokens<'a> {
@@ -21,13 +21,13 @@ pub(crate) struct DelegationTokens<'a> {
 
 impl<'a> DelegationTokens<'a> {
     /// The tokens, for a client that may ask about them.
-    pub(crate) async fn take(context: &'a Context) -> Result<DelegationTokens<'a>, ErrorCode> {
-        if !context.connection.auth.may_delegate() {
+    pub(crate) async fn for_request(context: &'a Context) -> Result<DelegationTokens<'a>, ErrorCode> {
+        if !context.connection.auth.may_request_delegation_tokens() {
             return Err(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
         }
         let key = DelegationKey::of(&context.broker.node.config.broker_config);
         let key = key.ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)?;
-        let metadata = MetadataView::take(context).await;
+        let metadata = MetadataView::for_request(context).await;
         if !metadata.confirmed {
             return Err(ErrorCode::REQUEST_TIMED_OUT);
         }
@@ -40,7 +40,7 @@ impl<'a> DelegationTokens<'a> {
     }
 
     /// Those that are `predicate`, with their ids.
-    pub(crate) fn matching(
+    pub(crate) fn find_matching(
         &self,
         predicate: impl Fn(&str, &DelegationToken) -> bool,
     ) -> impl Iterator<Item = (&String, &DelegationToken)> {
@@ -58,15 +58,15 @@ impl<'a> DelegationTokens<'a> {
         max_lifetime_ms: i64,
     ) -> Result<(String, DelegationToken), ErrorCode> {
         let broker = &self.context.broker;
-        let turn = until(
+        let lock = timeout_at(
             &*broker.runtime,
             self.context.admin_deadline_ms(),
             broker.node.credentials.token_creation.lock(),
         );
-        let _turn = turn.await.ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
+        let _guard = lock.await.ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
         self.check_limit(&owner)?;
         let id = token_id(broker.runtime.secret_random());
-        let max_at_ms = self.after(max_lifetime_ms, "delegation.token.max.lifetime.ms");
+        let max_at_ms = self.bounded_period_end_ms(max_lifetime_ms, "delegation.token.max.lifetime.ms");
         let token = DelegationToken {
             owner,
             requester: self.context.connection.auth.principal().to_owned(),
@@ -79,7 +79,7 @@ impl<'a> DelegationTokens<'a> {
         };
         let forget_before_ms = self.forget_before_ms();
         let create = CreateDelegationToken { id: id.clone(), token: token.clone(), forget_before_ms };
-        self.change(Action::CreateDelegationToken(create)).await?;
+        self.submit(Action::CreateDelegationToken(create)).await?;
         Ok((id, token))
     }
 
@@ -116,23 +116,23 @@ impl<'a> DelegationTokens<'a> {
 
     async fn expire_at(&self, hmac: &[u8], at_ms: Option<i64>) -> Result<i64, ErrorCode> {
         let digest = hmac_digest(hmac);
-        let found = self.matching(|_, token| token.hmac_digest == digest).next();
+        let found = self.find_matching(|_, token| token.hmac_digest == digest).next();
         let (id, token) = found.ok_or(ErrorCode::DELEGATION_TOKEN_NOT_FOUND)?;
-        if !self.context.connection.auth.names().any(|name| token.is_renewed_by(name)) {
+        if !self.context.connection.auth.principals().any(|name| token.is_renewed_by(name)) {
             return Err(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH);
         }
         if at_ms.is_some() && token.expires_at_ms <= self.now_ms {
             return Err(ErrorCode::DELEGATION_TOKEN_EXPIRED);
         }
         let at_ms = at_ms.map(|at_ms| at_ms.min(token.max_at_ms));
-        self.change(Action::ExpireDelegationToken { id: id.clone(), at_ms }).await?;
+        self.submit(Action::ExpireDelegationToken { id: id.clone(), at_ms }).await?;
         Ok(at_ms.unwrap_or(self.now_ms))
     }
 
-    async fn change(&self, action: Action) -> Result<(), ErrorCode> {
-        let reply = change_everywhere(self.context, action).await;
-        let done = reply.and_then(|reply| reply.body.rejection().cloned().map_or(Ok(()), Err));
-        done.map_err(|error| {
+    async fn submit(&self, action: Action) -> Result<(), ErrorCode> {
+        let reply = commit_and_propagate(self.context, action).await;
+        let result = reply.and_then(|reply| reply.body.rejection().cloned().map_or(Ok(()), Err));
+        result.map_err(|error| {
             // These answers have no room for a message.
             tracing::info!(%error, "delegation token request failed");
             error.code
@@ -140,12 +140,12 @@ impl<'a> DelegationTokens<'a> {
     }
 
     fn renewed_until_ms(&self, period_ms: i64) -> i64 {
-        self.after(period_ms, "delegation.token.expiry.time.ms")
+        self.bounded_period_end_ms(period_ms, "delegation.token.expiry.time.ms")
     }
 
     /// The end of a period that a client wants and a setting bounds.
-    fn after(&self, requested_ms: i64, bound: &str) -> i64 {
-        let bound_ms = self.setting(bound);
+    fn bounded_period_end_ms(&self, requested_ms: i64, max_setting: &str) -> i64 {
+        let bound_ms = self.setting(max_setting);
         self.now_ms.saturating_add(if requested_ms > 0 { requested_ms.min(bound_ms) } else { bound_ms })
     }
 
@@ -161,7 +161,7 @@ impl<'a> DelegationTokens<'a> {
 }
 
 /// The type and the name of a principal, as answers have them.
-pub(crate) fn type_and_name(principal: &str) -> (String, String) {
+pub(crate) fn split_principal(principal: &str) -> (String, String) {
     let (kind, name) = principal.split_once(':').unwrap_or_default();
     (kind.to_owned(), name.to_owned())
 }

@@ -17,7 +17,10 @@ use crate::errors;
 use crate::request::Context;
 
 /// Has the controller change something, and waits until every live node knows it.
-pub(crate) async fn change_everywhere(context: &Context, action: Action) -> Result<CommandReply, ItemError> {
+pub(crate) async fn commit_and_propagate(
+    context: &Context,
+    action: Action,
+) -> Result<CommandReply, ItemError> {
     let deadline_ms = context.admin_deadline_ms();
     let reply = context.broker.controller.call(action, deadline_ms).await;
     let reply = reply.map_err(|error| errors::to_item_error(&error))?;

@@ -6,12 +6,12 @@ use chronik_metadata::{Action, CreatePartitions, ItemError, MorePartitions, Repl
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::TopicId;
 
-use crate::admin::topics::Topics;
+use crate::admin::topics::TopicAdmin;
 use crate::errors;
 use crate::internal_rpc::controller::ControllerError;
 use crate::metadata::topics::is_internal;
 
-impl Topics {
+impl TopicAdmin {
     /// Has the controller let topics grow, each on its own, and waits until every live node can serve them. With
     /// `validate_only` nothing is changed or proposed. One outcome per wish, in order.
     ///
@@ -22,7 +22,7 @@ impl Topics {
         validate_only: bool,
         deadline_ms: u64,
     ) -> Vec<Result<(), ItemError>> {
-        let precheck: Vec<Option<ItemError>> = requests.iter().map(check).collect();
+        let precheck: Vec<Option<ItemError>> = requests.iter().map(reject_internal_topic).collect();
         let valid: Vec<MorePartitions> = requests
             .into_iter()
             .zip(&precheck)
@@ -33,27 +33,27 @@ impl Topics {
         let outcomes = if valid_count == 0 {
             Vec::new()
         } else {
-            let grown = self.carry_out_growth(valid, validate_only, deadline_ms).await;
-            grown.unwrap_or_else(|error| vec![Err(error); valid_count])
+            let result = self.submit_create_partitions(valid, validate_only, deadline_ms).await;
+            result.unwrap_or_else(|error| vec![Err(error); valid_count])
         };
         let mut outcomes = outcomes.into_iter();
         let outcome = |precheck: Option<ItemError>| match precheck {
             Some(error) => Err(error),
-            None => outcomes.next().unwrap_or_else(|| Err(no_outcome())),
+            None => outcomes.next().unwrap_or_else(|| Err(missing_result_error())),
         };
         precheck.into_iter().map(outcome).collect()
     }
 
-    async fn carry_out_growth(
+    async fn submit_create_partitions(
         &self,
         topics: Vec<MorePartitions>,
         validate_only: bool,
         deadline_ms: u64,
     ) -> Result<Vec<Result<(), ItemError>>, ItemError> {
-        let live = self.view.with(|view| view.live());
+        let live = self.view.with(|view| view.live_nodes());
         let action = Action::CreatePartitions(CreatePartitions { topics, live });
         let reply = if validate_only {
-            self.controller.check(action, deadline_ms).await
+            self.controller.dry_run(action, deadline_ms).await
         } else {
             self.controller.call(action, deadline_ms).await
         };
@@ -61,34 +61,34 @@ impl Topics {
         let ReplyBody::PartitionsCreated(outcomes) = reply.body else {
             return Err(errors::to_item_error(&ControllerError::from_reply(&reply.body)));
         };
-        let grown: Vec<TopicId> =
+        let topic_ids: Vec<TopicId> =
             outcomes.iter().filter_map(|outcome| outcome.as_ref().ok().copied()).collect();
-        let known = validate_only
-            || grown.is_empty()
-            || self.controller.await_topics(reply.at, &grown, deadline_ms).await;
-        let settle = |outcome: Result<TopicId, ItemError>| match outcome {
-            Ok(_) if !known => Err(late()),
+        let is_propagated = validate_only
+            || topic_ids.is_empty()
+            || self.controller.await_topics(reply.at, &topic_ids, deadline_ms).await;
+        let to_result = |outcome: Result<TopicId, ItemError>| match outcome {
+            Ok(_) if !is_propagated => Err(propagation_timeout_error()),
             outcome => outcome.map(|_| ()),
         };
-        Ok(outcomes.into_iter().map(settle).collect())
+        Ok(outcomes.into_iter().map(to_result).collect())
     }
 }
 
 /// The coordinator of a group or transaction follows from the number of partitions: it must stay what it is.
-fn check(request: &MorePartitions) -> Option<ItemError> {
+fn reject_internal_topic(request: &MorePartitions) -> Option<ItemError> {
     let message = || format!("Cannot change the number of partitions of internal topic {}.", request.name);
     is_internal(&request.name)
         .then(|| ItemError { code: ErrorCode::INVALID_TOPIC_EXCEPTION, message: message() })
 }
 
-fn late() -> ItemError {
+fn propagation_timeout_error() -> ItemError {
     let message =
         "The request timed out. The partitions were added, but not every broker knows their leaders yet."
             .to_owned();
     ItemError { code: ErrorCode::REQUEST_TIMED_OUT, message }
 }
 
-fn no_outcome() -> ItemError {
+fn missing_result_error() -> ItemError {
     let message = "The controller returned no result for this topic.".to_owned();
     ItemError { code: ErrorCode::UNKNOWN_SERVER_ERROR, message }
 }

@@ -17,21 +17,21 @@ use crate::runtime::Runtime;
 
 /// What is limited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Direction {
+pub(crate) enum QuotaType {
     /// Bytes of produce requests.
     Produce,
     /// Bytes of fetched records.
     Fetch,
     /// Partitions created and deleted.
-    Mutation,
+    ControllerMutation,
 }
 
-impl Direction {
-    fn quota(self) -> &'static str {
+impl QuotaType {
+    fn config_key(self) -> &'static str {
         match self {
-            Direction::Produce => "producer_byte_rate",
-            Direction::Fetch => "consumer_byte_rate",
-            Direction::Mutation => "controller_mutation_rate",
+            QuotaType::Produce => "producer_byte_rate",
+            QuotaType::Fetch => "consumer_byte_rate",
+            QuotaType::ControllerMutation => "controller_mutation_rate",
         }
     }
 
@@ -43,11 +43,11 @@ impl Direction {
             resolved.and_then(|resolved| resolved.value?.parse::<f64>().ok()).unwrap_or(default)
         };
         match self {
-            Direction::Produce | Direction::Fetch => {
+            QuotaType::Produce | QuotaType::Fetch => {
                 let samples = number("quota.window.num", 11.0) - 1.0;
                 samples.max(1.0) * number("quota.window.size.seconds", 1.0).max(1.0)
             }
-            Direction::Mutation => {
+            QuotaType::ControllerMutation => {
                 let samples = number("controller.quota.window.num", 11.0);
                 samples.max(1.0) * number("controller.quota.window.size.seconds", 1.0).max(1.0)
             }
@@ -56,12 +56,12 @@ impl Direction {
 }
 
 /// Clients that share one bucket: those with the same user, client id or both, as far as the quota names them.
-type BucketKey = (Direction, Option<String>, Option<String>);
+type BucketKey = (QuotaType, Option<String>, Option<String>);
 
 #[derive(Debug, Clone, Copy)]
 struct Bucket {
-    left: f64,
-    filled_at_ms: i64,
+    tokens: f64,
+    refilled_at_ms: i64,
 }
 
 #[derive(Debug, Default)]
@@ -84,7 +84,7 @@ impl ClientQuotas {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Quota {
     key: BucketKey,
-    per_s: f64,
+    rate_per_s: f64,
     capacity: f64,
 }
 
@@ -93,7 +93,7 @@ impl Quota {
     pub(crate) fn find(
         image: &MetaImage,
         config: &BrokerConfig,
-        direction: Direction,
+        quota_type: QuotaType,
         (user, legacy_user): (&str, Option<&str>),
         client_id: &str,
     ) -> Option<Quota> {
@@ -107,11 +107,12 @@ impl Quota {
             with_client.chain([(Some(user), None)])
         });
         let by_client = clients.iter().map(|client| (None, Some(*client)));
-        by_user.chain(by_client).find_map(|(of_user, client)| {
-            let value = image.quotas.get(&entity(of_user, client))?.get(direction.quota())?;
-            let window_s = direction.window_s(image, config);
-            let key = (direction, of_user.map(|_| user.to_owned()), client.map(|_| client_id.to_owned()));
-            Some(Quota { key, per_s: value.get(), capacity: value.get() * window_s })
+        by_user.chain(by_client).find_map(|(entity_user, client)| {
+            let value = image.quotas.get(&quota_entity(entity_user, client))?.get(quota_type.config_key())?;
+            let window_s = quota_type.window_s(image, config);
+            let key =
+                (quota_type, entity_user.map(|_| user.to_owned()), client.map(|_| client_id.to_owned()));
+            Some(Quota { key, rate_per_s: value.get(), capacity: value.get() * window_s })
         })
     }
 
@@ -121,7 +122,7 @@ impl Quota {
     }
 }
 
-fn entity(user: Option<Option<&str>>, client: Option<Option<&str>>) -> QuotaEntity {
+fn quota_entity(user: Option<Option<&str>>, client: Option<Option<&str>>) -> QuotaEntity {
     let parts = [(EntityKind::User, user), (EntityKind::ClientId, client)];
     parts.into_iter().filter_map(|(kind, name)| Some((kind, name?.map(str::to_owned)))).collect()
 }
@@ -133,18 +134,19 @@ impl Buckets {
         if self.0.len() >= limits::QUOTA_BUCKETS_MAX && !self.0.contains_key(&quota.key) {
             self.evict_least_recently_used();
         }
-        let full = Bucket { left: quota.capacity, filled_at_ms: now_ms };
+        let full = Bucket { tokens: quota.capacity, refilled_at_ms: now_ms };
         let bucket = self.0.entry(quota.key.clone()).or_insert(full);
-        let passed_s = now_ms.saturating_sub(bucket.filled_at_ms).max(0) as f64 / 1_000.0;
-        bucket.left = (bucket.left + passed_s * quota.per_s).min(quota.capacity) - count as f64;
-        bucket.filled_at_ms = now_ms;
-        let owed_ms = (-bucket.left).max(0.0) / quota.per_s * 1_000.0;
-        (owed_ms.ceil() as u64).min(limits::QUOTA_THROTTLE_MS_MAX)
+        let elapsed_s = now_ms.saturating_sub(bucket.refilled_at_ms).max(0) as f64 / 1_000.0;
+        bucket.tokens = (bucket.tokens + elapsed_s * quota.rate_per_s).min(quota.capacity) - count as f64;
+        bucket.refilled_at_ms = now_ms;
+        let throttle_ms = (-bucket.tokens).max(0.0) / quota.rate_per_s * 1_000.0;
+        (throttle_ms.ceil() as u64).min(limits::QUOTA_THROTTLE_MS_MAX)
     }
 
     /// Forgets the bucket that was used longest ago: it is the likeliest to be full again, as a new one is.
     fn evict_least_recently_used(&mut self) {
-        let oldest = self.0.iter().min_by_key(|(_, bucket)| bucket.filled_at_ms).map(|(key, _)| key.clone());
+        let oldest =
+            self.0.iter().min_by_key(|(_, bucket)| bucket.refilled_at_ms).map(|(key, _)| key.clone());
         if let Some(oldest) = oldest {
             self.0.remove(&oldest);
         }
@@ -155,13 +157,13 @@ impl Buckets {
 mod tests {
     use super::*;
 
-    fn quota(client: &str, per_s: f64) -> Quota {
-        let key = (Direction::Produce, None, Some(client.to_owned()));
-        Quota { key, per_s, capacity: per_s * 10.0 }
+    fn quota(client: &str, rate_per_s: f64) -> Quota {
+        let key = (QuotaType::Produce, None, Some(client.to_owned()));
+        Quota { key, rate_per_s, capacity: rate_per_s * 10.0 }
     }
 
     #[test]
-    fn a_bucket_lets_a_window_through_and_then_the_rate() {
+    fn bucket_allows_a_burst_of_one_window_and_then_throttles_to_the_rate() {
         let mut buckets = Buckets::default();
         let quota = quota("a", 100.0);
         assert_eq!(buckets.charge(&quota, 1_000, 0), 0);
@@ -175,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn buckets_are_bounded_and_the_longest_unused_goes() {
+    fn least_recently_used_bucket_is_evicted_at_the_limit() {
         let mut buckets = Buckets::default();
         for client in 0..=limits::QUOTA_BUCKETS_MAX {
             buckets.charge(&quota(&client.to_string(), 1.0), 20, client as i64);

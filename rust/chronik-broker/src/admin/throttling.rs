@@ -3,20 +3,20 @@
 use chronik_metadata::ItemError;
 use chronik_wire::error_code::ErrorCode;
 
-use super::quotas::{Direction, Quota};
+use super::quotas::{Quota, QuotaType};
 use crate::request::Context;
 
 /// The quota that applies to a request. What another node passes on was counted there, and the process's own
 /// requests have no quota.
-pub(crate) fn quota_of(context: &Context, direction: Direction) -> Option<Quota> {
+pub(crate) fn find_quota(context: &Context, quota_type: QuotaType) -> Option<Quota> {
     if !context.connection.is_client() {
         return None;
     }
     let client_id = context.client_id.as_deref().unwrap_or_default();
     let mut users =
-        context.connection.auth.names().map(|name| name.split_once(':').map_or(name, |(_, user)| user));
+        context.connection.auth.principals().map(|name| name.split_once(':').map_or(name, |(_, user)| user));
     let user = (users.next().unwrap_or_default(), users.next());
-    Quota::find(&context.broker.node.image(), &context.broker.node.config, direction, user, client_id)
+    Quota::find(&context.broker.node.image(), &context.broker.node.config, quota_type, user, client_id)
 }
 
 /// Counts bytes or partitions against a quota. Returns the time to name in the answer, and has the connection wait as
@@ -31,32 +31,37 @@ pub(crate) fn charge(context: &Context, quota: &Quota, count: usize) -> i32 {
 }
 
 /// The partitions that one request creates or deletes, against the quota of its client.
-pub(crate) struct Mutations<'a> {
+pub(crate) struct MutationQuota<'a> {
     context: &'a Context,
     quota: Option<Quota>,
     is_strict: bool,
     throttle_time_ms: i32,
 }
 
-impl<'a> Mutations<'a> {
+impl<'a> MutationQuota<'a> {
     /// For a request that knows the error from version `strict_from_version` on.
-    pub(crate) fn of(context: &'a Context, strict_from_version: i16) -> Mutations<'a> {
-        let quota = quota_of(context, Direction::Mutation);
-        Mutations { context, quota, is_strict: context.version >= strict_from_version, throttle_time_ms: 0 }
+    pub(crate) fn for_request(context: &'a Context, strict_from_version: i16) -> MutationQuota<'a> {
+        let quota = find_quota(context, QuotaType::ControllerMutation);
+        MutationQuota {
+            context,
+            quota,
+            is_strict: context.version >= strict_from_version,
+            throttle_time_ms: 0,
+        }
     }
 
     /// Counts the partitions of one topic.
     ///
     /// # Errors
     /// The client owes for what it did before, and its version knows to wait.
-    pub(crate) fn admit(&mut self, partitions: usize) -> Result<(), ItemError> {
+    pub(crate) fn try_charge(&mut self, partitions: usize) -> Result<(), ItemError> {
         let Some(quota) = &self.quota else { return Ok(()) };
         if self.is_strict {
-            let owed_ms = charge(self.context, quota, 0);
-            if owed_ms > 0 {
-                self.throttle_time_ms = owed_ms;
+            let throttle_ms = charge(self.context, quota, 0);
+            if throttle_ms > 0 {
+                self.throttle_time_ms = throttle_ms;
                 let message = format!(
-                    "The throttling quota has been exceeded. Retry in {owed_ms} ms, or raise controller_mutation_rate."
+                    "The throttling quota has been exceeded. Retry in {throttle_ms} ms, or raise controller_mutation_rate."
                 );
                 return Err(ItemError { code: ErrorCode::THROTTLING_QUOTA_EXCEEDED, message });
             }

@@ -26,9 +26,9 @@ use crate::metadata::topics::is_internal;
 use crate::runtime::{Runtime, random_u128};
 
 /// Per topic, in order of the request: what became of it.
-pub type Created = Vec<(String, Result<CreatedTopic, ItemError>)>;
+pub type CreateTopicResults = Vec<(String, Result<CreatedTopic, ItemError>)>;
 /// Per topic, in order of the request: what became of it.
-pub type Deleted = Vec<(TopicRef, Result<DeletedTopic, ItemError>)>;
+pub type DeleteTopicResults = Vec<(TopicRef, Result<DeletedTopic, ItemError>)>;
 
 /// What Kafka calls the log of its controllers, which is no topic.
 const METADATA_LOG: &str = "__cluster_metadata";
@@ -61,12 +61,12 @@ pub(crate) fn check_new_topic(image: &MetaImage, topic: &NewTopic) -> Result<(),
         return Err(ItemError { code: ErrorCode::INVALID_TOPIC_EXCEPTION, message });
     }
     check_collision(image, &topic.name)?;
-    let given = topic.configs.iter().filter_map(|(name, value)| Some((name.as_str(), value.as_deref()?)));
-    config_catalogue::check_new_topic_settings(&given.collect())
+    let configs = topic.configs.iter().filter_map(|(name, value)| Some((name.as_str(), value.as_deref()?)));
+    config_catalogue::check_new_topic_settings(&configs.collect())
 }
 
 /// Has the controller create, grow and delete topics.
-pub(crate) struct Topics {
+pub(crate) struct TopicAdmin {
     config: Arc<BrokerConfig>,
     metadata: Arc<MetadataState>,
     pub(super) view: Arc<SharedView>,
@@ -74,15 +74,15 @@ pub(crate) struct Topics {
     runtime: Rc<dyn Runtime>,
 }
 
-impl Topics {
+impl TopicAdmin {
     pub(crate) fn new(
         config: Arc<BrokerConfig>,
         metadata: Arc<MetadataState>,
         view: Arc<SharedView>,
         controller: Rc<ControllerClient>,
         runtime: Rc<dyn Runtime>,
-    ) -> Topics {
-        Topics { config, metadata, view, controller, runtime }
+    ) -> TopicAdmin {
+        TopicAdmin { config, metadata, view, controller, runtime }
     }
 
     /// Has the controller create `topics`, each on its own, and waits until every live node can serve them. A topic
@@ -94,21 +94,21 @@ impl Topics {
         mut topics: Vec<NewTopic>,
         validate_only: bool,
         deadline_ms: u64,
-    ) -> Created {
+    ) -> CreateTopicResults {
         if topics.is_empty() {
-            return Created::new();
+            return CreateTopicResults::new();
         }
         for topic in topics.iter_mut().filter(|topic| topic.id == TopicId::ZERO) {
-            topic.id = self.new_id();
+            topic.id = self.generate_topic_id();
             if is_injected(Mutant::TopicIdReused) {
                 topic.id = TopicId(topic.name.bytes().fold(1, |id, byte| id << 8 | u128::from(byte)));
             }
         }
         let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
         let outcomes = if validate_only {
-            self.check_creation(topics, deadline_ms).await
+            self.dry_run_creation(topics, deadline_ms).await
         } else {
-            self.carry_out_creation(topics, deadline_ms).await
+            self.submit_creation(topics, deadline_ms).await
         };
         match outcomes {
             Ok(outcomes) => outcomes,
@@ -119,25 +119,25 @@ impl Topics {
     /// Has the controller delete topics, each on its own, and waits until every live node has forgotten them.
     ///
     /// REQUEST_TIMED_OUT: the topic was deleted and is still known somewhere at `deadline_ms`.
-    pub(crate) async fn delete(&self, topics: Vec<TopicRef>, deadline_ms: u64) -> Deleted {
-        let checked = self.check_deletion(&topics);
+    pub(crate) async fn delete(&self, topics: Vec<TopicRef>, deadline_ms: u64) -> DeleteTopicResults {
+        let rejections = self.check_deletion(&topics);
         let valid: Vec<TopicRef> = topics
             .iter()
-            .zip(&checked)
+            .zip(&rejections)
             .filter(|(_, rejection)| rejection.is_none())
             .map(|(topic, _)| topic.clone())
             .collect();
-        let mut outcomes = self.carry_out_deletion(valid, deadline_ms).await.into_iter();
+        let mut outcomes = self.submit_deletion(valid, deadline_ms).await.into_iter();
         let outcome = |rejection: Option<ItemError>| match rejection {
             Some(error) => Err(error),
-            None => outcomes.next().map_or_else(|| Err(no_outcome()), |(_, outcome)| outcome),
+            None => outcomes.next().map_or_else(|| Err(missing_result_error()), |(_, outcome)| outcome),
         };
-        let outcomes: Vec<_> = checked.into_iter().map(outcome).collect();
+        let outcomes: Vec<_> = rejections.into_iter().map(outcome).collect();
         topics.into_iter().zip(outcomes).collect()
     }
 
     /// An id for a new topic: random, and not one of the reserved ones.
-    fn new_id(&self) -> TopicId {
+    fn generate_topic_id(&self) -> TopicId {
         loop {
             let id = TopicId(random_u128(&*self.runtime));
             if id != TopicId::ZERO && id != TopicId::META {
@@ -147,11 +147,11 @@ impl Topics {
     }
 
     /// The action that creates `topics` with this node's defaults, led by nodes that it sees alive.
-    fn creation(&self, topics: Vec<NewTopic>) -> Action {
+    fn create_topics_action(&self, topics: Vec<NewTopic>) -> Action {
         let settings = self.config.settings(&self.metadata.image());
         Action::CreateTopics(CreateTopics {
             topics,
-            live: self.view.with(|view| view.live()),
+            live: self.view.with(|view| view.live_nodes()),
             defaults: TopicDefaults {
                 partitions: settings.num_partitions,
                 replication_factor: settings.default_replication_factor,
@@ -160,29 +160,33 @@ impl Topics {
     }
 
     /// What the controller would say now, by its state here behind the gate.
-    async fn check_creation(&self, topics: Vec<NewTopic>, deadline_ms: u64) -> Result<Created, ItemError> {
-        let checked = self.controller.check(self.creation(topics), deadline_ms).await;
+    async fn dry_run_creation(
+        &self,
+        topics: Vec<NewTopic>,
+        deadline_ms: u64,
+    ) -> Result<CreateTopicResults, ItemError> {
+        let checked = self.controller.dry_run(self.create_topics_action(topics), deadline_ms).await;
         match checked.map_err(|error| errors::to_item_error(&error))?.body {
             ReplyBody::TopicsCreated(outcomes) => Ok(outcomes),
             other => Err(errors::to_item_error(&ControllerError::from_reply(&other))),
         }
     }
 
-    async fn carry_out_creation(
+    async fn submit_creation(
         &self,
         topics: Vec<NewTopic>,
         deadline_ms: u64,
-    ) -> Result<Created, ItemError> {
+    ) -> Result<CreateTopicResults, ItemError> {
         let reply = self
             .controller
-            .call(self.creation(topics), deadline_ms)
+            .call(self.create_topics_action(topics), deadline_ms)
             .await
             .map_err(|error| errors::to_item_error(&error))?;
         let ReplyBody::TopicsCreated(mut outcomes) = reply.body else {
             return Err(errors::to_item_error(&ControllerError::from_reply(&reply.body)));
         };
         let ids: Vec<TopicId> =
-            outcomes.iter().filter_map(|(_, made)| Some(made.as_ref().ok()?.id)).collect();
+            outcomes.iter().filter_map(|(_, outcome)| Some(outcome.as_ref().ok()?.id)).collect();
         if !self.controller.await_topics(reply.at, &ids, deadline_ms).await {
             for (_, outcome) in outcomes.iter_mut().filter(|(_, outcome)| outcome.is_ok()) {
                 *outcome = Err(timed_out(
@@ -196,27 +200,27 @@ impl Topics {
     /// Why each topic may not even be asked for, if so.
     fn check_deletion(&self, topics: &[TopicRef]) -> Vec<Option<ItemError>> {
         let allowed = self.config.settings(&self.metadata.image()).delete_topics;
-        let mut times: HashMap<&TopicRef, usize> = HashMap::new();
+        let mut occurrences: HashMap<&TopicRef, usize> = HashMap::new();
         for topic in topics {
-            *times.entry(topic).or_default() += 1;
+            *occurrences.entry(topic).or_default() += 1;
         }
-        let check_one = |topic: &TopicRef| {
+        let check_topic = |topic: &TopicRef| {
             if !allowed {
                 let message =
                     "Topic deletion is disabled. Set delete.topic.enable=true to allow it.".to_owned();
                 return Some(ItemError { code: ErrorCode::TOPIC_DELETION_DISABLED, message });
             }
-            let twice = times.get(topic).is_some_and(|times| *times > 1);
+            let is_duplicate = occurrences.get(topic).is_some_and(|occurrences| *occurrences > 1);
             let field = if matches!(topic, TopicRef::Name(_)) { "name" } else { "id" };
             let message = || format!("Duplicate topic {field}.");
-            twice.then(|| ItemError { code: ErrorCode::INVALID_REQUEST, message: message() })
+            is_duplicate.then(|| ItemError { code: ErrorCode::INVALID_REQUEST, message: message() })
         };
-        topics.iter().map(check_one).collect()
+        topics.iter().map(check_topic).collect()
     }
 
-    async fn carry_out_deletion(&self, topics: Vec<TopicRef>, deadline_ms: u64) -> Deleted {
+    async fn submit_deletion(&self, topics: Vec<TopicRef>, deadline_ms: u64) -> DeleteTopicResults {
         if topics.is_empty() {
-            return Deleted::new();
+            return DeleteTopicResults::new();
         }
         let action = Action::DeleteTopics(DeleteTopics { topics: topics.clone() });
         let error = match self.controller.call(action, deadline_ms).await {
@@ -243,13 +247,13 @@ fn timed_out(message: impl Into<String>) -> ItemError {
     ItemError { code: ErrorCode::REQUEST_TIMED_OUT, message: message.into() }
 }
 
-fn no_outcome() -> ItemError {
+fn missing_result_error() -> ItemError {
     let message = "The controller returned no result for this topic.".to_owned();
     ItemError { code: ErrorCode::UNKNOWN_SERVER_ERROR, message }
 }
 
 /// A topic with everything left to the defaults.
-pub(crate) fn plain_topic(name: String) -> NewTopic {
+pub(crate) fn topic_with_defaults(name: String) -> NewTopic {
     NewTopic {
         name,
         id: TopicId::ZERO,

@@ -15,7 +15,7 @@ pub(crate) struct CredentialStore {
     config: Arc<BrokerConfig>,
     metadata: Arc<MetadataState>,
     /// A cache of verified passwords, for clients that reconnect.
-    known_passwords: Arc<KnownPasswords>,
+    password_cache: Arc<KnownPasswords>,
     /// Held while a delegation token is created, so that concurrent requests cannot exceed the limit per user.
     pub(crate) token_creation: tokio::sync::Mutex<()>,
 }
@@ -25,7 +25,7 @@ impl CredentialStore {
         CredentialStore {
             config,
             metadata,
-            known_passwords: Arc::default(),
+            password_cache: Arc::default(),
             token_creation: tokio::sync::Mutex::default(),
         }
     }
@@ -39,7 +39,7 @@ impl CredentialStore {
         ClusterCredentials {
             settings: settings.cloned(),
             image: self.metadata.image(),
-            known_passwords: Arc::clone(&self.known_passwords),
+            password_cache: Arc::clone(&self.password_cache),
             delegation_key: DelegationKey::of(&self.config.broker_config),
             wall_ms,
         }
@@ -51,7 +51,7 @@ impl CredentialStore {
 pub(crate) struct ClusterCredentials {
     settings: Option<Arc<SaslSettings>>,
     image: Arc<MetaImage>,
-    known_passwords: Arc<KnownPasswords>,
+    password_cache: Arc<KnownPasswords>,
     delegation_key: Option<DelegationKey>,
     wall_ms: i64,
 }
@@ -81,8 +81,8 @@ impl Credentials for ClusterCredentials {
         self.image.delegation_tokens.get(id).filter(|token| key.has_made(id, token))
     }
 
-    fn known_passwords(&self) -> &KnownPasswords {
-        &self.known_passwords
+    fn password_cache(&self) -> &KnownPasswords {
+        &self.password_cache
     }
 
     fn token_rules(&self) -> Option<&TokenRules> {
@@ -95,7 +95,11 @@ impl Credentials for ClusterCredentials {
 
     fn decoy_credential(&self, user: &str, mechanism: Mechanism) -> ScramCredential {
         let number = mechanism.scram_number().map(i8::unsigned_abs);
-        let existing = self.image.scram_credentials.iter().filter(|((_, of), _)| Some(*of) == number);
+        let existing = self
+            .image
+            .scram_credentials
+            .iter()
+            .filter(|((_, mechanism_number), _)| Some(*mechanism_number) == number);
         decoy_credential(existing.map(|(_, credential)| credential), user)
     }
 }

@@ -13,11 +13,11 @@ use chronik_security::{AuthenticationError, Step};
 pub(crate) use self::credentials::CredentialStore;
 pub(crate) use self::state::{AuthenticationState, SaslTokenError};
 use crate::connection::{CloseReason, Connection};
-use crate::request::Outcome;
+use crate::request::DispatchResult;
 use crate::runtime::Runtime;
 
 /// A text that nobody can foresee, for one login.
-pub(crate) fn nonce(runtime: &dyn Runtime) -> String {
+pub(crate) fn generate_nonce(runtime: &dyn Runtime) -> String {
     format!("{:032x}", u128::from_be_bytes(runtime.secret_random().into_bytes()))
 }
 
@@ -29,15 +29,15 @@ async fn log_and_delay_failure(runtime: &dyn Runtime, connection: &Connection, e
 }
 
 /// Takes a client's token; the answer to it, and for how many milliseconds a login counts that is done.
-pub(crate) async fn take_token(
+pub(crate) async fn process_token(
     store: &CredentialStore,
     runtime: &dyn Runtime,
     connection: &Connection,
     token: &[u8],
 ) -> Result<(Bytes, u64), SaslTokenError> {
     let credentials = store.for_listener(connection.auth.settings(), runtime.wall_ms());
-    let taken = connection.auth.take_token(token, &credentials, runtime.now_ms());
-    match &taken {
+    let result = connection.auth.process_token(token, &credentials, runtime.now_ms());
+    match &result {
         // Logged and delayed at its challenge, which some clients never answer.
         Err(SaslTokenError::AuthenticationFailed(AuthenticationError::Token(_))) => {}
         Ok((Step::ErrorChallenge(_, error), _)) | Err(SaslTokenError::AuthenticationFailed(error)) => {
@@ -45,23 +45,23 @@ pub(crate) async fn take_token(
         }
         _ => {}
     }
-    let (step, lifetime_ms) = taken?;
+    let (step, lifetime_ms) = result?;
     let (Step::Challenge(reply) | Step::ErrorChallenge(reply, _) | Step::Done { last: reply, .. }) = step;
     Ok((reply.into(), lifetime_ms))
 }
 
 /// Takes a token that comes as a frame of its own, as after version 0 of SaslHandshake.
-pub(crate) async fn take_bare_token(
+pub(crate) async fn process_raw_token(
     store: &CredentialStore,
     runtime: &dyn Runtime,
     connection: &Connection,
     token: Bytes,
-) -> Outcome {
-    match take_token(store, runtime, connection, &token).await {
+) -> DispatchResult {
+    match process_token(store, runtime, connection, &token).await {
         Ok((reply, _)) => Ok(Some(vec![reply])),
         Err(SaslTokenError::AuthenticationFailed(_)) => {
             Err(CloseReason::AuthenticationFailed { response: Vec::new() })
         }
-        Err(SaslTokenError::State(message)) => Err(CloseReason::CannotRespond(message)),
+        Err(SaslTokenError::IllegalState(message)) => Err(CloseReason::CannotRespond(message)),
     }
 }

@@ -13,7 +13,7 @@ use chronik_wire::error_code::ErrorCode;
 use parking_lot::Mutex;
 
 /// The first version of SaslHandshake behind which tokens come in SaslAuthenticate requests.
-const TOKENS_IN_REQUESTS_FROM: i16 = 1;
+const SASL_AUTHENTICATE_FROM: i16 = 1;
 
 /// Why a token was not taken.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub(crate) enum SaslTokenError {
     /// The client is not who it says.
     AuthenticationFailed(AuthenticationError),
     /// No token was due.
-    State(&'static str),
+    IllegalState(&'static str),
 }
 
 /// The identity of a connection. One login at a time; requests of a connection that log in are never concurrent.
@@ -37,26 +37,26 @@ pub(crate) struct AuthenticationState {
     /// That of the first login, and so of all.
     mechanism: OnceLock<Mechanism>,
     /// ApiVersions was answered, which it is once before a login.
-    knows_versions: AtomicBool,
+    has_served_api_versions: AtomicBool,
     pending: Mutex<Option<PendingExchange>>,
     /// When the login has to be repeated; 0 for never.
     expires_at_ms: AtomicU64,
     /// The client was told that it is not let in.
     has_failed: AtomicBool,
     /// The client has logged in by a delegation token.
-    is_delegated: AtomicBool,
+    used_delegation_token: AtomicBool,
 }
 
 #[derive(Debug)]
 struct PendingExchange {
     exchange: Exchange,
     /// Tokens come without request headers.
-    bare: bool,
+    uses_raw_tokens: bool,
 }
 
 impl AuthenticationState {
     /// The login of a client that is known already, by its certificate or because another node authenticated it.
-    pub(crate) fn known(principal: &str, is_from_certificate: bool) -> AuthenticationState {
+    pub(crate) fn authenticated(principal: &str, is_from_certificate: bool) -> AuthenticationState {
         let legacy = LegacyPrincipal::of(principal, is_from_certificate).into();
         AuthenticationState {
             principal: Arc::<str>::from(principal).into(),
@@ -90,7 +90,7 @@ impl AuthenticationState {
     }
 
     /// Every principal whose grants the client gets, starting with its own.
-    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn principals(&self) -> impl Iterator<Item = &str> {
         std::iter::once(self.principal()).chain(self.granted_legacy_name())
     }
 
@@ -100,8 +100,8 @@ impl AuthenticationState {
     }
 
     /// Whether the client has proved who it is, and not by a delegation token: no token begets another.
-    pub(crate) fn may_delegate(&self) -> bool {
-        self.principal.get().is_some() && !self.is_delegated.load(Ordering::Relaxed)
+    pub(crate) fn may_request_delegation_tokens(&self) -> bool {
+        self.principal.get().is_some() && !self.used_delegation_token.load(Ordering::Relaxed)
     }
 
     pub(super) fn settings(&self) -> Option<&Arc<SaslSettings>> {
@@ -113,21 +113,21 @@ impl AuthenticationState {
     }
 
     /// Whether the client is who it has to be: logged in where that is asked for.
-    pub(crate) fn is_done(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.settings.is_none() || self.principal.get().is_some()
     }
 
     /// Takes note of a request; whether it may be served now.
-    pub(crate) fn admits(&self, api: ApiKey, now_ms: u64) -> bool {
+    pub(crate) fn allows_request(&self, api: ApiKey, now_ms: u64) -> bool {
         if self.settings.is_none() || api == ApiKey::SaslHandshake {
             return true;
         }
         if self.pending.lock().is_some() {
             return api == ApiKey::SaslAuthenticate;
         }
-        if !self.is_done() {
+        if !self.is_complete() {
             let is_first_api_versions =
-                api == ApiKey::ApiVersions && !self.knows_versions.swap(true, Ordering::Relaxed);
+                api == ApiKey::ApiVersions && !self.has_served_api_versions.swap(true, Ordering::Relaxed);
             return is_first_api_versions || api == ApiKey::SaslAuthenticate;
         }
         let expires_at_ms = self.expires_at_ms.load(Ordering::Relaxed);
@@ -145,8 +145,8 @@ impl AuthenticationState {
     }
 
     /// Whether the next frame is a token without a header.
-    pub(crate) fn awaits_bare_token(&self) -> bool {
-        self.settings.is_some() && self.pending.lock().as_ref().is_some_and(|pending| pending.bare)
+    pub(crate) fn expects_raw_token(&self) -> bool {
+        self.settings.is_some() && self.pending.lock().as_ref().is_some_and(|pending| pending.uses_raw_tokens)
     }
 
     /// Begins a login by a mechanism.
@@ -154,7 +154,12 @@ impl AuthenticationState {
     /// # Errors
     /// ILLEGAL_SASL_STATE where nobody is asked, a login is under way, or the client is known for good;
     /// UNSUPPORTED_SASL_MECHANISM, also for another one than before.
-    pub(crate) fn choose(&self, mechanism: &str, version: i16, nonce: String) -> Result<(), ErrorCode> {
+    pub(crate) fn start_exchange(
+        &self,
+        mechanism: &str,
+        version: i16,
+        nonce: String,
+    ) -> Result<(), ErrorCode> {
         let settings = self.settings.as_ref().ok_or(ErrorCode::ILLEGAL_SASL_STATE)?;
         if self.principal.get().is_some() && self.expires_at_ms.load(Ordering::Relaxed) == 0 {
             return Err(ErrorCode::ILLEGAL_SASL_STATE);
@@ -162,11 +167,13 @@ impl AuthenticationState {
         if self.pending.lock().is_some() {
             return Err(self.mark_failed(ErrorCode::ILLEGAL_SASL_STATE));
         }
-        let mechanism = Mechanism::from_name(mechanism).filter(|known| settings.mechanisms.contains(known));
+        let mechanism =
+            Mechanism::from_name(mechanism).filter(|candidate| settings.mechanisms.contains(candidate));
         let mechanism = mechanism.filter(|chosen| self.mechanism.get_or_init(|| *chosen) == chosen);
         let mechanism = mechanism.ok_or_else(|| self.mark_failed(ErrorCode::UNSUPPORTED_SASL_MECHANISM))?;
-        let bare = version < TOKENS_IN_REQUESTS_FROM;
-        *self.pending.lock() = Some(PendingExchange { exchange: Exchange::new(mechanism, nonce), bare });
+        let uses_raw_tokens = version < SASL_AUTHENTICATE_FROM;
+        *self.pending.lock() =
+            Some(PendingExchange { exchange: Exchange::new(mechanism, nonce), uses_raw_tokens });
         Ok(())
     }
 
@@ -180,7 +187,7 @@ impl AuthenticationState {
     ///
     /// # Errors
     /// The client is refused; a login that had been done before counts no longer.
-    pub(crate) fn take_token(
+    pub(crate) fn process_token(
         &self,
         token: &[u8],
         credentials: &dyn Credentials,
@@ -189,13 +196,14 @@ impl AuthenticationState {
         let mut pending = self.pending.lock();
         let exchange = pending.as_mut().map(|pending| &mut pending.exchange);
         let Some(exchange) = exchange else {
-            let error =
-                SaslTokenError::State("received a SASL token before SaslHandshake selected a mechanism");
-            return Err(if self.is_done() { error } else { self.mark_failed(error) });
+            let error = SaslTokenError::IllegalState(
+                "received a SASL token before SaslHandshake selected a mechanism",
+            );
+            return Err(if self.is_complete() { error } else { self.mark_failed(error) });
         };
         let step = exchange.step(token, credentials);
-        self.is_delegated.fetch_or(exchange.is_delegated(), Ordering::Relaxed);
-        let left_ms = exchange.expires_at_ms().map(|at_ms| at_ms.saturating_sub(credentials.wall_ms()));
+        self.used_delegation_token.fetch_or(exchange.used_delegation_token(), Ordering::Relaxed);
+        let remaining_ms = exchange.expires_at_ms().map(|at_ms| at_ms.saturating_sub(credentials.wall_ms()));
         if !matches!(step, Ok(Step::Challenge(_) | Step::ErrorChallenge(..))) {
             *pending = None;
         }
@@ -208,12 +216,14 @@ impl AuthenticationState {
         }
         // The owner of a delegation token can be the subject of a certificate.
         self.legacy.get_or_init(|| LegacyPrincipal::of(&principal, false));
-        let allowed_ms = self
+        let max_reauth_ms = self
             .settings()
             .and_then(|settings| settings.reauthentication_ms.get(self.mechanism.get()?).copied());
         // A token that the difference of the clocks has saved has to be replaced at once.
-        let left_ms = left_ms.map(|left_ms| u64::try_from(left_ms).unwrap_or_default().max(1));
-        let lifetime_ms = allowed_ms.filter(|ms| *ms > 0).into_iter().chain(left_ms).min().unwrap_or(0);
+        let remaining_ms =
+            remaining_ms.map(|remaining_ms| u64::try_from(remaining_ms).unwrap_or_default().max(1));
+        let lifetime_ms =
+            max_reauth_ms.filter(|ms| *ms > 0).into_iter().chain(remaining_ms).min().unwrap_or(0);
         let expires_at_ms = if lifetime_ms > 0 { now_ms.saturating_add(lifetime_ms) } else { 0 };
         self.expires_at_ms.store(expires_at_ms, Ordering::Relaxed);
         Ok((step, lifetime_ms))

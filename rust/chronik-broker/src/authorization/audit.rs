@@ -26,7 +26,7 @@ struct LineBudget {
 
 impl LineBudget {
     /// Whether one more line may be written.
-    fn take(&mut self) -> bool {
+    fn try_take(&mut self) -> bool {
         self.requested += 1;
         self.requested <= limits::DENIAL_LINES_PER_WINDOW_MAX
     }
@@ -44,15 +44,15 @@ impl LineBudget {
 impl AuditLog {
     /// Logs a denial, unless it has been repeated often or the budget is spent. `count` includes the repetitions that
     /// were not logged.
-    pub(super) fn denied(
+    pub(super) fn log_denial(
         &self,
         AclRequester { principal, host, .. }: AclRequester<'_>,
         (operation, resource, name): (Operation, ResourceType, &str),
         rule: AclDecision<'_>,
     ) {
-        let count = self.count((principal, host, operation as u8, resource as u8, name));
+        let count = self.count_occurrence((principal, host, operation as u8, resource as u8, name));
         let is_due = count <= limits::DENIALS_ALWAYS_LOGGED || count.is_multiple_of(limits::DENIALS_PER_LINE);
-        if is_due && self.budget.lock().take() {
+        if is_due && self.budget.lock().try_take() {
             let (principal, name) = (Printable(principal), Printable(name));
             tracing::info!(%principal, %host, ?operation, ?resource, %name, %rule, count, "authorization denied");
         }
@@ -71,8 +71,8 @@ impl AuditLog {
     }
 
     /// Warns once that the configuration has the legacy form of a principal.
-    pub(super) fn legacy_name_in_use(&self, principal: &str, legacy: &str) {
-        if self.count((principal, legacy)) == 1 {
+    pub(super) fn warn_of_legacy_name_once(&self, principal: &str, legacy: &str) {
+        if self.count_occurrence((principal, legacy)) == 1 {
             tracing::warn!(
                 "an ACL, a quota or super.users names {}, as release 0.1 did; replace it with {}, the form that \
                  Apache Kafka uses, after all nodes are upgraded",
@@ -82,7 +82,7 @@ impl AuditLog {
         }
     }
 
-    fn count(&self, event: impl Hash) -> u64 {
+    fn count_occurrence(&self, event: impl Hash) -> u64 {
         let mut hasher = DefaultHasher::new();
         event.hash(&mut hasher);
         let (key, mut counts) = (hasher.finish(), self.counts.lock());
@@ -101,12 +101,12 @@ mod tests {
     fn the_budget_is_renewed_once_per_window() {
         let mut budget = LineBudget::default();
         let lines = limits::DENIAL_LINES_PER_WINDOW_MAX;
-        assert!((0..lines).all(|_| budget.take()));
-        assert!(!budget.take());
+        assert!((0..lines).all(|_| budget.try_take()));
+        assert!(!budget.try_take());
         assert_eq!(budget.renew(limits::DENIAL_WINDOW_MS - 1), 0);
-        assert!(!budget.take());
+        assert!(!budget.try_take());
         assert_eq!(budget.renew(limits::DENIAL_WINDOW_MS), 2);
-        assert!(budget.take());
+        assert!(budget.try_take());
         assert_eq!(budget.renew(2 * limits::DENIAL_WINDOW_MS), 0);
     }
 }

@@ -14,51 +14,52 @@ pub(crate) struct Authorizer {
     is_enabled: bool,
     super_users: BTreeSet<String>,
     /// What is said of a resource without any entry.
-    allows_without_entries: bool,
-    arranged: Mutex<Arranged>,
+    allow_if_no_acl_found: bool,
+    cached: Mutex<CachedAclIndex>,
 }
 
 /// Entries as the metadata has them, and the same arranged.
 #[derive(Default)]
-struct Arranged {
-    of: Arc<BTreeSet<Acl>>,
-    acls: Arc<Acls>,
+struct CachedAclIndex {
+    source: Arc<BTreeSet<Acl>>,
+    index: Arc<Acls>,
 }
 
 impl Authorizer {
     pub(crate) fn new(config: &BrokerConfig) -> Authorizer {
-        let text = |name: &str| config.broker_config.get(name).map_or("", |value| value.trim());
-        let super_users = text("super.users").split(';').map(str::trim).filter(|user| !user.is_empty());
+        let setting = |name: &str| config.broker_config.get(name).map_or("", |value| value.trim());
+        let super_users = setting("super.users").split(';').map(str::trim).filter(|user| !user.is_empty());
         let mut super_users: BTreeSet<String> = super_users.map(str::to_owned).collect();
         if config.anonymous_is_super_user {
             super_users.insert(ANONYMOUS.to_owned());
         }
         Authorizer {
-            is_enabled: !text("authorizer.class.name").is_empty(),
+            is_enabled: !setting("authorizer.class.name").is_empty(),
             super_users,
-            allows_without_entries: text("allow.everyone.if.no.acl.found").eq_ignore_ascii_case("true"),
-            arranged: Mutex::default(),
+            allow_if_no_acl_found: setting("allow.everyone.if.no.acl.found").eq_ignore_ascii_case("true"),
+            cached: Mutex::default(),
         }
     }
 
     /// Whether a client may do everything.
-    pub(super) fn is_free(&self, principal: &str) -> bool {
+    pub(super) fn is_unrestricted(&self, principal: &str) -> bool {
         !self.is_enabled || self.super_users.contains(principal)
     }
 
     /// Whether what the entries say is a yes.
     pub(super) fn allows(&self, decision: AclDecision<'_>) -> bool {
         matches!(decision, AclDecision::Allowed(_))
-            || (decision == AclDecision::NoEntry && self.allows_without_entries)
+            || (decision == AclDecision::NoEntry && self.allow_if_no_acl_found)
     }
 
     /// The entries of an image, arranged once for all who ask before they change.
-    pub(super) fn acls(&self, entries: &Arc<BTreeSet<Acl>>) -> Arc<Acls> {
-        let mut arranged = self.arranged.lock();
-        if !Arc::ptr_eq(&arranged.of, entries) {
-            *arranged = Arranged { of: Arc::clone(entries), acls: Arc::new(Acls::new(entries.iter())) };
+    pub(super) fn acl_index(&self, entries: &Arc<BTreeSet<Acl>>) -> Arc<Acls> {
+        let mut cached = self.cached.lock();
+        if !Arc::ptr_eq(&cached.source, entries) {
+            *cached =
+                CachedAclIndex { source: Arc::clone(entries), index: Arc::new(Acls::new(entries.iter())) };
         }
-        Arc::clone(&arranged.acls)
+        Arc::clone(&cached.index)
     }
 
     /// Whom the cluster's entries restrict, for the log of a start; `None` if there are none.

@@ -13,16 +13,18 @@ impl AccessControl {
     /// therefore sent whenever it alone decides the client's permissions.
     pub(crate) fn forwarded_principal<'a>(&self, auth: &'a AuthenticationState) -> &'a str {
         let principal = auth.principal();
-        let Some(legacy) = auth.granted_legacy_name().filter(|_| !self.authorizer.is_free(principal)) else {
+        let Some(legacy) = auth.granted_legacy_name().filter(|_| !self.authorizer.is_unrestricted(principal))
+        else {
             return principal;
         };
-        let acls = self.authorizer.acls(&self.metadata.image().acls);
-        let decides = self.authorizer.is_free(legacy) || (acls.mention(legacy) && !acls.mention(principal));
-        if decides { legacy } else { principal }
+        let acls = self.authorizer.acl_index(&self.metadata.image().acls);
+        let is_legacy_decisive =
+            self.authorizer.is_unrestricted(legacy) || (acls.mention(legacy) && !acls.mention(principal));
+        if is_legacy_decisive { legacy } else { principal }
     }
 
     /// Warns if the configuration names a client by its legacy form. Checks once per connection.
-    pub(crate) fn warn_of_legacy_name(&self, auth: &AuthenticationState) {
+    pub(crate) fn warn_if_legacy_name_is_configured(&self, auth: &AuthenticationState) {
         // A legacy name that grants nothing may be another user's, whose ACLs must not be renamed.
         let Some(legacy) = auth.granted_legacy_name() else { return };
         if !self.membership.has_caught_up() || !auth.is_first_legacy_check() {
@@ -30,12 +32,12 @@ impl AccessControl {
         }
         let image = self.metadata.image();
         let mut quota_entities = image.quotas.keys().flatten();
-        if (self.authorizer.is_free(legacy) && !self.authorizer.is_free(auth.principal()))
-            || self.authorizer.acls(&image.acls).mention(legacy)
+        if (self.authorizer.is_unrestricted(legacy) && !self.authorizer.is_unrestricted(auth.principal()))
+            || self.authorizer.acl_index(&image.acls).mention(legacy)
             || quota_entities
                 .any(|(kind, name)| *kind == EntityKind::User && name.as_deref() == legacy.strip_prefix(USER))
         {
-            self.audit.legacy_name_in_use(auth.principal(), legacy);
+            self.audit.warn_of_legacy_name_once(auth.principal(), legacy);
         }
     }
 }

@@ -9,16 +9,16 @@
 mod access_control;
 mod audit;
 mod authorizer;
+mod enforcement;
 mod legacy_names;
 mod operations;
 mod permissions;
 mod requests;
-mod screen;
 mod table;
 
 pub use self::access_control::AccessControl;
 pub(crate) use self::audit::AuditLog;
+pub(crate) use self::enforcement::{AuthorizableRequest, authorize_and_handle};
 pub(crate) use self::operations::{cluster_operations, group_operations, topic_operations};
 pub(crate) use self::permissions::Permissions;
-pub(crate) use self::screen::{Authorized, authorize_and_handle};
 pub use self::table::required_permissions;

@@ -8,17 +8,17 @@ use super::permissions::Permissions;
 
 /// The operations on the cluster that are allowed, if asked for.
 pub(crate) fn cluster_operations(permissions: &Permissions, is_requested: bool) -> i32 {
-    let can_describe = permissions.include_cluster(Operation::Describe);
+    let can_describe = permissions.allows_on_cluster(Operation::Describe);
     if is_requested && !can_describe {
         0
     } else {
-        operations(permissions, is_requested, ResourceType::Cluster, CLUSTER_NAME)
+        authorized_operations(permissions, is_requested, ResourceType::Cluster, CLUSTER_NAME)
     }
 }
 
 /// The operations on a topic that are allowed, if asked for.
 pub(crate) fn topic_operations(permissions: &Permissions, is_requested: bool, name: &str) -> i32 {
-    operations(permissions, is_requested, ResourceType::Topic, name)
+    authorized_operations(permissions, is_requested, ResourceType::Topic, name)
 }
 
 /// The operations on a group that are allowed, if asked for and if the group could be described.
@@ -28,13 +28,18 @@ pub(crate) fn group_operations(
     name: &str,
     error: ErrorCode,
 ) -> i32 {
-    operations(permissions, is_requested && error == ErrorCode::NONE, ResourceType::Group, name)
+    authorized_operations(permissions, is_requested && error == ErrorCode::NONE, ResourceType::Group, name)
 }
 
-fn operations(permissions: &Permissions, is_requested: bool, kind: ResourceType, name: &str) -> i32 {
+fn authorized_operations(
+    permissions: &Permissions,
+    is_requested: bool,
+    kind: ResourceType,
+    name: &str,
+) -> i32 {
     if !is_requested {
         return OPERATIONS_UNKNOWN;
     }
-    let allowed = kind.operations().iter().filter(|operation| permissions.include(**operation, kind, name));
+    let allowed = kind.operations().iter().filter(|operation| permissions.allows(**operation, kind, name));
     allowed.fold(0, |bits, operation| bits | 1 << *operation as u8)
 }

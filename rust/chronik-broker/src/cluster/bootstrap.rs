@@ -28,7 +28,7 @@ use crate::internal_rpc::level_report::LevelReport;
 
 /// How far this node has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stage {
+enum BootstrapStage {
     /// Its disk is new, and no member has been heard.
     New,
     /// It made the list and waits until a majority has written it down, so that its first election succeeds.
@@ -41,15 +41,15 @@ enum Stage {
 
 /// A change that the broker has to act on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Progress {
+pub(crate) enum BootstrapAction {
     /// Everybody should hear the list.
     BroadcastMembers,
     /// Everybody should hear the list, and this node may vote.
-    Join,
+    BroadcastAndVote,
     /// The sender should hear it again.
     ResendMembers,
     /// This node may vote; the others know.
-    Vote,
+    StartVoting,
     /// This node's disk is not the one the cluster knows.
     Excluded(Option<DirectoryId>),
     /// Nothing to do.
@@ -64,7 +64,7 @@ pub(crate) struct Bootstrap {
     designated: NodeId,
     incarnation: u64,
     identity: Option<NodeIdentity>,
-    stage: Stage,
+    stage: BootstrapStage,
     /// New disks that have answered this incarnation of the designated node.
     new_disks: InitialMembers,
     /// The highest level that each of those nodes supports.
@@ -90,7 +90,7 @@ impl Bootstrap {
             designated,
             incarnation,
             identity: None,
-            stage: Stage::New,
+            stage: BootstrapStage::New,
             new_disks: InitialMembers::new(),
             max_levels: BTreeMap::new(),
             max_level,
@@ -105,27 +105,27 @@ impl Bootstrap {
     pub(crate) fn open(&mut self, identity: NodeIdentity) -> Result<(), LogError> {
         identity.levels().check(self.max_level)?;
         self.stage = match identity.members().get(&self.node) {
-            _ if identity.members().is_empty() => Stage::New,
-            Some(known) if *known == identity.directory() => Stage::Member,
-            _ => Stage::NotMember,
+            _ if identity.members().is_empty() => BootstrapStage::New,
+            Some(listed_directory) if *listed_directory == identity.directory() => BootstrapStage::Member,
+            _ => BootstrapStage::NotMember,
         };
         self.new_disks.insert(self.node, identity.directory());
         self.identity = Some(identity);
-        if self.stage == Stage::New && self.voters.len() == 1 && self.voters.contains(&self.node) {
-            self.write_new_cluster()?;
-            self.stage = Stage::Member;
+        if self.stage == BootstrapStage::New && self.voters.len() == 1 && self.voters.contains(&self.node) {
+            self.store_new_cluster()?;
+            self.stage = BootstrapStage::Member;
         }
         Ok(())
     }
 
     /// Whether this node's disk belongs to the cluster: it votes, and its word counts.
-    pub(crate) fn is_member(&self) -> bool {
-        self.stage == Stage::Member
+    pub(crate) fn is_initial_member(&self) -> bool {
+        self.stage == BootstrapStage::Member
     }
 
     /// Whether it is known what this node's disk is, for as long as it runs.
-    pub(crate) fn is_settled(&self) -> bool {
-        matches!(self.stage, Stage::Member | Stage::NotMember)
+    pub(crate) fn is_decided(&self) -> bool {
+        matches!(self.stage, BootstrapStage::Member | BootstrapStage::NotMember)
     }
 
     /// The disk, once it was looked at.
@@ -160,22 +160,22 @@ impl Bootstrap {
     /// Whom to ask now. While nothing is known these are also `others`, the nodes that have come since.
     pub(crate) fn nodes_to_query(&self, others: BTreeSet<NodeId>) -> Vec<NodeId> {
         let mut nodes = match self.stage {
-            Stage::New => &self.voters | &others,
-            Stage::Initiator => &self.voters - &self.confirmed,
-            Stage::Member | Stage::NotMember => BTreeSet::new(),
+            BootstrapStage::New => &self.voters | &others,
+            BootstrapStage::Initiator => &self.voters - &self.confirmed,
+            BootstrapStage::Member | BootstrapStage::NotMember => BTreeSet::new(),
         };
         nodes.remove(&self.node);
         nodes.into_iter().collect()
     }
 
     /// The nodes that a first start still waits for, as far as this node knows.
-    pub(crate) fn missing(&self) -> Vec<NodeId> {
-        let waits = self.stage == Stage::New;
-        self.voters.iter().filter(|node| waits && !self.new_disks.contains_key(node)).copied().collect()
+    pub(crate) fn missing_nodes(&self) -> Vec<NodeId> {
+        let is_waiting = self.stage == BootstrapStage::New;
+        self.voters.iter().filter(|node| is_waiting && !self.new_disks.contains_key(node)).copied().collect()
     }
 
     /// What this node says of itself: its disk, and the list if it has it. `None` before it looked at its disk.
-    pub(crate) fn statement(&self) -> Option<(DirectoryId, InitialMembers)> {
+    pub(crate) fn disk_status(&self) -> Option<(DirectoryId, InitialMembers)> {
         let identity = self.identity.as_ref()?;
         Some((identity.directory(), identity.members().clone()))
     }
@@ -184,30 +184,30 @@ impl Bootstrap {
     ///
     /// # Errors
     /// The disk did not take the list; the next answer tries again.
-    pub(crate) fn on_statement(
+    pub(crate) fn on_disk_status(
         &mut self,
         from: NodeId,
         incarnation: u64,
         directory: DirectoryId,
         members: &InitialMembers,
         levels: LevelReport,
-    ) -> Result<Progress, LogError> {
+    ) -> Result<BootstrapAction, LogError> {
         match self.stage {
-            Stage::New if !members.is_empty() => self.adopt_initial_members(members, levels.stored),
-            Stage::New => self.record_new_disk(from, incarnation, directory, levels.support.max),
-            Stage::Initiator if members.is_empty() => Ok(Progress::ResendMembers),
-            Stage::Initiator => {
+            BootstrapStage::New if !members.is_empty() => self.adopt_initial_members(members, levels.stored),
+            BootstrapStage::New => self.record_new_disk(from, incarnation, directory, levels.support.max),
+            BootstrapStage::Initiator if members.is_empty() => Ok(BootstrapAction::ResendMembers),
+            BootstrapStage::Initiator => {
                 // A disk that is not on the list votes for nobody.
                 if members.get(&from) == Some(&directory) {
                     self.confirmed.insert(from);
                 }
                 if self.confirmed.len() < self.voters.len() / 2 {
-                    return Ok(Progress::Wait);
+                    return Ok(BootstrapAction::Wait);
                 }
-                self.stage = Stage::Member;
-                Ok(Progress::Vote)
+                self.stage = BootstrapStage::Member;
+                Ok(BootstrapAction::StartVoting)
             }
-            Stage::Member | Stage::NotMember => Ok(Progress::Wait),
+            BootstrapStage::Member | BootstrapStage::NotMember => Ok(BootstrapAction::Wait),
         }
     }
 
@@ -215,16 +215,16 @@ impl Bootstrap {
         &mut self,
         members: &InitialMembers,
         levels: StoredLevels,
-    ) -> Result<Progress, LogError> {
-        let Some(own) = self.directory() else { return Ok(Progress::Wait) };
-        self.write(members.clone(), levels)?;
-        let known = members.get(&self.node).copied();
-        if known != Some(own) {
-            self.stage = Stage::NotMember;
-            return Ok(Progress::Excluded(known));
+    ) -> Result<BootstrapAction, LogError> {
+        let Some(own_directory) = self.directory() else { return Ok(BootstrapAction::Wait) };
+        self.store_members(members.clone(), levels)?;
+        let listed_directory = members.get(&self.node).copied();
+        if listed_directory != Some(own_directory) {
+            self.stage = BootstrapStage::NotMember;
+            return Ok(BootstrapAction::Excluded(listed_directory));
         }
-        self.stage = Stage::Member;
-        Ok(Progress::Join)
+        self.stage = BootstrapStage::Member;
+        Ok(BootstrapAction::BroadcastAndVote)
     }
 
     fn record_new_disk(
@@ -233,26 +233,26 @@ impl Bootstrap {
         incarnation: u64,
         directory: DirectoryId,
         max_level: Level,
-    ) -> Result<Progress, LogError> {
+    ) -> Result<BootstrapAction, LogError> {
         if self.node != self.designated || incarnation != self.incarnation || !self.voters.contains(&from) {
-            return Ok(Progress::Wait);
+            return Ok(BootstrapAction::Wait);
         }
         self.new_disks.insert(from, directory);
         self.max_levels.insert(from, max_level);
         if self.new_disks.len() < self.voters.len() {
-            return Ok(Progress::Wait);
+            return Ok(BootstrapAction::Wait);
         }
-        self.write_new_cluster()?;
-        self.stage = Stage::Initiator;
-        Ok(Progress::BroadcastMembers)
+        self.store_new_cluster()?;
+        self.stage = BootstrapStage::Initiator;
+        Ok(BootstrapAction::BroadcastMembers)
     }
 
-    fn write_new_cluster(&mut self) -> Result<(), LogError> {
+    fn store_new_cluster(&mut self) -> Result<(), LogError> {
         let level = self.max_levels.values().copied().fold(self.max_level, Level::min);
-        self.write(self.new_disks.clone(), StoredLevels::at(level))
+        self.store_members(self.new_disks.clone(), StoredLevels::at(level))
     }
 
-    fn write(&mut self, members: InitialMembers, levels: StoredLevels) -> Result<(), LogError> {
+    fn store_members(&mut self, members: InitialMembers, levels: StoredLevels) -> Result<(), LogError> {
         self.levels().merged(levels).check(self.max_level)?;
         self.identity.as_mut().map_or(Ok(()), |identity| identity.set_members(members, levels))
     }
@@ -269,140 +269,146 @@ mod tests {
         NodeId(id)
     }
 
-    fn start(id: i32, incarnation: u64, disk: &MemDisk, fresh: u128) -> Bootstrap {
+    fn start(id: i32, incarnation: u64, disk: &MemDisk, new_directory_id: u128) -> Bootstrap {
         let voters = [1, 2, 3].map(NodeId);
         let mut bootstrap = Bootstrap::new(node(id), &voters, node(1), incarnation, Level::LATEST);
-        let identity = NodeIdentity::open(Arc::new(disk.clone()), DirectoryId(fresh), node(id));
+        let identity = NodeIdentity::open(Arc::new(disk.clone()), DirectoryId(new_directory_id), node(id));
         bootstrap.open(identity.unwrap()).unwrap();
         bootstrap
     }
 
     /// `to` hears what `from` says, in answer to a question of `incarnation`.
-    fn deliver_status(to: &mut Bootstrap, from: &Bootstrap, incarnation: u64) -> Progress {
-        let (directory, members) = from.statement().unwrap();
-        to.on_statement(from.node, incarnation, directory, &members, LevelReport::RELEASE_0_1).unwrap()
+    fn deliver_status(to: &mut Bootstrap, from: &Bootstrap, incarnation: u64) -> BootstrapAction {
+        let (directory, members) = from.disk_status().unwrap();
+        to.on_disk_status(from.node, incarnation, directory, &members, LevelReport::RELEASE_0_1).unwrap()
     }
 
-    fn three() -> ([MemDisk; 3], [Bootstrap; 3]) {
+    fn start_three_nodes() -> ([MemDisk; 3], [Bootstrap; 3]) {
         let disks = [MemDisk::new(), MemDisk::new(), MemDisk::new()];
         let nodes = [1, 2, 3].map(|id: i32| start(id, 10, &disks[id as usize - 1], 100 + id as u128));
         (disks, nodes)
     }
 
     #[test]
-    fn all_nodes_bootstrap_a_cluster_and_remember_it() {
-        let (disks, [mut one, mut two, mut three]) = three();
-        assert_eq!(one.nodes_to_query(BTreeSet::new()), [node(2), node(3)]);
-        assert_eq!(deliver_status(&mut one, &two, 10), Progress::Wait);
-        assert_eq!(one.missing(), [node(3)]);
-        assert_eq!(deliver_status(&mut one, &three, 10), Progress::BroadcastMembers);
-        assert_eq!(one.statement().unwrap().1.len(), 3);
-        assert!(!one.is_member(), "its first election would fail");
-        assert_eq!(deliver_status(&mut two, &one, 0), Progress::Join);
-        assert_eq!(deliver_status(&mut one, &two, 0), Progress::Vote);
-        assert!(one.is_member() && two.is_member() && !three.is_member());
+    fn bootstrap_with_all_nodes_survives_restart() {
+        let (disks, [mut node1, mut node2, mut node3]) = start_three_nodes();
+        assert_eq!(node1.nodes_to_query(BTreeSet::new()), [node(2), node(3)]);
+        assert_eq!(deliver_status(&mut node1, &node2, 10), BootstrapAction::Wait);
+        assert_eq!(node1.missing_nodes(), [node(3)]);
+        assert_eq!(deliver_status(&mut node1, &node3, 10), BootstrapAction::BroadcastMembers);
+        assert_eq!(node1.disk_status().unwrap().1.len(), 3);
+        assert!(!node1.is_initial_member(), "its first election would fail");
+        assert_eq!(deliver_status(&mut node2, &node1, 0), BootstrapAction::BroadcastAndVote);
+        assert_eq!(deliver_status(&mut node1, &node2, 0), BootstrapAction::StartVoting);
+        assert!(node1.is_initial_member() && node2.is_initial_member() && !node3.is_initial_member());
         // The third missed it and hears it from any member, even after all have been restarted.
-        let again = start(2, 11, &disks[1], 999);
-        assert!(again.is_member() && start(1, 11, &disks[0], 999).is_member());
-        assert_eq!(deliver_status(&mut three, &again, 0), Progress::Join);
+        let restarted = start(2, 11, &disks[1], 999);
+        assert!(restarted.is_initial_member() && start(1, 11, &disks[0], 999).is_initial_member());
+        assert_eq!(deliver_status(&mut node3, &restarted, 0), BootstrapAction::BroadcastAndVote);
     }
 
     #[test]
-    fn a_majority_of_new_disks_bootstraps_nothing() {
-        let (_, [mut one, two, _]) = three();
-        assert_eq!(deliver_status(&mut one, &two, 10), Progress::Wait);
-        assert_eq!(deliver_status(&mut one, &two, 10), Progress::Wait);
-        assert!(!one.is_member() && one.nodes_to_query(BTreeSet::new()).len() == 2);
+    fn majority_of_new_disks_does_not_bootstrap() {
+        let (_, [mut node1, node2, _]) = start_three_nodes();
+        assert_eq!(deliver_status(&mut node1, &node2, 10), BootstrapAction::Wait);
+        assert_eq!(deliver_status(&mut node1, &node2, 10), BootstrapAction::Wait);
+        assert!(!node1.is_initial_member() && node1.nodes_to_query(BTreeSet::new()).len() == 2);
     }
 
     #[test]
-    fn only_the_designated_node_bootstraps_and_only_in_its_present_incarnation() {
-        let (_, [mut one, mut two, three]) = three();
-        for other in [&one, &three] {
-            assert_eq!(deliver_status(&mut two, other, 10), Progress::Wait);
+    fn only_current_incarnation_of_designated_node_bootstraps() {
+        let (_, [mut node1, mut node2, node3]) = start_three_nodes();
+        for other in [&node1, &node3] {
+            assert_eq!(deliver_status(&mut node2, other, 10), BootstrapAction::Wait);
         }
-        assert!(two.missing().len() == 2, "nobody counts answers but the designated node");
-        for other in [&two, &three] {
+        assert!(node2.missing_nodes().len() == 2, "nobody counts answers but the designated node");
+        for other in [&node2, &node3] {
             assert_eq!(
-                deliver_status(&mut one, other, 9),
-                Progress::Wait,
+                deliver_status(&mut node1, other, 9),
+                BootstrapAction::Wait,
                 "an answer to an earlier incarnation"
             );
         }
-        assert_eq!(one.missing().len(), 2);
+        assert_eq!(node1.missing_nodes().len(), 2);
     }
 
     #[test]
-    fn a_wiped_node_is_no_member_whoever_it_is() {
+    fn any_wiped_node_is_excluded_from_initial_members() {
         for wiped in 1..=3 {
-            let (disks, [mut one, mut two, mut three]) = three();
-            deliver_status(&mut one, &two, 10);
-            deliver_status(&mut one, &three, 10);
-            deliver_status(&mut two, &one, 0);
-            deliver_status(&mut three, &one, 0);
+            let (disks, [mut node1, mut node2, mut node3]) = start_three_nodes();
+            deliver_status(&mut node1, &node2, 10);
+            deliver_status(&mut node1, &node3, 10);
+            deliver_status(&mut node2, &node1, 0);
+            deliver_status(&mut node3, &node1, 0);
             let empty = MemDisk::new();
             let mut wiped = start(wiped, 20, &empty, 500);
             let member =
                 if wiped.node == node(2) { start(3, 20, &disks[2], 0) } else { start(2, 20, &disks[1], 0) };
-            let known = DirectoryId(100 + wiped.node.0 as u128);
-            assert_eq!(deliver_status(&mut wiped, &member, 20), Progress::Excluded(Some(known)));
-            assert!(!wiped.is_member() && wiped.nodes_to_query([node(4)].into()).is_empty());
+            let listed_directory = DirectoryId(100 + wiped.node.0 as u128);
+            assert_eq!(
+                deliver_status(&mut wiped, &member, 20),
+                BootstrapAction::Excluded(Some(listed_directory))
+            );
+            assert!(!wiped.is_initial_member() && wiped.nodes_to_query([node(4)].into()).is_empty());
             // It remembers that, and its word is as good as a member's.
             let id = wiped.node;
-            let again = start(id.0, 21, &empty, 999);
-            assert!(again.is_settled() && !again.is_member());
+            let restarted = start(id.0, 21, &empty, 999);
+            assert!(restarted.is_decided() && !restarted.is_initial_member());
             let mut wiped_too = start(if id == node(1) { 2 } else { 1 }, 30, &MemDisk::new(), 600);
-            assert!(matches!(deliver_status(&mut wiped_too, &again, 30), Progress::Excluded(Some(_))));
+            assert!(matches!(
+                deliver_status(&mut wiped_too, &restarted, 30),
+                BootstrapAction::Excluded(Some(_))
+            ));
         }
     }
 
     #[test]
-    fn a_node_that_came_later_knows_the_cluster_when_the_initial_members_have_left() {
-        let (_, [mut one, two, three]) = three();
-        deliver_status(&mut one, &two, 10);
-        deliver_status(&mut one, &three, 10);
+    fn later_node_passes_initial_members_to_joining_node() {
+        let (_, [mut node1, node2, node3]) = start_three_nodes();
+        deliver_status(&mut node1, &node2, 10);
+        deliver_status(&mut node1, &node3, 10);
         let disk = MemDisk::new();
-        let mut four = start(4, 20, &disk, 400);
-        assert_eq!(deliver_status(&mut four, &one, 20), Progress::Excluded(None));
-        let four = start(4, 21, &disk, 999);
-        assert!(four.is_settled() && !four.is_member());
-        let mut five = start(5, 20, &MemDisk::new(), 500);
-        assert_eq!(five.nodes_to_query([node(4), node(5)].into()), [1, 2, 3, 4].map(NodeId));
-        assert_eq!(deliver_status(&mut five, &four, 20), Progress::Excluded(None));
+        let mut node4 = start(4, 20, &disk, 400);
+        assert_eq!(deliver_status(&mut node4, &node1, 20), BootstrapAction::Excluded(None));
+        let node4 = start(4, 21, &disk, 999);
+        assert!(node4.is_decided() && !node4.is_initial_member());
+        let mut node5 = start(5, 20, &MemDisk::new(), 500);
+        assert_eq!(node5.nodes_to_query([node(4), node(5)].into()), [1, 2, 3, 4].map(NodeId));
+        assert_eq!(deliver_status(&mut node5, &node4, 20), BootstrapAction::Excluded(None));
     }
 
     #[test]
-    fn an_initiator_that_died_before_it_told_anybody_tells_later() {
-        let (disks, [mut one, mut two, three]) = three();
-        deliver_status(&mut one, &two, 10);
-        assert_eq!(deliver_status(&mut one, &three, 10), Progress::BroadcastMembers);
-        let one = start(1, 11, &disks[0], 0);
-        assert!(one.is_member());
-        assert_eq!(deliver_status(&mut two, &one, 10), Progress::Join);
+    fn initiator_that_crashed_before_broadcast_sends_members_after_restart() {
+        let (disks, [mut node1, mut node2, node3]) = start_three_nodes();
+        deliver_status(&mut node1, &node2, 10);
+        assert_eq!(deliver_status(&mut node1, &node3, 10), BootstrapAction::BroadcastMembers);
+        let node1 = start(1, 11, &disks[0], 0);
+        assert!(node1.is_initial_member());
+        assert_eq!(deliver_status(&mut node2, &node1, 10), BootstrapAction::BroadcastAndVote);
     }
 
     #[test]
     fn a_full_disk_delays_the_bootstrap() {
-        let (disks, [mut one, mut two, three]) = three();
+        let (disks, [mut node1, mut node2, node3]) = start_three_nodes();
         disks[0].set_quota(Some(0));
-        deliver_status(&mut one, &two, 10);
-        let (directory, members) = three.statement().unwrap();
-        assert!(one.on_statement(node(3), 10, directory, &members, LevelReport::RELEASE_0_1).is_err());
-        assert!(one.statement().unwrap().1.is_empty());
+        deliver_status(&mut node1, &node2, 10);
+        let (directory, members) = node3.disk_status().unwrap();
+        assert!(node1.on_disk_status(node(3), 10, directory, &members, LevelReport::RELEASE_0_1).is_err());
+        assert!(node1.disk_status().unwrap().1.is_empty());
         disks[0].set_quota(None);
-        assert_eq!(deliver_status(&mut one, &three, 10), Progress::BroadcastMembers);
+        assert_eq!(deliver_status(&mut node1, &node3, 10), BootstrapAction::BroadcastMembers);
         // The initial member keeps asking until it knows that a majority has the list.
-        assert_eq!(one.nodes_to_query(BTreeSet::new()), [node(2), node(3)]);
-        assert_eq!(deliver_status(&mut one, &two, 10), Progress::ResendMembers);
-        deliver_status(&mut two, &one, 0);
-        assert_eq!(deliver_status(&mut one, &two, 10), Progress::Vote);
+        assert_eq!(node1.nodes_to_query(BTreeSet::new()), [node(2), node(3)]);
+        assert_eq!(deliver_status(&mut node1, &node2, 10), BootstrapAction::ResendMembers);
+        deliver_status(&mut node2, &node1, 0);
+        assert_eq!(deliver_status(&mut node1, &node2, 10), BootstrapAction::StartVoting);
     }
 
     #[test]
-    fn a_cluster_of_one_bootstraps_itself() {
+    fn single_node_cluster_bootstraps_itself() {
         let disk = MemDisk::new();
-        let mut alone = Bootstrap::new(node(7), &[node(7)], node(7), 1, Level::LATEST);
-        alone.open(NodeIdentity::open(Arc::new(disk), DirectoryId(1), node(7)).unwrap()).unwrap();
-        assert!(alone.is_member());
+        let mut single_node = Bootstrap::new(node(7), &[node(7)], node(7), 1, Level::LATEST);
+        single_node.open(NodeIdentity::open(Arc::new(disk), DirectoryId(1), node(7)).unwrap()).unwrap();
+        assert!(single_node.is_initial_member());
     }
 }

@@ -10,7 +10,7 @@ use crate::limits;
 
 /// The disk history of one start of a node.
 #[derive(Debug, Default)]
-pub(crate) struct HistoryKeeper {
+pub(crate) struct DiskHistoryTracker {
     /// The incarnation of the node, which is the token of its epochs.
     token: u64,
     /// The history as it is to be stored next.
@@ -30,15 +30,15 @@ pub(crate) struct HistoryKeeper {
     /// Whether the messages of a peer are held until it has responded.
     requires_checks: bool,
     /// Signs of a rollback during this start.
-    alarms: u64,
+    rollback_signals: u64,
 }
 
-impl HistoryKeeper {
+impl DiskHistoryTracker {
     /// Begins a new start on the history that the disk holds.
-    pub(crate) fn new(mut history: DiskHistory, token: u64) -> HistoryKeeper {
+    pub(crate) fn new(mut history: DiskHistory, token: u64) -> DiskHistoryTracker {
         let stored = history.lineage.clone();
         history.lineage.start(token);
-        HistoryKeeper { token, history, stored, is_dirty: true, ..HistoryKeeper::default() }
+        DiskHistoryTracker { token, history, stored, is_dirty: true, ..DiskHistoryTracker::default() }
     }
 
     /// Announces even an empty lineage, so that a disk that cannot store its history still gets each peer's response.
@@ -46,11 +46,11 @@ impl HistoryKeeper {
         self.requires_checks = true;
     }
 
-    pub(crate) fn note_written(&mut self) {
+    pub(crate) fn record_write(&mut self) {
         self.has_written = true;
     }
 
-    /// The history to store now, if any. The caller reports the result to [`HistoryKeeper::on_stored`].
+    /// The history to store now, if any. The caller reports the result to [`DiskHistoryTracker::on_stored`].
     pub(crate) fn begin_store(&mut self, now_ms: u64) -> Option<DiskHistory> {
         if self.is_storing || now_ms < self.next_store_ms || !(self.is_dirty || self.has_written) {
             return None;
@@ -137,7 +137,7 @@ impl HistoryKeeper {
 
     /// Records a rollback. Returns false if the node is already recovering from one.
     pub(crate) fn begin_recovery(&mut self) -> bool {
-        self.alarms += 1;
+        self.rollback_signals += 1;
         self.store_immediately();
         !std::mem::replace(&mut self.history.is_recovering, true)
     }
@@ -147,18 +147,18 @@ impl HistoryKeeper {
     }
 
     /// A number that changes with every sign of a rollback.
-    pub(crate) fn alarms(&self) -> u64 {
-        self.alarms
+    pub(crate) fn rollback_signals(&self) -> u64 {
+        self.rollback_signals
     }
 
-    /// Ends the recovery, unless there was a new sign of a rollback since `alarms` was read.
-    pub(crate) fn end_recovery(&mut self, alarms: u64) -> bool {
-        let is_over = alarms == self.alarms;
-        if is_over {
+    /// Ends the recovery, unless there was a new sign of a rollback since `rollback_signals` was read.
+    pub(crate) fn end_recovery(&mut self, rollback_signals: u64) -> bool {
+        let has_ended = rollback_signals == self.rollback_signals;
+        if has_ended {
             self.history.is_recovering = false;
             self.store_immediately();
         }
-        is_over
+        has_ended
     }
 }
 
@@ -169,59 +169,59 @@ mod tests {
     const DISK: DirectoryId = DirectoryId(7);
     const PEER: NodeId = NodeId(2);
 
-    fn store(keeper: &mut HistoryKeeper, now_ms: u64) -> DiskHistory {
-        let history = keeper.begin_store(now_ms).unwrap();
-        keeper.on_stored(Some(history.lineage.clone()));
+    fn store(tracker: &mut DiskHistoryTracker, now_ms: u64) -> DiskHistory {
+        let history = tracker.begin_store(now_ms).unwrap();
+        tracker.on_stored(Some(history.lineage.clone()));
         history
     }
 
     #[test]
-    fn an_epoch_is_announced_only_when_it_is_durable_and_an_idle_node_writes_nothing() {
-        let mut keeper = HistoryKeeper::new(DiskHistory::default(), 1);
-        keeper.begin_store(0).unwrap();
-        assert_eq!(keeper.announcement_for(PEER), None);
-        keeper.on_stored(None);
-        assert_eq!(keeper.announcement_for(PEER), None);
-        let stored = store(&mut keeper, limits::DISK_HISTORY_INTERVAL_MS);
-        assert_eq!(keeper.announcement_for(PEER), Some(stored.lineage));
-        assert_eq!(keeper.begin_store(u64::MAX / 2), None);
+    fn epoch_is_announced_only_when_durable_and_idle_node_writes_nothing() {
+        let mut tracker = DiskHistoryTracker::new(DiskHistory::default(), 1);
+        tracker.begin_store(0).unwrap();
+        assert_eq!(tracker.announcement_for(PEER), None);
+        tracker.on_stored(None);
+        assert_eq!(tracker.announcement_for(PEER), None);
+        let stored = store(&mut tracker, limits::DISK_HISTORY_INTERVAL_MS);
+        assert_eq!(tracker.announcement_for(PEER), Some(stored.lineage));
+        assert_eq!(tracker.begin_store(u64::MAX / 2), None);
     }
 
     #[test]
     fn an_epoch_that_was_only_read_from_the_disk_is_not_recorded() {
-        let first = store(&mut HistoryKeeper::new(DiskHistory::default(), 1), 0);
-        let mut peer = HistoryKeeper::new(DiskHistory::default(), 9);
+        let first = store(&mut DiskHistoryTracker::new(DiskHistory::default(), 1), 0);
+        let mut peer = DiskHistoryTracker::new(DiskHistory::default(), 9);
         assert_eq!(peer.check_peer(DISK, 2, &first.lineage), None);
         assert_eq!(peer.history.seen(DISK), None);
     }
 
     #[test]
     fn a_disk_that_cannot_store_its_history_is_checked_by_its_empty_lineage() {
-        let mut keeper = HistoryKeeper::new(DiskHistory::default(), 2);
-        keeper.require_checks();
-        keeper.begin_store(0).unwrap();
-        keeper.on_stored(None);
-        let empty = keeper.announcement_for(PEER).unwrap();
-        let mut peer = HistoryKeeper::new(DiskHistory::default(), 9);
+        let mut tracker = DiskHistoryTracker::new(DiskHistory::default(), 2);
+        tracker.require_checks();
+        tracker.begin_store(0).unwrap();
+        tracker.on_stored(None);
+        let empty = tracker.announcement_for(PEER).unwrap();
+        let mut peer = DiskHistoryTracker::new(DiskHistory::default(), 9);
         assert_eq!(peer.check_peer(DISK, 2, &empty), None);
-        assert!(keeper.on_checked(PEER, DiskEpoch::default()));
-        assert_eq!(keeper.announcement_for(PEER), None);
+        assert!(tracker.on_checked(PEER, DiskEpoch::default()));
+        assert_eq!(tracker.announcement_for(PEER), None);
 
-        let lost = store(&mut HistoryKeeper::new(DiskHistory::default(), 1), 0);
+        let lost = store(&mut DiskHistoryTracker::new(DiskHistory::default(), 1), 0);
         assert_eq!(peer.check_peer(DISK, 1, &lost.lineage), None);
-        assert!(keeper.confirm_rollback(peer.check_peer(DISK, 2, &empty).unwrap()));
+        assert!(tracker.confirm_rollback(peer.check_peer(DISK, 2, &empty).unwrap()));
     }
 
     #[test]
-    fn a_delayed_announcement_is_no_rollback() {
-        let mut keeper = HistoryKeeper::new(DiskHistory::default(), 1);
-        let old = store(&mut keeper, 0);
-        keeper.note_written();
-        let new = store(&mut keeper, limits::DISK_HISTORY_INTERVAL_MS);
-        let mut peer = HistoryKeeper::new(DiskHistory::default(), 9);
+    fn delayed_announcement_is_not_a_rollback() {
+        let mut tracker = DiskHistoryTracker::new(DiskHistory::default(), 1);
+        let old = store(&mut tracker, 0);
+        tracker.record_write();
+        let new = store(&mut tracker, limits::DISK_HISTORY_INTERVAL_MS);
+        let mut peer = DiskHistoryTracker::new(DiskHistory::default(), 9);
         assert_eq!(peer.check_peer(DISK, 1, &new.lineage), None);
         let seen = peer.check_peer(DISK, 1, &old.lineage).unwrap();
-        assert!(!keeper.confirm_rollback(seen));
-        assert!(HistoryKeeper::new(old, 2).confirm_rollback(seen));
+        assert!(!tracker.confirm_rollback(seen));
+        assert!(DiskHistoryTracker::new(old, 2).confirm_rollback(seen));
     }
 }

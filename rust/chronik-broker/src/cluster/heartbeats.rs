@@ -9,11 +9,11 @@ use crate::limits;
 
 impl Cluster {
     /// Every heartbeat interval, on shard 0: says "alive", and notices who does not.
-    pub(crate) fn on_interval(&self, now_ms: u64) {
+    pub(crate) fn on_heartbeat_interval(&self, now_ms: u64) {
         let timeout_ms = self.config.peer_timeout_ms;
-        let gone = self.view.with(|view| view.expire(now_ms, timeout_ms));
-        for node in gone {
-            self.on_down(node, false);
+        let expired = self.view.with(|view| view.expire_peers(now_ms, timeout_ms));
+        for node in expired {
+            self.on_peer_down(node, false);
         }
         self.replied_unknown_peers.borrow_mut().clear();
         self.audit.on_interval(now_ms);
@@ -29,10 +29,10 @@ impl Cluster {
     }
 
     /// It is known for certain that a node has died or was stopped.
-    pub(crate) fn on_stopped(&self, node: NodeId) {
+    pub(crate) fn on_peer_stopped(&self, node: NodeId) {
         let now_ms = self.runtime.now_ms();
         if self.view.with(|view| view.set_alive(node, false, now_ms)) {
-            self.on_down(node, true);
+            self.on_peer_down(node, true);
         }
     }
 
@@ -44,14 +44,14 @@ impl Cluster {
         // heartbeats but these answers: without them it would soon take all others for dead, and not find the
         // controller. One answer an interval is enough, and two that have not heard of each other do not answer each
         // other for ever.
-        let is_unknown_peer = !self.others().any(|other| other == from);
+        let is_unknown_peer = !self.peers().any(|other| other == from);
         if outcome.came_up || (is_unknown_peer && self.replied_unknown_peers.borrow_mut().insert(from)) {
             self.send_heartbeat(from);
         }
         if outcome.came_up {
-            self.membership.disk_history(|keeper| keeper.on_peer_up(from));
+            self.membership.with_disk_history(|tracker| tracker.on_peer_up(from));
             self.request_voter_status();
-            self.hosts.each(move |host| host.on_peer_up(from));
+            self.hosts.for_each(move |host| host.on_peer_up(from));
             self.view.notify();
         }
         self.announce_disk_history(from);
@@ -61,7 +61,7 @@ impl Cluster {
     }
 
     /// Tells the others what this node has come to lead, or leads no longer.
-    pub(crate) fn announce(&self, changes: &[LeaderChange]) {
+    pub(crate) fn announce_leader_changes(&self, changes: &[LeaderChange]) {
         let (from_version, to_version) = self.view.with(|view| {
             let before = view.own_version();
             for change in changes {
@@ -70,7 +70,7 @@ impl Cluster {
             (before + 1, view.own_version())
         });
         self.view.notify();
-        for peer in self.others() {
+        for peer in self.peers() {
             if changes.len() <= limits::LEADERSHIP_PER_MESSAGE_MAX {
                 let changes = changes.to_vec();
                 self.rpc.send(peer, NodeMessage::Leadership { from_version, to_version, changes });
@@ -96,23 +96,23 @@ impl Cluster {
     /// Tells another node everything that this one leads.
     pub(crate) fn send_leaderships(&self, to: NodeId) {
         let (version, changes) = self.view.with(|view| view.own_leaderships());
-        let mut parts = changes.chunks(limits::LEADERSHIP_PER_MESSAGE_MAX).peekable();
-        if parts.peek().is_none() {
+        let mut chunks = changes.chunks(limits::LEADERSHIP_PER_MESSAGE_MAX).peekable();
+        if chunks.peek().is_none() {
             let message =
                 NodeMessage::Leadership { from_version: 0, to_version: version, changes: Vec::new() };
             self.rpc.send(to, message);
         }
-        while let Some(part) = parts.next() {
+        while let Some(chunk) = chunks.next() {
             // Only the last part completes the version; if an earlier one is lost the stream is FIFO and so is the
             // rest.
-            let to_version = if parts.peek().is_none() { version } else { 0 };
-            let message = NodeMessage::Leadership { from_version: 0, to_version, changes: part.to_vec() };
+            let to_version = if chunks.peek().is_none() { version } else { 0 };
+            let message = NodeMessage::Leadership { from_version: 0, to_version, changes: chunk.to_vec() };
             self.rpc.send(to, message);
         }
     }
 
     pub(crate) fn send_heartbeats(&self) {
-        for peer in self.others() {
+        for peer in self.peers() {
             self.send_heartbeat(peer);
         }
     }
@@ -130,9 +130,9 @@ impl Cluster {
         );
     }
 
-    fn on_down(&self, node: NodeId, certain: bool) {
+    fn on_peer_down(&self, node: NodeId, certain: bool) {
         tracing::info!(node = self.config.node.0, peer = node.0, certain, "peer is down");
-        self.hosts.each(move |host| host.on_peer_down(node, certain));
+        self.hosts.for_each(move |host| host.on_peer_down(node, certain));
         self.view.notify();
     }
 }

@@ -76,7 +76,7 @@ impl Cluster {
     fn node_levels(&self) -> Vec<NodeLevel> {
         let own = self.membership.level_report().unwrap_or(LevelReport::RELEASE_0_1);
         let mut nodes = vec![NodeLevel { node: self.config.node, report: Some(own) }];
-        for node in self.others() {
+        for node in self.peers() {
             let report = self.view.with(|view| view.level_report(node).filter(|_| view.is_alive(node)));
             nodes.push(NodeLevel { node, report });
         }
@@ -96,14 +96,14 @@ impl Cluster {
         let Some(own) = self.membership.level_report() else { return };
         // A rise cannot be undone, so a misconfigured node of another cluster must not cause one.
         if own.origin != DirectoryId(0) && report.origin == own.origin {
-            self.store_or_log(report.stored);
+            self.store_levels_or_log(report.stored);
             self.activate_required_level();
         }
     }
 
     /// Runs every heartbeat interval: continues a rise, or logs that one is possible.
     pub(super) fn advance_level(&self) {
-        self.store_or_log(StoredLevels::at(self.metadata.image().level));
+        self.store_levels_or_log(StoredLevels::at(self.metadata.image().level));
         self.activate_required_level();
         let level = self.membership.levels().required;
         if level == self.config.max_level || !self.membership.has_caught_up() {
@@ -130,22 +130,22 @@ impl Cluster {
             let report = self.view.with(|view| view.level_report(node));
             report.is_some_and(|report| report.stored.required >= required)
         };
-        if self.others().all(has_stored) || is_injected(Mutant::LevelActiveBeforeAllRequireIt) {
-            self.store_or_log(StoredLevels::at(required));
+        if self.peers().all(has_stored) || is_injected(Mutant::LevelActiveBeforeAllRequireIt) {
+            self.store_levels_or_log(StoredLevels::at(required));
         }
     }
 
     /// The next heartbeat retries after a failure.
-    fn store_or_log(&self, levels: StoredLevels) {
-        if let Err(error) = self.store(levels)
+    fn store_levels_or_log(&self, levels: StoredLevels) {
+        if let Err(error) = self.store_levels(levels)
             && self.level_notice.replace(Some(LevelNotice::CannotStore)) != Some(LevelNotice::CannotStore)
         {
             tracing::error!(node = self.config.node.0, %error, "cannot store the cluster level; retrying");
         }
     }
 
-    fn store(&self, levels: StoredLevels) -> Result<(), LogError> {
-        self.membership.bootstrap(|bootstrap| bootstrap.raise_levels(levels))?;
+    fn store_levels(&self, levels: StoredLevels) -> Result<(), LogError> {
+        self.membership.with_bootstrap(|bootstrap| bootstrap.raise_levels(levels))?;
         if self.membership.publish_levels(&self.hosts) {
             let node = self.config.node.0;
             let StoredLevels { required, active } = self.membership.levels();
@@ -183,7 +183,7 @@ impl Cluster {
             return Ok(());
         }
         let required = StoredLevels { required: level, active: Level::V1 };
-        self.store(required).map_err(|error| RaiseError::Storage(error.to_string()))?;
+        self.store_levels(required).map_err(|error| RaiseError::Storage(error.to_string()))?;
         self.activate_required_level();
         let is_active = |node: &NodeLevel| node.report.is_none_or(|report| report.stored.active >= level);
         let is_complete = || self.metadata.image().level >= level && self.node_levels().iter().all(is_active);
@@ -196,11 +196,14 @@ impl Cluster {
 
     /// Requires a new heartbeat from every node: one that stopped a moment ago may be in the middle of a rollback.
     async fn check_support(&self, level: Level, deadline_ms: u64) -> Result<(), RaiseError> {
-        let reports = |node| self.view.with(|view| view.level_reports(node));
-        let before: BTreeMap<NodeId, u64> = self.others().map(|node| (node, reports(node))).collect();
-        let has_reported = |node| before.get(&node).is_none_or(|before| reports(node) > *before);
+        let report_count = |node| self.view.with(|view| view.level_report_count(node));
+        let initial_counts: BTreeMap<NodeId, u64> =
+            self.peers().map(|node| (node, report_count(node))).collect();
+        let has_reported = |node| {
+            initial_counts.get(&node).is_none_or(|initial_counts| report_count(node) > *initial_counts)
+        };
         let until_ms = deadline_ms.min(self.runtime.now_ms() + self.config.peer_timeout_ms);
-        self.poll_until(until_ms, || self.others().all(has_reported)).await;
+        self.poll_until(until_ms, || self.peers().all(has_reported)).await;
         let obstacle = |NodeLevel { node, report }| match report.filter(|_| has_reported(node)) {
             None => Some(format!("node {node} is not reachable")),
             Some(LevelReport { support, .. }) => {

@@ -12,7 +12,7 @@ pub(crate) mod removal;
 pub(crate) mod rollback;
 mod rollback_recovery;
 pub(crate) mod shared_view;
-pub(crate) mod start;
+pub(crate) mod startup;
 pub(crate) mod view;
 
 use std::cell::{Cell, RefCell};
@@ -54,7 +54,7 @@ pub(crate) struct Cluster {
     /// Nodes this one has not heard of whose heartbeats were answered in this interval.
     replied_unknown_peers: RefCell<BTreeSet<NodeId>>,
     /// Whether the task that recovers from a disk rollback is running.
-    runs_recovery: Cell<bool>,
+    is_recovery_running: Cell<bool>,
     /// What was last logged about the cluster level, so that each state is logged once.
     level_notice: Cell<Option<LevelNotice>>,
 }
@@ -73,18 +73,18 @@ impl Cluster {
             hosts,
             runtime,
             replied_unknown_peers: RefCell::default(),
-            runs_recovery: Cell::new(false),
+            is_recovery_running: Cell::new(false),
             level_notice: Cell::new(None),
         })
     }
 
     /// Whether a node belongs to the cluster, by what this one has heard. All others are still to register.
-    pub(crate) fn knows(&self, node: NodeId) -> bool {
+    pub(crate) fn is_known_node(&self, node: NodeId) -> bool {
         self.config.voters.contains(&node) || self.metadata.image().brokers.contains_key(&node)
     }
 
     /// The nodes that this one has to do with.
-    fn others(&self) -> impl Iterator<Item = NodeId> + use<> {
+    fn peers(&self) -> impl Iterator<Item = NodeId> + use<> {
         self.membership.other_nodes(&self.metadata.image()).into_iter()
     }
 }

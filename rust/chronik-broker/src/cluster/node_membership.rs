@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::bootstrap::Bootstrap;
-use super::disk_history::HistoryKeeper;
-use super::start::Start;
+use super::disk_history::DiskHistoryTracker;
+use super::startup::StartupState;
 use crate::config::BrokerConfig;
 use crate::hosts::Hosts;
 use crate::internal_rpc::level_report::LevelReport;
@@ -23,9 +23,9 @@ use crate::metadata::state::MetadataState;
 pub struct NodeMembership {
     config: Arc<BrokerConfig>,
     metadata: Arc<MetadataState>,
-    pub(crate) start: Start,
+    pub(crate) startup: StartupState,
     bootstrap: Mutex<Bootstrap>,
-    disk_history: Mutex<HistoryKeeper>,
+    disk_history: Mutex<DiskHistoryTracker>,
     /// The cluster level as this node's disk stores it.
     levels: watch::Sender<StoredLevels>,
 }
@@ -42,7 +42,7 @@ impl NodeMembership {
         NodeMembership {
             config,
             metadata,
-            start: Start::default(),
+            startup: StartupState::default(),
             bootstrap: Mutex::new(bootstrap),
             disk_history: Mutex::default(),
             levels: watch::Sender::new(StoredLevels::at(Level::V1)),
@@ -55,7 +55,7 @@ impl NodeMembership {
         let config = &self.config;
         let initial_members = config.voters.iter().filter(|node| !image.has_left(**node));
         let mut others: BTreeSet<NodeId> = initial_members.chain(image.brokers.keys()).copied().collect();
-        if !self.start.registered_by(image.offset) {
+        if !self.startup.is_registered_by(image.offset) {
             others.extend(config.contacts.iter().copied());
         }
         others.remove(&config.node);
@@ -64,12 +64,12 @@ impl NodeMembership {
 
     /// The disks that the cluster was bootstrapped with; empty while this node does not know them.
     pub fn initial_members(&self) -> InitialMembers {
-        self.bootstrap(|bootstrap| bootstrap.initial_members())
+        self.with_bootstrap(|bootstrap| bootstrap.initial_members())
     }
 
     /// Whether the cluster was bootstrapped with this node's disk. A node with a wiped or new disk starts as a learner.
-    pub fn is_member(&self) -> bool {
-        self.bootstrap(|bootstrap| bootstrap.is_member())
+    pub fn is_initial_member(&self) -> bool {
+        self.with_bootstrap(|bootstrap| bootstrap.is_initial_member())
     }
 
     /// Whether this node's disk counts toward quorums: the cluster was bootstrapped with it, or has admitted it since.
@@ -77,44 +77,44 @@ impl NodeMembership {
         let directory = self.directory();
         match self.metadata.image().quorum_member(self.config.node) {
             Some(member) => directory == Some(member.directory),
-            None => self.is_member(),
+            None => self.is_initial_member(),
         }
     }
 
     /// The id of this node's disk; `None` until the disk has been opened.
     pub(crate) fn directory(&self) -> Option<DirectoryId> {
-        self.bootstrap(|bootstrap| bootstrap.directory())
+        self.with_bootstrap(|bootstrap| bootstrap.directory())
     }
 
     /// Reads or changes this node's part in the bootstrap of the cluster.
-    pub(crate) fn bootstrap<R>(&self, change: impl FnOnce(&mut Bootstrap) -> R) -> R {
-        change(&mut self.bootstrap.lock())
+    pub(crate) fn with_bootstrap<R>(&self, access: impl FnOnce(&mut Bootstrap) -> R) -> R {
+        access(&mut self.bootstrap.lock())
     }
 
     /// Reads or changes the history of this node's disk.
-    pub(super) fn disk_history<R>(&self, change: impl FnOnce(&mut HistoryKeeper) -> R) -> R {
-        change(&mut self.disk_history.lock())
+    pub(super) fn with_disk_history<R>(&self, access: impl FnOnce(&mut DiskHistoryTracker) -> R) -> R {
+        access(&mut self.disk_history.lock())
     }
 
     /// Whether this node's disk was restored from an older copy and some of its replicas do not vote yet.
     pub fn is_recovering_from_rollback(&self) -> bool {
-        self.disk_history(|keeper| keeper.is_recovering())
+        self.with_disk_history(|tracker| tracker.is_recovering())
     }
 
     /// Whether the node has registered with the controller since it started.
     pub fn is_registered(&self) -> bool {
-        self.start.is_registered()
+        self.startup.is_registered()
     }
 
     /// Whether the node has applied the metadata up to its registration, and so every change from before its start.
     pub fn has_caught_up(&self) -> bool {
-        self.start.registered_by(self.metadata.image().offset)
+        self.startup.is_registered_by(self.metadata.image().offset)
     }
 
     /// Waits until the node must restart, because it was configured as an initial member of a cluster that was
     /// bootstrapped without it. Its disk now records the actual initial members.
-    pub async fn must_start_again(&self) {
-        self.start.must_start_again().await;
+    pub async fn await_restart_required(&self) {
+        self.startup.await_restart_required().await;
     }
 
     /// The cluster level whose formats this node may write. It is durable on this node's disk.
@@ -136,7 +136,7 @@ impl NodeMembership {
     pub(super) fn level_report(&self) -> Option<LevelReport> {
         let max = self.config.max_level;
         (max > Level::V1).then(|| {
-            self.bootstrap(|bootstrap| LevelReport {
+            self.with_bootstrap(|bootstrap| LevelReport {
                 support: LevelSupport { max, ..LevelSupport::CURRENT },
                 stored: bootstrap.levels(),
                 origin: bootstrap.origin().unwrap_or(DirectoryId(0)),
@@ -146,15 +146,15 @@ impl NodeMembership {
 
     /// Makes the levels that the disk stores known to all shards. Returns whether they have changed.
     pub(super) fn publish_levels(&self, hosts: &Hosts) -> bool {
-        let stored = self.bootstrap(|bootstrap| bootstrap.levels());
-        let changed = self.levels.send_if_modified(|known| {
-            let before = *known;
-            *known = before.merged(stored);
-            *known != before
+        let stored = self.with_bootstrap(|bootstrap| bootstrap.levels());
+        let changed = self.levels.send_if_modified(|published| {
+            let before = *published;
+            *published = before.merged(stored);
+            *published != before
         });
         if changed {
             // Two shards may publish concurrently, so their tasks can arrive in either order.
-            hosts.each(move |host| host.set_level(host.level().max(stored.active)));
+            hosts.for_each(move |host| host.set_level(host.level().max(stored.active)));
         }
         changed
     }

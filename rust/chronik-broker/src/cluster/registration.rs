@@ -47,14 +47,14 @@ impl Registration {
     }
 
     /// Registers this start of the node; repeats until the controller has answered.
-    pub(crate) async fn register_forever(self: Rc<Self>) {
+    pub(crate) async fn register_with_retries(self: Rc<Self>) {
         loop {
             let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
             if self.register(deadline_ms).await {
-                return self.forget_former_listeners().await;
+                return self.clear_stale_listeners().await;
             }
             let node = self.config.node.0;
-            let missing = self.membership.bootstrap(|bootstrap| bootstrap.missing());
+            let missing = self.membership.with_bootstrap(|bootstrap| bootstrap.missing_nodes());
             if missing.is_empty() {
                 tracing::warn!(node, "cannot reach a majority of the nodes; still trying to join");
             } else {
@@ -72,12 +72,12 @@ impl Registration {
     /// if the node that began it fails.
     pub(crate) async fn record_level_forever(self: Rc<Self>) {
         let mut levels = self.membership.subscribe_levels();
-        if self.membership.start.registered_at().await.is_none() {
+        if self.membership.startup.await_registration().await.is_none() {
             return;
         }
         // The registration has recorded the level that the node had then; its image may not show that yet.
         let mut images = self.metadata.subscribe();
-        if images.wait_for(|image| self.membership.start.registered_by(image.offset)).await.is_err() {
+        if images.wait_for(|image| self.membership.startup.is_registered_by(image.offset)).await.is_err() {
             return;
         }
         loop {
@@ -111,7 +111,7 @@ impl Registration {
     }
 
     /// Named listeners of an earlier start: only the metadata at the registration tells whether there were some.
-    async fn forget_former_listeners(&self) {
+    async fn clear_stale_listeners(&self) {
         let config = &self.config;
         if !config.listeners.is_empty() {
             return;
@@ -125,9 +125,9 @@ impl Registration {
             if !self.controller.await_image(deadline_ms, is_registered).await {
                 continue;
             }
-            let none = BrokerListeners { id: config.node, endpoints: BTreeMap::new() };
+            let no_listeners = BrokerListeners { id: config.node, endpoints: BTreeMap::new() };
             if self.metadata.image().listeners_of(config.node).is_none()
-                || self.controller.call(Action::NameListeners(none), deadline_ms).await.is_ok()
+                || self.controller.call(Action::NameListeners(no_listeners), deadline_ms).await.is_ok()
             {
                 return;
             }
@@ -136,8 +136,10 @@ impl Registration {
 
     async fn register(self: &Rc<Self>, deadline_ms: u64) -> bool {
         let config = &self.config;
-        let Some((directory, votes)) = self.cluster.voter_status(deadline_ms).await else { return false };
-        let identify = Action::SetClusterId { cluster_id: config.cluster_id_proposal.clone() };
+        let Some((directory, votes)) = self.cluster.await_voter_status(deadline_ms).await else {
+            return false;
+        };
+        let set_cluster_id = Action::SetClusterId { cluster_id: config.cluster_id_proposal.clone() };
         let register = Action::RegisterBroker(BrokerRegistration {
             id: config.node,
             incarnation: config.incarnation,
@@ -153,8 +155,8 @@ impl Registration {
             return false;
         }
         // The cluster keeps the first id it was given; only a cluster without one needs to hear it.
-        let anonymous = self.metadata.image().cluster_id.is_none();
-        if anonymous && self.controller.call(identify, deadline_ms).await.is_err() {
+        let needs_cluster_id = self.metadata.image().cluster_id.is_none();
+        if needs_cluster_id && self.controller.call(set_cluster_id, deadline_ms).await.is_err() {
             return false;
         }
         let Ok(reply) = self.controller.call(register, deadline_ms).await else { return false };
@@ -171,23 +173,25 @@ impl Registration {
             None => {
                 if !config.listeners.is_empty() {
                     let listeners = BrokerListeners { id: config.node, endpoints: config.listeners.clone() };
-                    let name = Action::NameListeners(listeners);
-                    let Ok(reply) = self.controller.call(name, deadline_ms).await else { return false };
+                    let set_listeners = Action::NameListeners(listeners);
+                    let Ok(reply) = self.controller.call(set_listeners, deadline_ms).await else {
+                        return false;
+                    };
                     reply.body.rejection().into_iter().for_each(log_rejection);
                 }
                 if config.requests_admission {
                     let admitted =
                         self.metadata.image().quorum_member(config.node).map(|member| member.directory);
                     let is_new_disk =
-                        admitted.map_or(!self.membership.start.had_metadata(), |known| known != directory);
-                    let admit = Action::ReadmitBroker { id: config.node };
-                    let Ok(reply) = self.controller.call(admit, deadline_ms).await else { return false };
+                        admitted.map_or(!self.membership.startup.had_metadata(), |known| known != directory);
+                    let readmit = Action::ReadmitBroker { id: config.node };
+                    let Ok(reply) = self.controller.call(readmit, deadline_ms).await else { return false };
                     reply.body.rejection().into_iter().for_each(log_rejection);
                     if is_new_disk {
                         self.runtime.spawn(Box::pin(Rc::clone(self).report_lost_partitions(reply.at)));
                     }
                 }
-                self.membership.start.set_registered(reply.at);
+                self.membership.startup.set_registered(reply.at);
             }
         }
         true

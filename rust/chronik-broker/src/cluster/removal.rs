@@ -31,7 +31,7 @@ use crate::shard_context::ShardContext;
 pub enum RemovalError {
     /// The node that was asked is the one to remove.
     #[error("node {0} cannot remove itself; ask another one")]
-    Own(NodeId),
+    SelfRemoval(NodeId),
     /// The request was rejected, or the controller was not reached.
     #[error(transparent)]
     Controller(#[from] ControllerError),
@@ -108,27 +108,28 @@ impl Removal {
     /// Starts to remove a node if that is safe, and returns warnings about the consequences.
     pub(crate) async fn start(&self, node: NodeId, deadline_ms: u64) -> Result<Vec<String>, RemovalError> {
         if node == self.config.node {
-            return Err(RemovalError::Own(node));
+            return Err(RemovalError::SelfRemoval(node));
         }
-        let (live, warnings) = self.check(node, deadline_ms).await?;
-        let at = self.send_command(Action::DrainBroker(DrainBroker { id: node, live }), deadline_ms).await?;
+        let (live, warnings) = self.check_removal(node, deadline_ms).await?;
+        let offset =
+            self.send_command(Action::DrainBroker(DrainBroker { id: node, live }), deadline_ms).await?;
         for warning in &warnings {
             tracing::warn!(node = self.config.node.0, "{warning}");
         }
-        self.controller.await_image(deadline_ms, |image| image.offset >= at).await;
+        self.controller.await_image(deadline_ms, |image| image.offset >= offset).await;
         Ok(warnings)
     }
 
     /// Waits until no Raft group counts on a node whose removal has started, and then unregisters it.
     pub(crate) async fn finish(&self, node: NodeId, deadline_ms: u64) -> Result<(), RemovalError> {
         if node == self.config.node {
-            return Err(RemovalError::Own(node));
+            return Err(RemovalError::SelfRemoval(node));
         }
         // The removal may have been started through another node.
         self.catch_up(deadline_ms).await?;
-        let is_over =
+        let is_drained_or_cancelled =
             |image: &MetaImage| !image.is_draining(node) || image.partitions_of(node).next().is_none();
-        let is_unused = self.controller.await_image(deadline_ms, is_over).await
+        let is_unused = self.controller.await_image(deadline_ms, is_drained_or_cancelled).await
             && self.await_quorum(node, self.metadata.image().offset, deadline_ms).await?;
         let image = self.metadata.image();
         if !image.brokers.contains_key(&node) {
@@ -141,8 +142,8 @@ impl Removal {
             return Err(RemovalError::Unfinished(self.progress(&image, node)));
         }
         match self.send_command(Action::UnregisterBroker { id: node }, deadline_ms).await {
-            Ok(at) => {
-                self.controller.await_image(deadline_ms, |image| image.offset >= at).await;
+            Ok(offset) => {
+                self.controller.await_image(deadline_ms, |image| image.offset >= offset).await;
                 Ok(())
             }
             // Another caller has finished the removal in the meantime.
@@ -155,14 +156,14 @@ impl Removal {
 
     /// Cancels a removal. The node's replicas move back to it in the background.
     pub(crate) async fn cancel(&self, node: NodeId, deadline_ms: u64) -> Result<(), RemovalError> {
-        let at = self.send_command(Action::CancelRemoval { id: node }, deadline_ms).await?;
-        self.controller.await_image(deadline_ms, |image| image.offset >= at).await;
+        let offset = self.send_command(Action::CancelRemoval { id: node }, deadline_ms).await?;
+        self.controller.await_image(deadline_ms, |image| image.offset >= offset).await;
         Ok(())
     }
 
     /// Checks that every Raft group keeps a live majority without `node`. Returns the live nodes that the result is
     /// based on, and the warnings.
-    pub(crate) async fn check(
+    pub(crate) async fn check_removal(
         &self,
         node: NodeId,
         deadline_ms: u64,
@@ -171,12 +172,12 @@ impl Removal {
         // A node that has just started counts as down until its first heartbeat arrives.
         let retry_until_ms = deadline_ms.min(self.runtime.now_ms() + self.config.peer_timeout_ms);
         loop {
-            let (image, live) = (self.metadata.image(), self.view.with(|view| view.live()));
-            let may_improve = image.brokers.keys().any(|broker| !live.contains(broker));
+            let (image, live) = (self.metadata.image(), self.view.with(|view| view.live_nodes()));
+            let has_down_brokers = image.brokers.keys().any(|broker| !live.contains(broker));
             let check = RemovalCheck { image: &image, live: &live, initial_members: &self.config.voters };
             match check.check(node) {
                 Ok(warnings) => return Ok((live, warnings)),
-                Err(_) if may_improve && self.runtime.now_ms() < retry_until_ms => {
+                Err(_) if has_down_brokers && self.runtime.now_ms() < retry_until_ms => {
                     self.pause(retry_until_ms).await
                 }
                 Err(error) => return Err(ControllerError::Rejected(error)),
@@ -185,7 +186,7 @@ impl Removal {
     }
 
     fn progress(&self, image: &MetaImage, node: NodeId) -> RemovalProgress {
-        let live = self.view.with(|view| view.live());
+        let live = self.view.with(|view| view.live_nodes());
         let mut progress = RemovalProgress::default();
         for (key, topic, assignment) in image.partitions_of(node) {
             progress.remaining.push(&topic.name, key);
@@ -243,7 +244,7 @@ impl Removal {
                 Some(leader) if leader == self.config.node => self.is_quorum_settled(applied),
                 Some(leader) => {
                     let resend_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
-                    let request = |call| NodeMessage::QuorumStatusRequest { call, applied };
+                    let request = |call_id| NodeMessage::QuorumStatusRequest { call_id, applied };
                     self.controller.call_node(leader, resend_ms, request).await? == Some(CallResponse::Done)
                 }
                 None => false,

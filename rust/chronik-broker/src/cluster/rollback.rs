@@ -13,7 +13,7 @@ use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId};
 
 use super::Cluster;
-use super::disk_history::HistoryKeeper;
+use super::disk_history::DiskHistoryTracker;
 use super::node_membership::NodeMembership;
 use crate::config::BrokerConfig;
 use crate::counters::count;
@@ -22,7 +22,7 @@ use crate::internal_rpc::message::NodeMessage;
 use crate::partitions::blocking;
 
 /// Loads the history of the disk. Runs on shard 0 before the first replica is opened.
-pub(crate) fn open(
+pub(crate) fn load_disk_history(
     config: &BrokerConfig,
     membership: &NodeMembership,
     hosts: &Hosts,
@@ -39,18 +39,18 @@ pub(crate) fn open(
     };
     // The identity also shows an earlier start, because the history may be missing or corrupt.
     let has_joined =
-        history.lineage.newest().is_some() || membership.bootstrap(|bootstrap| bootstrap.is_settled());
+        history.lineage.newest().is_some() || membership.with_bootstrap(|bootstrap| bootstrap.is_decided());
     let holds_peers = has_joined && membership.level() >= Level::V2;
     if holds_peers {
-        hosts.each(Host::hold_peers);
+        hosts.for_each(Host::hold_peers);
     }
     if history.is_recovering {
         tracing::warn!(node = config.node.0, "resuming the recovery from a disk rollback");
-        hosts.each(Host::suspend_votes);
+        hosts.for_each(Host::suspend_votes);
     }
-    membership.disk_history(|keeper| *keeper = HistoryKeeper::new(history, config.incarnation));
+    membership.with_disk_history(|tracker| *tracker = DiskHistoryTracker::new(history, config.incarnation));
     if holds_peers {
-        membership.disk_history(HistoryKeeper::require_checks);
+        membership.with_disk_history(DiskHistoryTracker::require_checks);
     }
     Ok(())
 }
@@ -63,12 +63,14 @@ impl Cluster {
             return;
         }
         let now_ms = self.runtime.now_ms();
-        let Some(history) = self.membership.disk_history(|keeper| keeper.begin_store(now_ms)) else { return };
+        let Some(history) = self.membership.with_disk_history(|tracker| tracker.begin_store(now_ms)) else {
+            return;
+        };
         let host = self.hosts.own().borrow();
-        let (disk, is_instant) = (Arc::clone(host.disk()), host.config().sync == SyncMode::Inline);
+        let (disk, is_sync_inline) = (Arc::clone(host.disk()), host.config().sync == SyncMode::Inline);
         drop(host);
         let store = move || history.store(&*disk).map(|()| history.lineage);
-        if is_instant {
+        if is_sync_inline {
             return self.on_history_stored(Some(store()));
         }
         let (cluster, stored) = (Rc::clone(self), blocking::run(&*self.runtime, store));
@@ -83,19 +85,19 @@ impl Cluster {
         if let Some(Err(error)) = &result {
             tracing::debug!(node = self.config.node.0, %error, "cannot store the disk history");
         }
-        self.membership.disk_history(|keeper| keeper.on_stored(result.and_then(Result::ok)));
+        self.membership.with_disk_history(|tracker| tracker.on_stored(result.and_then(Result::ok)));
         let live = self.view.with(|view| view.live_peers());
         live.into_iter().for_each(|peer| self.announce_disk_history(peer));
     }
 
     /// Sends the lineage of this disk to every known node. Later announcements follow the heartbeats of each peer.
     pub(crate) fn announce_disk_history_to_all(&self) {
-        self.others().for_each(|peer| self.announce_disk_history(peer));
+        self.peers().for_each(|peer| self.announce_disk_history(peer));
     }
 
     /// Sends the lineage of this disk to a peer that has not checked it yet.
     pub(super) fn announce_disk_history(&self, peer: NodeId) {
-        if let Some(lineage) = self.membership.disk_history(|keeper| keeper.announcement_for(peer))
+        if let Some(lineage) = self.membership.with_disk_history(|tracker| tracker.announcement_for(peer))
             && let Some(directory) = self.membership.directory()
         {
             let incarnation = self.config.incarnation;
@@ -113,7 +115,7 @@ impl Cluster {
     ) {
         let checked = lineage.newest().unwrap_or_default();
         let missing =
-            self.membership.disk_history(|keeper| keeper.check_peer(directory, incarnation, lineage));
+            self.membership.with_disk_history(|tracker| tracker.check_peer(directory, incarnation, lineage));
         self.rpc.send(from, NodeMessage::DiskHistoryReply { incarnation, checked, missing });
         self.maintain_disk_history();
     }
@@ -129,21 +131,23 @@ impl Cluster {
         if incarnation != self.config.incarnation {
             return;
         }
-        if missing.is_some_and(|seen| self.membership.disk_history(|keeper| keeper.confirm_rollback(seen))) {
+        if missing
+            .is_some_and(|seen| self.membership.with_disk_history(|tracker| tracker.confirm_rollback(seen)))
+        {
             self.on_rollback(&format!("node {from} has seen a later state of it"));
             self.maintain_disk_history();
         }
         // After the suspension, so that no held message gets a vote or an acknowledgement.
-        if self.membership.disk_history(|keeper| keeper.on_checked(from, checked)) {
-            self.hosts.each(move |host| host.release_peer(from));
+        if self.membership.with_disk_history(|tracker| tracker.on_checked(from, checked)) {
+            self.hosts.for_each(move |host| host.release_peer(from));
         }
     }
 
     /// After a turn of any shard.
-    pub(crate) fn note_disk_activity(&self) {
+    pub(crate) fn check_disk_activity(&self) {
         let activity = self.hosts.own().borrow_mut().take_disk_activity();
         if activity.has_written {
-            self.membership.disk_history(HistoryKeeper::note_written);
+            self.membership.with_disk_history(DiskHistoryTracker::record_write);
         }
         if activity.has_lost_entries {
             self.on_rollback("a replica lacks entries that it had acknowledged");
@@ -151,7 +155,7 @@ impl Cluster {
     }
 
     fn on_rollback(&self, evidence: &str) {
-        if !self.membership.disk_history(HistoryKeeper::begin_recovery) {
+        if !self.membership.with_disk_history(DiskHistoryTracker::begin_recovery) {
             return;
         }
         count(&self.counters.disk_rollbacks);
@@ -162,6 +166,6 @@ impl Cluster {
              records written since the copy; if all nodes were restored, stop them, write the word all to the file \
              node/accept-data-loss in every data directory and start them again"
         );
-        self.hosts.each(Host::suspend_votes);
+        self.hosts.for_each(Host::suspend_votes);
     }
 }

@@ -15,7 +15,7 @@ use super::Cluster;
 use crate::limits;
 
 /// A replica that this node must have.
-struct Expected {
+struct ExpectedReplica {
     key: PartitionKey,
     /// Which member it is; `None` for the metadata partition, whose directory is never replaced.
     generation: Option<u32>,
@@ -27,51 +27,51 @@ struct Expected {
 }
 
 /// The next step for one replica.
-enum Step {
+enum RecoveryStep {
     Done,
     Wait,
     PassGate,
     Reinstate,
 }
 
-impl Expected {
-    fn next_step(&self, host: &mut Host) -> Step {
+impl ExpectedReplica {
+    fn next_step(&self, host: &mut Host) -> RecoveryStep {
         let replica = host.replica(self.key).filter(|replica| {
             self.generation.is_none_or(|generation| generation == replica.member().generation)
         });
-        let Some(replica) = replica else { return Step::Wait };
+        let Some(replica) = replica else { return RecoveryStep::Wait };
         if !replica.is_suspended() {
-            return Step::Done;
+            return RecoveryStep::Done;
         }
         let voters: BTreeSet<NodeId> = replica.membership().voters.iter().map(|voter| voter.node).collect();
         // A voter that is cut off may be a candidate that still counts on a vote which this disk has forgotten.
         let are_all_live = voters.iter().all(|voter| self.live.contains(voter));
         if are_all_live && voters.len() <= 2 && self.nodes.iter().all(|node| voters.contains(node)) {
-            return Step::Reinstate;
+            return RecoveryStep::Reinstate;
         }
         if are_all_live && replica.leader().is_some() {
-            return Step::PassGate;
+            return RecoveryStep::PassGate;
         }
         if let Some(leader) = self.leader.filter(|_| replica.leader().is_none()) {
             host.wake_leader(self.key, leader);
         }
-        Step::Wait
+        RecoveryStep::Wait
     }
 }
 
 impl Cluster {
     /// Starts the recovery task unless it runs or the disk needs none.
     pub(super) fn start_recovery_if_due(self: &Rc<Self>) {
-        if self.membership.is_recovering_from_rollback() && !self.runs_recovery.replace(true) {
+        if self.membership.is_recovering_from_rollback() && !self.is_recovery_running.replace(true) {
             self.runtime.spawn(Box::pin(Rc::clone(self).recover()));
         }
     }
 
     async fn recover(self: Rc<Self>) {
         loop {
-            let alarms = self.membership.disk_history(|keeper| keeper.alarms());
+            let rollback_signals = self.membership.with_disk_history(|tracker| tracker.rollback_signals());
             if self.reinstate_all().await
-                && self.membership.disk_history(|keeper| keeper.end_recovery(alarms))
+                && self.membership.with_disk_history(|tracker| tracker.end_recovery(rollback_signals))
             {
                 break;
             }
@@ -81,14 +81,14 @@ impl Cluster {
             node = self.config.node.0,
             "recovered from the disk rollback; all replicas vote again"
         );
-        self.runs_recovery.set(false);
+        self.is_recovery_running.set(false);
     }
 
     /// One pass over the replicas. Returns true if none is left.
     async fn reinstate_all(&self) -> bool {
         let image = self.metadata.image();
         // Older metadata does not list all replicas that this disk has had.
-        let is_current = self.membership.start.registered_by(image.offset);
+        let is_current = self.membership.startup.is_registered_by(image.offset);
         let mut results = stream::iter(self.expected_replicas(&image, is_current))
             .map(|expected| self.reinstate(expected))
             .buffer_unordered(limits::REPLICAS_RECOVERING_MAX);
@@ -104,29 +104,30 @@ impl Cluster {
         is_done
     }
 
-    fn expected_replicas(&self, image: &MetaImage, is_current: bool) -> Vec<Expected> {
-        let own = self.config.node;
+    fn expected_replicas(&self, image: &MetaImage, is_current: bool) -> Vec<ExpectedReplica> {
+        let own_id = self.config.node;
         self.view.with(|view| {
             let expected = |key, generation, nodes| {
-                let leader = view.leader(key).map(|(leader, _)| leader).filter(|leader| *leader != own);
-                Expected { key, generation, nodes, leader, live: view.live() }
+                let leader = view.leader(key).map(|(leader, _)| leader).filter(|leader| *leader != own_id);
+                ExpectedReplica { key, generation, nodes, leader, live: view.live_nodes() }
             };
-            let partitions = image.partitions_of(own).filter(|_| is_current).map(|(key, _, assignment)| {
-                let generation = assignment.member(own).map(|member| member.generation);
-                expected(key, generation, assignment.replicas.clone())
-            });
-            std::iter::once(expected(PartitionKey::META, None, view.live())).chain(partitions).collect()
+            let partitions =
+                image.partitions_of(own_id).filter(|_| is_current).map(|(key, _, assignment)| {
+                    let generation = assignment.member(own_id).map(|member| member.generation);
+                    expected(key, generation, assignment.replicas.clone())
+                });
+            std::iter::once(expected(PartitionKey::META, None, view.live_nodes())).chain(partitions).collect()
         })
     }
 
     /// Returns true if the replica votes now.
-    async fn reinstate(&self, expected: Expected) -> bool {
+    async fn reinstate(&self, expected: ExpectedReplica) -> bool {
         let key = expected.key;
         match self.hosts.with(key, move |host| expected.next_step(host)).await {
-            Ok(Step::Done) => return true,
-            Ok(Step::Wait) | Err(_) => return false,
-            Ok(Step::Reinstate) => {}
-            Ok(Step::PassGate) => {
+            Ok(RecoveryStep::Done) => return true,
+            Ok(RecoveryStep::Wait) | Err(_) => return false,
+            Ok(RecoveryStep::Reinstate) => {}
+            Ok(RecoveryStep::PassGate) => {
                 let deadline_ms = self.runtime.now_ms() + self.config.gate_cap_ms;
                 let entered = self.hosts.with(key, move |host| host.enter_gate(key, deadline_ms)).await;
                 let Ok(gate) = entered else { return false };

@@ -28,7 +28,7 @@ pub struct Leadership {
 const UNKNOWN_INCARNATION: u64 = 0;
 
 #[derive(Debug, Default)]
-struct Peer {
+struct PeerState {
     incarnation: u64,
     last_contact_ms: u64,
     alive: bool,
@@ -36,7 +36,7 @@ struct Peer {
     version: u64,
     /// The levels in its last heartbeat, and how many heartbeats have arrived.
     levels: Option<LevelReport>,
-    reports: u64,
+    level_report_count: u64,
 }
 
 /// What a heartbeat told us to do.
@@ -52,19 +52,22 @@ pub struct HeartbeatOutcome {
 #[derive(Debug)]
 pub struct ClusterView {
     node: NodeId,
-    peers: BTreeMap<NodeId, Peer>,
+    peers: BTreeMap<NodeId, PeerState>,
     leaders: HashMap<PartitionKey, Leadership>,
     /// What this node leads itself, to be announced; `own_version` counts its changes.
-    own: BTreeMap<PartitionKey, Leadership>,
+    led_locally: BTreeMap<PartitionKey, Leadership>,
     own_version: u64,
 }
 
 impl ClusterView {
     /// A view that knows nobody.
     pub fn new(node: NodeId, others: impl IntoIterator<Item = NodeId>) -> ClusterView {
-        let peers =
-            others.into_iter().filter(|peer| *peer != node).map(|peer| (peer, Peer::default())).collect();
-        ClusterView { node, peers, leaders: HashMap::new(), own: BTreeMap::new(), own_version: 0 }
+        let peers = others
+            .into_iter()
+            .filter(|peer| *peer != node)
+            .map(|peer| (peer, PeerState::default()))
+            .collect();
+        ClusterView { node, peers, leaders: HashMap::new(), led_locally: BTreeMap::new(), own_version: 0 }
     }
 
     /// A heartbeat from `peer` arrived.
@@ -96,7 +99,7 @@ impl ClusterView {
     pub(crate) fn on_level_report(&mut self, peer: NodeId, levels: LevelReport) {
         let entry = self.peers.entry(peer).or_default();
         entry.levels = Some(levels);
-        entry.reports += 1;
+        entry.level_report_count += 1;
     }
 
     /// The levels that `peer` reported last; `None` if it has sent no heartbeat since this node started.
@@ -105,8 +108,8 @@ impl ClusterView {
     }
 
     /// How many reports have arrived from `peer`.
-    pub(crate) fn level_reports(&self, peer: NodeId) -> u64 {
-        self.peers.get(&peer).map_or(0, |peer| peer.reports)
+    pub(crate) fn level_report_count(&self, peer: NodeId) -> u64 {
+        self.peers.get(&peer).map_or(0, |peer| peer.level_report_count)
     }
 
     /// The peer has said something, whatever it was: a busy one may have no time for its heartbeats.
@@ -126,18 +129,18 @@ impl ClusterView {
     }
 
     /// Peers that have been silent for longer than `timeout_ms` and were alive until now.
-    pub fn expire(&mut self, now_ms: u64, timeout_ms: u64) -> Vec<NodeId> {
-        let mut gone = Vec::new();
+    pub fn expire_peers(&mut self, now_ms: u64, timeout_ms: u64) -> Vec<NodeId> {
+        let mut expired = Vec::new();
         if is_injected(Mutant::UnresponsivePeerAlive) {
-            return gone;
+            return expired;
         }
         for (id, peer) in &mut self.peers {
             if peer.alive && now_ms.saturating_sub(peer.last_contact_ms) > timeout_ms {
                 peer.alive = false;
-                gone.push(*id);
+                expired.push(*id);
             }
         }
-        gone
+        expired
     }
 
     /// After a pause of this node itself nobody may be judged by the silence that was ours.
@@ -153,7 +156,7 @@ impl ClusterView {
     }
 
     /// Every live node, this one included, in order of id.
-    pub fn live(&self) -> Vec<NodeId> {
+    pub fn live_nodes(&self) -> Vec<NodeId> {
         let mut live: Vec<_> = self.peers.iter().filter(|(_, peer)| peer.alive).map(|(id, _)| *id).collect();
         live.push(self.node);
         live.sort_unstable();
@@ -162,7 +165,7 @@ impl ClusterView {
 
     /// Live nodes other than this one.
     pub fn live_peers(&self) -> Vec<NodeId> {
-        self.live().into_iter().filter(|node| *node != self.node).collect()
+        self.live_nodes().into_iter().filter(|node| *node != self.node).collect()
     }
 
     /// The newest known leadership of a partition.
@@ -188,9 +191,9 @@ impl ClusterView {
         if change.leader == Some(self.node) {
             let leadership =
                 Leadership { leader: change.leader, epoch: change.epoch, isr: change.isr.clone() };
-            self.own.insert(change.key, leadership);
+            self.led_locally.insert(change.key, leadership);
         } else {
-            self.own.remove(&change.key);
+            self.led_locally.remove(&change.key);
         }
         self.own_version += 1;
         self.own_version
@@ -221,7 +224,7 @@ impl ClusterView {
 
     /// Everything this node leads, for a peer that has missed some of it.
     pub fn own_leaderships(&self) -> (u64, Vec<LeaderChange>) {
-        let all = self.own.iter().map(|(key, leadership)| LeaderChange {
+        let all = self.led_locally.iter().map(|(key, leadership)| LeaderChange {
             key: *key,
             leader: leadership.leader,
             epoch: leadership.epoch,
@@ -236,9 +239,9 @@ impl ClusterView {
     }
 
     /// Forgets a deleted partition.
-    pub fn forget(&mut self, key: PartitionKey) {
+    pub fn remove_partition(&mut self, key: PartitionKey) {
         self.leaders.remove(&key);
-        self.own.remove(&key);
+        self.led_locally.remove(&key);
     }
 
     fn merge(&mut self, change: &LeaderChange) -> bool {
@@ -300,24 +303,24 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_peer_leads_nothing_until_it_is_heard_again() {
+    fn expired_peer_is_not_a_leader_until_its_next_heartbeat() {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
         let key = change(None, 0).key;
         view.on_heartbeat(NodeId(2), 1, 1, 100);
         view.on_announcement(NodeId(2), 1, 1, &[change(Some(2), 1)]);
-        assert_eq!(view.expire(400, 300), vec![]);
+        assert_eq!(view.expire_peers(400, 300), vec![]);
         view.record_contact(NodeId(2), 200);
-        assert_eq!(view.expire(500, 300), vec![], "whatever it said shows that it is there");
-        assert_eq!(view.expire(501, 300), vec![NodeId(2)]);
+        assert_eq!(view.expire_peers(500, 300), vec![], "whatever it said shows that it is there");
+        assert_eq!(view.expire_peers(501, 300), vec![NodeId(2)]);
         view.record_contact(NodeId(2), 501);
         assert_eq!(view.leader(key), None, "only a heartbeat says what it is now");
-        assert_eq!(view.live(), vec![NodeId(1)]);
+        assert_eq!(view.live_nodes(), vec![NodeId(1)]);
         assert!(view.on_heartbeat(NodeId(2), 1, 1, 600).came_up);
         assert_eq!(view.leader(key), Some((NodeId(2), LeaderEpoch(1))));
     }
 
     #[test]
-    fn a_restarted_peer_leads_nothing_until_it_says_so() {
+    fn restarted_peer_is_not_a_leader_until_it_announces_leadership() {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
         let key = change(None, 0).key;
         view.on_announcement(NodeId(2), 1, 1, &[change(Some(2), 1)]);
@@ -339,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missed_announcement_shows_in_the_next_heartbeat() {
+    fn next_heartbeat_reveals_missed_announcement() {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
         assert!(!view.on_heartbeat(NodeId(2), 1, 0, 0).stale);
         view.on_announcement(NodeId(2), 2, 2, &[change(Some(2), 1)]);

@@ -15,14 +15,14 @@ use tokio::sync::{mpsc, oneshot};
 pub(crate) struct QueuedRequest<K: Coordinator> {
     pub(crate) request: K::Request,
     /// Present in a request that adds to a transaction: what was said of it.
-    pub(crate) verified: Option<Verified>,
+    pub(crate) verified: Option<VerifiedTransaction>,
     /// Dropped without an answer if the coordinator ends first.
     pub(crate) reply: oneshot::Sender<K::Reply>,
 }
 
 /// A transaction whose coordinator has agreed that a partition is part of it.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Verified {
+pub(crate) struct VerifiedTransaction {
     pub(crate) producer: i64,
     pub(crate) epoch: i16,
     /// Given out before the coordinator was asked; `None` if the transaction was open in the partition already.
@@ -41,16 +41,16 @@ impl<K: Coordinator> Default for ActiveCoordinators<K> {
 }
 
 impl<K: Coordinator> ActiveCoordinators<K> {
-    pub(super) fn open(&self, key: PartitionKey, handle: mpsc::Sender<QueuedRequest<K>>) {
-        self.0.lock().insert(key, handle);
+    pub(super) fn register(&self, key: PartitionKey, sender: mpsc::Sender<QueuedRequest<K>>) {
+        self.0.lock().insert(key, sender);
     }
 
     /// Ends a coordinator from outside: it notices that nobody can ask it any more.
-    pub(super) fn close(&self, key: PartitionKey) {
+    pub(super) fn unregister(&self, key: PartitionKey) {
         self.0.lock().remove(&key);
     }
 
-    pub(super) fn find(&self, key: PartitionKey) -> Option<mpsc::Sender<QueuedRequest<K>>> {
+    pub(super) fn sender(&self, key: PartitionKey) -> Option<mpsc::Sender<QueuedRequest<K>>> {
         self.0.lock().get(&key).cloned()
     }
 
@@ -60,13 +60,13 @@ impl<K: Coordinator> ActiveCoordinators<K> {
         &self,
         key: PartitionKey,
         request: K::Request,
-        verified: Option<Verified>,
+        verified: Option<VerifiedTransaction>,
     ) -> Option<K::Reply> {
-        let handle = self.find(key)?;
+        let sender = self.sender(key)?;
         let (reply, reply_receiver) = oneshot::channel();
-        handle.try_send(QueuedRequest { request, verified, reply }).ok()?;
+        sender.try_send(QueuedRequest { request, verified, reply }).ok()?;
         // The coordinator ends when its last handle is dropped, so none is held while waiting.
-        drop(handle);
+        drop(sender);
         reply_receiver.await.ok()
     }
 }

@@ -7,18 +7,18 @@ use chronik_wire::api::Request;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use super::active::{NodeCoordinators, Verified};
-use super::kinds::Kind;
+use super::active::{NodeCoordinators, VerifiedTransaction};
+use super::kinds::CoordinatorKind;
 use super::topics::{self, InternalTopic, InternalTopics};
-use crate::admin::topics::Topics;
+use crate::admin::topics::TopicAdmin;
 use crate::cluster::node_membership::NodeMembership;
 use crate::cluster::shared_view::SharedView;
 use crate::config::BrokerConfig;
 use crate::counters::{BrokerCounters, count};
 use crate::internal_rpc::controller::ControllerClient;
-use crate::internal_rpc::peer_requests::{Origin, PeerRequests};
+use crate::internal_rpc::peer_requests::{PeerRequests, RequestOrigin};
 use crate::metadata::state::MetadataState;
-use crate::runtime::{Runtime, until};
+use crate::runtime::{Runtime, timeout_at};
 use crate::shard_context::ShardContext;
 
 /// Why this node cannot answer for a name.
@@ -34,7 +34,7 @@ pub(crate) enum NoCoordinator {
 
 impl NoCoordinator {
     /// What a client is told. All of them are tried again after another look for the coordinator.
-    pub(crate) fn code(self) -> ErrorCode {
+    pub(crate) fn error_code(self) -> ErrorCode {
         match self {
             NoCoordinator::Unavailable => ErrorCode::COORDINATOR_NOT_AVAILABLE,
             NoCoordinator::Loading => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
@@ -52,7 +52,7 @@ pub(crate) struct CoordinatorFinder {
     membership: Arc<NodeMembership>,
     active: Arc<NodeCoordinators>,
     runtime: Rc<dyn Runtime>,
-    internal: InternalTopics,
+    internal_topics: InternalTopics,
     peers: Rc<PeerRequests>,
 }
 
@@ -60,11 +60,11 @@ impl CoordinatorFinder {
     pub(crate) fn new(
         context: ShardContext,
         controller: Rc<ControllerClient>,
-        topics: Rc<Topics>,
+        topics: Rc<TopicAdmin>,
         peers: Rc<PeerRequests>,
     ) -> CoordinatorFinder {
         let ShardContext { node, runtime, .. } = context;
-        let internal = InternalTopics {
+        let internal_topics = InternalTopics {
             config: Arc::clone(&node.config),
             metadata: Arc::clone(&node.metadata),
             controller,
@@ -78,13 +78,13 @@ impl CoordinatorFinder {
             membership: Arc::clone(&node.membership),
             active: Arc::clone(&node.coordinators),
             runtime,
-            internal,
+            internal_topics,
             peers,
         }
     }
 
     /// The node that leads a coordinator partition, as this node knows it.
-    pub(crate) fn node_of(&self, key: PartitionKey) -> Option<NodeId> {
+    pub(crate) fn leader_of(&self, key: PartitionKey) -> Option<NodeId> {
         self.view.with(|view| view.leader(key)).map(|(leader, _)| leader)
     }
 
@@ -92,24 +92,24 @@ impl CoordinatorFinder {
     ///
     /// # Errors
     /// Who has it instead.
-    pub(crate) fn active_here<K: Kind>(&self, name: &str) -> Result<PartitionKey, NoCoordinator> {
+    pub(crate) fn find_local<K: CoordinatorKind>(&self, name: &str) -> Result<PartitionKey, NoCoordinator> {
         let key =
             topics::partition_of(&self.metadata.image(), K::TOPIC, name).ok_or(NoCoordinator::Unavailable)?;
-        if K::active(&self.active).find(key).is_some() {
+        if K::active(&self.active).sender(key).is_some() {
             return Ok(key);
         }
-        match self.node_of(key) {
+        match self.leader_of(key) {
             Some(node) if node == self.config.node => Err(NoCoordinator::Loading),
             Some(node) => Err(NoCoordinator::Elsewhere(node, key)),
             None => Err(NoCoordinator::Unavailable),
         }
     }
 
-    /// Like [`CoordinatorFinder::active_here`], but first waits for a coordinator that is starting.
+    /// Like [`CoordinatorFinder::find_local`], but first waits for a coordinator that is starting.
     ///
     /// # Errors
     /// The coordinator is on another node, or is not active by `deadline_ms`.
-    pub(crate) async fn await_active_here<K: Kind>(
+    pub(crate) async fn await_local<K: CoordinatorKind>(
         &self,
         name: &str,
         deadline_ms: u64,
@@ -117,14 +117,14 @@ impl CoordinatorFinder {
         if let Some(key) = topics::partition_of(&self.metadata.image(), K::TOPIC, name) {
             self.await_started::<K>(key, deadline_ms).await;
         }
-        self.active_here::<K>(name)
+        self.find_local::<K>(name)
     }
 
     /// Waits while the partition is in its first election, or this node leads it and is still loading the coordinator.
-    pub(crate) async fn await_started<K: Kind>(&self, key: PartitionKey, deadline_ms: u64) {
+    pub(crate) async fn await_started<K: CoordinatorKind>(&self, key: PartitionKey, deadline_ms: u64) {
         self.await_view(deadline_ms, || {
-            K::active(&self.active).find(key).is_some()
-                || (!self.is_in_first_election(key) && self.node_of(key) != Some(self.config.node))
+            K::active(&self.active).sender(key).is_some()
+                || (!self.is_in_first_election(key) && self.leader_of(key) != Some(self.config.node))
         })
         .await;
     }
@@ -133,7 +133,7 @@ impl CoordinatorFinder {
     /// topic. Later elections are not awaited: this node may be partitioned, and the client should try another one.
     async fn await_leader(&self, key: PartitionKey, deadline_ms: u64) -> Option<NodeId> {
         self.await_view(deadline_ms, || !self.is_in_first_election(key)).await;
-        self.node_of(key)
+        self.leader_of(key)
     }
 
     /// A node that restarts without contact to its peers knows no leaders either, but no election will reach it.
@@ -150,47 +150,53 @@ impl CoordinatorFinder {
             return;
         }
         let mut view_changes = self.view.subscribe();
-        while !condition() && until(&*self.runtime, deadline_ms, view_changes.changed()).await.is_some() {}
+        while !condition() && timeout_at(&*self.runtime, deadline_ms, view_changes.changed()).await.is_some()
+        {
+        }
     }
 
     /// Asks the coordinator of a partition, which is active here. `None` if it closed before it answered, could not
     /// prove that it still leads, or is overrun.
-    pub(crate) async fn call<K: Kind>(&self, key: PartitionKey, request: K::Request) -> Option<K::Reply> {
+    pub(crate) async fn call<K: CoordinatorKind>(
+        &self,
+        key: PartitionKey,
+        request: K::Request,
+    ) -> Option<K::Reply> {
         self.call_verified::<K>(key, request, None).await
     }
 
     /// The same with a request that adds to a transaction. `None` also if a marker has come since that was verified.
-    pub(crate) async fn call_verified<K: Kind>(
+    pub(crate) async fn call_verified<K: CoordinatorKind>(
         &self,
         key: PartitionKey,
         request: K::Request,
-        verified: Option<Verified>,
+        verified: Option<VerifiedTransaction>,
     ) -> Option<K::Reply> {
         K::active(&self.active).call(key, request, verified).await
     }
 
     /// The node that coordinates a transactional id. The producer may have learned of a new `__transaction_state`
     /// before this node did, so a missing topic is confirmed at the metadata read gate.
-    pub(crate) async fn of_transaction(&self, id: &str, deadline_ms: u64) -> Option<NodeId> {
+    pub(crate) async fn find_transaction_coordinator(&self, id: &str, deadline_ms: u64) -> Option<NodeId> {
         let partition = || topics::partition_of(&self.metadata.image(), InternalTopic::TransactionState, id);
         if partition().is_none() {
-            self.internal.controller.pass_metadata_gate(deadline_ms).await.ok()?;
+            self.internal_topics.controller.pass_metadata_gate(deadline_ms).await.ok()?;
         }
         self.await_leader(partition()?, deadline_ms).await
     }
 
     /// Carries a request to the coordinator it is for and returns the answer. `None` if that node does not answer
     /// before it is no longer the coordinator, or refuses to.
-    pub(crate) async fn carry<Q: Request>(
+    pub(crate) async fn forward<Q: Request>(
         &self,
         (node, key): (NodeId, PartitionKey),
         version: i16,
-        origin: Origin,
+        origin: RequestOrigin,
         request: &Q,
     ) -> Option<Q::Response> {
-        let sent = self.peers.send_for(origin, node, version, request)?;
-        let is_coordinator = || self.node_of(key) == Some(node);
-        let response = self.peers.response_while(sent, is_coordinator).await?;
+        let sent = self.peers.send_on_behalf_of(origin, node, version, request)?;
+        let is_coordinator = || self.leader_of(key) == Some(node);
+        let response = self.peers.await_response_while(sent, is_coordinator).await?;
         count(&self.counters.coordinator_forwards);
         Some(response)
     }
@@ -205,7 +211,7 @@ impl CoordinatorFinder {
         name: &str,
         deadline_ms: u64,
     ) -> Result<PartitionKey, ErrorCode> {
-        self.internal.partition_for(topic, name, deadline_ms).await
+        self.internal_topics.partition_for(topic, name, deadline_ms).await
     }
 
     /// The node that coordinates a name. Creates the internal topic if needed and waits for its first leader.

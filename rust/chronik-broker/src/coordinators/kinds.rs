@@ -20,20 +20,20 @@ use super::topics::InternalTopic;
 use crate::config::BrokerConfig;
 
 /// A coordinator that can be active at this broker.
-pub(crate) trait Kind:
+pub(crate) trait CoordinatorKind:
     Coordinator<State: 'static, Request: Send + 'static, Reply: Send + 'static> + Sized + 'static
 {
     /// The topic whose partitions are its logs.
     const TOPIC: InternalTopic;
 
     /// What one of its records changes, for a timeline.
-    const CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange>;
+    const TIMELINE_CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange>;
 
     /// Where its hard states are, on one shard.
     fn partitions(shard: &Coordinators) -> &CoordinatorPartitions<Self::State>;
 
     /// Those that are active on one node.
-    fn active(all: &NodeCoordinators) -> &ActiveCoordinators<Self>;
+    fn active(coordinators: &NodeCoordinators) -> &ActiveCoordinators<Self>;
 
     /// What it is made with now.
     fn config(config: &BrokerConfig, image: &Arc<MetaImage>) -> Self::Config;
@@ -43,21 +43,21 @@ pub(crate) trait Kind:
 
     /// How it is told that partitions have the marker of an order; `None` for a kind that orders none.
     fn markers_written(
-        order: &MarkerOrder,
+        marker_request: &MarkerOrder,
         partitions: Vec<(String, PartitionIndex)>,
     ) -> Option<Self::Request>;
 }
 
-impl Kind for Groups {
+impl CoordinatorKind for Groups {
     const TOPIC: InternalTopic = InternalTopic::ConsumerOffsets;
-    const CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> = CoordinatorChange::of_group;
+    const TIMELINE_CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> = CoordinatorChange::of_group;
 
     fn partitions(shard: &Coordinators) -> &CoordinatorPartitions<Self::State> {
         &shard.groups
     }
 
-    fn active(all: &NodeCoordinators) -> &ActiveCoordinators<Self> {
-        &all.groups
+    fn active(coordinators: &NodeCoordinators) -> &ActiveCoordinators<Self> {
+        &coordinators.groups
     }
 
     fn config(config: &BrokerConfig, image: &Arc<MetaImage>) -> GroupsConfig {
@@ -74,16 +74,17 @@ impl Kind for Groups {
     }
 }
 
-impl Kind for Transactions {
+impl CoordinatorKind for Transactions {
     const TOPIC: InternalTopic = InternalTopic::TransactionState;
-    const CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> = CoordinatorChange::of_transaction;
+    const TIMELINE_CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> =
+        CoordinatorChange::of_transaction;
 
     fn partitions(shard: &Coordinators) -> &CoordinatorPartitions<Self::State> {
         &shard.transactions
     }
 
-    fn active(all: &NodeCoordinators) -> &ActiveCoordinators<Self> {
-        &all.transactions
+    fn active(coordinators: &NodeCoordinators) -> &ActiveCoordinators<Self> {
+        &coordinators.transactions
     }
 
     fn config(config: &BrokerConfig, image: &Arc<MetaImage>) -> TransactionsConfig {
@@ -96,28 +97,28 @@ impl Kind for Transactions {
     }
 
     fn markers_written(
-        order: &MarkerOrder,
+        marker_request: &MarkerOrder,
         partitions: Vec<(String, PartitionIndex)>,
     ) -> Option<TransactionRequest> {
         Some(TransactionRequest::MarkersWritten {
-            transactional_id: order.transactional_id.to_string(),
-            producer_id: order.producer_id,
-            producer_epoch: order.producer_epoch,
+            transactional_id: marker_request.transactional_id.to_string(),
+            producer_id: marker_request.producer_id,
+            producer_epoch: marker_request.producer_epoch,
             partitions,
         })
     }
 }
 
-impl Kind for ShareCoordinator {
+impl CoordinatorKind for ShareCoordinator {
     const TOPIC: InternalTopic = InternalTopic::ShareGroupState;
-    const CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> = |_| None;
+    const TIMELINE_CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> = |_| None;
 
     fn partitions(shard: &Coordinators) -> &CoordinatorPartitions<Self::State> {
         &shard.share_states
     }
 
-    fn active(all: &NodeCoordinators) -> &ActiveCoordinators<Self> {
-        &all.share_states
+    fn active(coordinators: &NodeCoordinators) -> &ActiveCoordinators<Self> {
+        &coordinators.share_states
     }
 
     fn config(config: &BrokerConfig, image: &Arc<MetaImage>) -> ShareConfig {

@@ -54,7 +54,7 @@ impl LocalCoordinator {
     /// The coordinator of a partition, if it is active on `node`.
     pub fn active_on(node: &Arc<NodeState>, key: PartitionKey) -> Option<LocalCoordinator> {
         let active = &node.coordinators;
-        let is_active = active.groups.find(key).is_some() || active.transactions.find(key).is_some();
+        let is_active = active.groups.sender(key).is_some() || active.transactions.sender(key).is_some();
         is_active.then(|| LocalCoordinator { node: Arc::clone(node), key })
     }
 

@@ -16,68 +16,68 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::Coordinators;
 use super::active::QueuedRequest;
-use super::kinds::Kind;
+use super::kinds::CoordinatorKind;
 use crate::counters::count;
 use crate::limits;
 
 /// The version in which markers travel between nodes: it carries the transaction version.
-const VERSION: i16 = 2;
+const WRITE_TXN_MARKERS_VERSION: i16 = 2;
 
 type TopicPartition = (String, PartitionIndex);
 
 impl Coordinators {
     /// Carries an order out beside everything else.
-    pub(super) fn carry_out<K: Kind>(
+    pub(super) fn spawn_marker_writer<K: CoordinatorKind>(
         self: &Rc<Self>,
         key: PartitionKey,
         epoch: LeaderEpoch,
-        order: MarkerOrder,
+        marker_request: MarkerOrder,
     ) {
-        let Some(handle) = K::active(&self.active).find(key) else { return };
+        let Some(sender) = K::active(&self.active).sender(key) else { return };
         // Only a weak handle: the coordinator must be able to end.
-        let handle = handle.downgrade();
-        self.runtime.spawn(Box::pin(write_markers::<K>(Rc::clone(self), epoch, order, handle)));
+        let sender = sender.downgrade();
+        self.runtime.spawn(Box::pin(write_markers::<K>(Rc::clone(self), epoch, marker_request, sender)));
     }
 }
 
-async fn write_markers<K: Kind>(
+async fn write_markers<K: CoordinatorKind>(
     shard: Rc<Coordinators>,
     epoch: LeaderEpoch,
-    order: MarkerOrder,
-    handle: mpsc::WeakSender<QueuedRequest<K>>,
+    marker_request: MarkerOrder,
+    sender: mpsc::WeakSender<QueuedRequest<K>>,
 ) {
     let mut missing: Vec<TopicPartition> =
-        order.partitions.iter().map(|(topic, partition)| (topic.to_string(), *partition)).collect();
+        marker_request.partitions.iter().map(|(topic, partition)| (topic.to_string(), *partition)).collect();
     let mut view_changes = shard.view.subscribe();
     loop {
         view_changes.borrow_and_update();
-        let written = write_once(&shard, epoch, &order, &missing).await;
+        let written = try_write_markers(&shard, epoch, &marker_request, &missing).await;
         missing.retain(|topic_partition| !written.contains(topic_partition));
-        let Some(handle) = handle.upgrade() else { return };
+        let Some(sender) = sender.upgrade() else { return };
         if !written.is_empty()
-            && let Some(request) = K::markers_written(&order, written)
+            && let Some(request) = K::markers_written(&marker_request, written)
         {
             // The coordinator waits for nobody's answer, and nobody for its answer.
             let (reply, _) = oneshot::channel();
-            if handle.send(QueuedRequest { request, verified: None, reply }).await.is_err() {
+            if sender.send(QueuedRequest { request, verified: None, reply }).await.is_err() {
                 return;
             }
         }
-        drop(handle);
+        drop(sender);
         if missing.is_empty() {
             return;
         }
         count(&shard.counters.marker_retries);
-        let pause_ms = shard.runtime.now_ms() + limits::MARKER_RETRY_MS;
-        crate::runtime::until(&*shard.runtime, pause_ms, view_changes.changed()).await;
+        let retry_at_ms = shard.runtime.now_ms() + limits::MARKER_RETRY_MS;
+        crate::runtime::timeout_at(&*shard.runtime, retry_at_ms, view_changes.changed()).await;
     }
 }
 
 /// Asks every leader once. Returns the places that need no marker any more.
-async fn write_once(
+async fn try_write_markers(
     shard: &Coordinators,
     epoch: LeaderEpoch,
-    order: &MarkerOrder,
+    marker_request: &MarkerOrder,
     missing: &[TopicPartition],
 ) -> Vec<TopicPartition> {
     let mut done = Vec::new();
@@ -106,22 +106,24 @@ async fn write_once(
         done.extend(unknown.into_iter().filter(|(topic, _)| image.topic(topic).is_none()));
     }
     for (leader, partitions) in by_leader {
-        let request = markers_request(epoch, order, &partitions);
-        let until_ms = shard.runtime.now_ms() + limits::MARKER_CALL_MS;
-        let Some(response) = shard.peers.served_by(leader, VERSION, &request, until_ms).await else {
+        let request = build_write_txn_markers_request(epoch, marker_request, &partitions);
+        let deadline_ms = shard.runtime.now_ms() + limits::MARKER_CALL_MS;
+        let Some(response) =
+            shard.peers.call_node(leader, WRITE_TXN_MARKERS_VERSION, &request, deadline_ms).await
+        else {
             continue;
         };
         let results = response.markers.into_iter().flat_map(|marker| marker.topics);
         for topic in results {
             for partition in topic.partitions {
                 // Fenced: a newer producer or coordinator has decided what is in this partition.
-                let settled = matches!(
+                let is_done = matches!(
                     partition.error_code,
                     ErrorCode::NONE
                         | ErrorCode::INVALID_PRODUCER_EPOCH
                         | ErrorCode::TRANSACTION_COORDINATOR_FENCED
                 );
-                if settled {
+                if is_done {
                     done.push((topic.name.clone(), PartitionIndex(partition.partition_index)));
                 }
             }
@@ -130,9 +132,9 @@ async fn write_once(
     done
 }
 
-fn markers_request(
+fn build_write_txn_markers_request(
     epoch: LeaderEpoch,
-    order: &MarkerOrder,
+    marker_request: &MarkerOrder,
     partitions: &[TopicPartition],
 ) -> WriteTxnMarkersRequest {
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
@@ -141,9 +143,9 @@ fn markers_request(
     }
     WriteTxnMarkersRequest {
         markers: vec![WritableTxnMarker {
-            producer_id: order.producer_id,
-            producer_epoch: order.producer_epoch,
-            transaction_result: order.commit,
+            producer_id: marker_request.producer_id,
+            producer_epoch: marker_request.producer_epoch,
+            transaction_result: marker_request.commit,
             topics: topics
                 .into_iter()
                 .map(|(name, partition_indexes)| WritableTxnMarkerTopic {
@@ -152,7 +154,7 @@ fn markers_request(
                 })
                 .collect(),
             coordinator_epoch: epoch.0,
-            transaction_version: order.transaction_version,
+            transaction_version: marker_request.transaction_version,
         }],
     }
 }

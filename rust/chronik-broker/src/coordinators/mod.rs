@@ -40,10 +40,10 @@ use crate::shard_context::ShardContext;
 
 use partition::CoordinatorPartitions;
 
-pub(crate) use active::{NodeCoordinators, Verified};
+pub(crate) use active::{NodeCoordinators, VerifiedTransaction};
 pub(crate) use finder::{CoordinatorFinder, NoCoordinator};
 pub use local::{AbortingTransaction, LocalCoordinator};
-pub(crate) use topics::{InternalTopic, may_be_produced_to};
+pub(crate) use topics::{InternalTopic, accepts_client_produce};
 
 /// The coordinator partitions of one shard, and the coordinators that are active there.
 pub(crate) struct Coordinators {
@@ -87,11 +87,15 @@ impl Coordinators {
     }
 
     /// The state machine for a partition of an internal topic that is about to be opened; `None` for any other topic.
-    pub(crate) fn machine_for(&self, topic: &Topic, key: PartitionKey) -> Option<Box<dyn StateMachine>> {
+    pub(crate) fn create_state_machine(
+        &self,
+        topic: &Topic,
+        key: PartitionKey,
+    ) -> Option<Box<dyn StateMachine>> {
         Some(match InternalTopic::by_name(&topic.name)? {
-            InternalTopic::ConsumerOffsets => self.groups.machine_of(key),
-            InternalTopic::TransactionState => self.transactions.machine_of(key),
-            InternalTopic::ShareGroupState => self.share_states.machine_of(key),
+            InternalTopic::ConsumerOffsets => self.groups.create_state_machine(key),
+            InternalTopic::TransactionState => self.transactions.create_state_machine(key),
+            InternalTopic::ShareGroupState => self.share_states.create_state_machine(key),
         })
     }
 

@@ -26,7 +26,7 @@ pub(super) struct MarkerApplied {
 pub(crate) struct CoordinatorPartition<S> {
     state: RefCell<S>,
     /// Of the active coordinator, while there is one.
-    observer: RefCell<Option<mpsc::UnboundedSender<MarkerApplied>>>,
+    marker_sender: RefCell<Option<mpsc::UnboundedSender<MarkerApplied>>>,
     /// The epoch in which this node leads the partition.
     pub(super) leader_epoch: Cell<Option<LeaderEpoch>>,
     /// A coordinator is active, or about to be.
@@ -45,10 +45,10 @@ impl<S> Default for CoordinatorPartitions<S> {
 
 impl<S: CoordinatorState + 'static> CoordinatorPartitions<S> {
     /// The machine for a replica that is about to be opened, with an empty state.
-    pub(crate) fn machine_of(&self, key: PartitionKey) -> Box<dyn StateMachine> {
+    pub(crate) fn create_state_machine(&self, key: PartitionKey) -> Box<dyn StateMachine> {
         let partition = Rc::new(CoordinatorPartition::default());
         self.0.borrow_mut().insert(key, Rc::clone(&partition));
-        Box::new(PartitionMachine { key, partition })
+        Box::new(PartitionStateMachine { key, partition })
     }
 
     pub(super) fn get(&self, key: PartitionKey) -> Option<Rc<CoordinatorPartition<S>>> {
@@ -63,31 +63,31 @@ impl<S: CoordinatorState + 'static> CoordinatorPartitions<S> {
 
 impl<S: CoordinatorState> CoordinatorPartition<S> {
     /// A copy of the state as of now, and every marker that is applied from now on.
-    pub(super) fn follow(&self) -> (S, mpsc::UnboundedReceiver<MarkerApplied>) {
+    pub(super) fn subscribe(&self) -> (S, mpsc::UnboundedReceiver<MarkerApplied>) {
         // Bounded by what one turn applies: the coordinator takes all of it before it does anything else.
-        let (observer, markers) = mpsc::unbounded_channel();
-        self.observer.replace(Some(observer));
+        let (marker_sender, markers) = mpsc::unbounded_channel();
+        self.marker_sender.replace(Some(marker_sender));
         (self.state.borrow().clone(), markers)
     }
 
-    fn observe(&self, marker: MarkerApplied) {
-        let gone = match &*self.observer.borrow() {
-            Some(observer) => observer.send(marker).is_err(),
+    fn notify_marker(&self, marker: MarkerApplied) {
+        let is_closed = match &*self.marker_sender.borrow() {
+            Some(marker_sender) => marker_sender.send(marker).is_err(),
             None => false,
         };
-        if gone {
-            self.observer.replace(None);
+        if is_closed {
+            self.marker_sender.replace(None);
         }
     }
 }
 
 /// What the replica of a coordinator partition drives.
-struct PartitionMachine<S> {
+struct PartitionStateMachine<S> {
     key: PartitionKey,
     partition: Rc<CoordinatorPartition<S>>,
 }
 
-impl<S: CoordinatorState> PartitionMachine<S> {
+impl<S: CoordinatorState> PartitionStateMachine<S> {
     fn apply_batch(&self, batch: &Bytes) -> Result<(), String> {
         let view = BatchView::parse(batch.clone()).map_err(|error| error.to_string())?;
         let header = *view.header();
@@ -103,12 +103,12 @@ impl<S: CoordinatorState> PartitionMachine<S> {
                 if let (Some(transaction), Some(marker)) = (transaction, ControlMarker::from_key(&key)) {
                     let committed = marker == ControlMarker::Commit;
                     state.apply_marker(transaction, committed);
-                    self.partition.observe(MarkerApplied { transaction, committed });
+                    self.partition.notify_marker(MarkerApplied { transaction, committed });
                 }
                 continue;
             }
-            let of = CoordinatorRecord { key, value: record.value };
-            match state.apply(&of, record.offset, record.timestamp, transaction) {
+            let coordinator_record = CoordinatorRecord { key, value: record.value };
+            match state.apply(&coordinator_record, record.offset, record.timestamp, transaction) {
                 // The record was understood, and every release rejects it in the same way.
                 Err(error) if matches!(error.kind, DecodeErrorKind::Inconsistent(_)) => {
                     tracing::error!(key = ?self.key, offset = record.offset.0, %error,
@@ -121,7 +121,7 @@ impl<S: CoordinatorState> PartitionMachine<S> {
     }
 }
 
-impl<S: CoordinatorState> StateMachine for PartitionMachine<S> {
+impl<S: CoordinatorState> StateMachine for PartitionStateMachine<S> {
     fn apply(&mut self, batch: &Bytes, base_offset: Offset, _index: Index) -> Result<(), StateMachineError> {
         self.apply_batch(batch).map_err(|error| {
             StateMachineError(format!("cannot decode the coordinator batch at offset {base_offset}: {error}"))

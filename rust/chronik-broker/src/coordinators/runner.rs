@@ -24,12 +24,12 @@ use chronik_wire::types::{LeaderEpoch, PartitionKey};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::Coordinators;
-use super::active::{QueuedRequest, Verified};
-use super::kinds::Kind;
+use super::active::{QueuedRequest, VerifiedTransaction};
+use super::kinds::CoordinatorKind;
 use super::partition::{CoordinatorPartition, MarkerApplied};
 use crate::counters::count;
 use crate::limits;
-use crate::runtime::{clock_reaches, has_ended, random_u128};
+use crate::runtime::{random_u128, run_in_task, sleep_until_clock};
 
 /// The sequence number of a batch that has none.
 const NO_SEQUENCE: i32 = -1;
@@ -42,17 +42,17 @@ impl Coordinators {
         self.on_leadership_of::<ShareCoordinator>(change);
     }
 
-    fn on_leadership_of<K: Kind>(self: &Rc<Self>, change: &LeaderChange) {
+    fn on_leadership_of<K: CoordinatorKind>(self: &Rc<Self>, change: &LeaderChange) {
         let Some(partition) = K::partitions(self).get(change.key) else { return };
         let epoch = (change.leader == Some(self.config.node)).then_some(change.epoch);
         if partition.leader_epoch.get() == epoch {
             return;
         }
         // Also from one leader epoch to the next: another leader may have written in between.
-        K::active(&self.active).close(change.key);
+        K::active(&self.active).unregister(change.key);
         partition.leader_epoch.set(epoch);
         if epoch.is_some() && !partition.is_running.replace(true) {
-            self.runtime.spawn(Box::pin(keep_coordinator::<K>(Rc::clone(self), change.key, partition)));
+            self.runtime.spawn(Box::pin(supervise_coordinator::<K>(Rc::clone(self), change.key, partition)));
         }
     }
 
@@ -63,14 +63,14 @@ impl Coordinators {
 }
 
 /// Runs the coordinators of a partition. Should one break an invariant, another begins with what is in the log.
-async fn keep_coordinator<K: Kind>(
+async fn supervise_coordinator<K: CoordinatorKind>(
     shard: Rc<Coordinators>,
     key: PartitionKey,
     partition: Rc<CoordinatorPartition<K::State>>,
 ) {
     loop {
         let run = run_coordinator::<K>(Rc::clone(&shard), key, Rc::clone(&partition));
-        if has_ended(&*shard.runtime, run).await {
+        if run_in_task(&*shard.runtime, run).await {
             return;
         }
         tracing::error!(
@@ -78,13 +78,13 @@ async fn keep_coordinator<K: Kind>(
             partition = key.partition.0,
             "coordinator failed; restarting it"
         );
-        K::active(&shard.active).close(key);
+        K::active(&shard.active).unregister(key);
         shard.runtime.sleep_until(shard.runtime.now_ms() + limits::COORDINATOR_RETRY_MS).await;
     }
 }
 
 /// Runs the coordinator of a partition for as long as this node leads it, anew in each leader epoch.
-async fn run_coordinator<K: Kind>(
+async fn run_coordinator<K: CoordinatorKind>(
     shard: Rc<Coordinators>,
     key: PartitionKey,
     partition: Rc<CoordinatorPartition<K::State>>,
@@ -105,14 +105,14 @@ async fn run_coordinator<K: Kind>(
 }
 
 /// What the machine has said, and what that waits for.
-struct Pending<R> {
-    proof: Proof,
+struct PendingOutput<R> {
+    confirmation: Confirmation,
     replies: Vec<(RequestId, R)>,
-    orders: Vec<MarkerOrder>,
+    marker_requests: Vec<MarkerOrder>,
 }
 
 /// What shows that the machine's words count.
-enum Proof {
+enum Confirmation {
     /// Everything it has appended so far is committed.
     Append(AppendReceiver),
     /// This node leads.
@@ -122,22 +122,22 @@ enum Proof {
 type GateReceiver = oneshot::Receiver<Result<GatePass, GateError>>;
 
 /// How a proof came out.
-enum Outcome {
-    Proved,
+enum ConfirmationResult {
+    Confirmed,
     /// This node may lead still, but could not show it in time.
-    Unproved,
+    Unconfirmed,
     /// Records of the machine are not in the log.
-    NotAppended(AppendError),
+    AppendFailed(AppendError),
 }
 
 /// How a coordinator goes on.
 #[derive(Debug, PartialEq, Eq)]
-enum Next {
-    Serve,
-    Close,
+enum NextStep {
+    Continue,
+    Stop,
 }
 
-struct CoordinatorRunner<K: Kind> {
+struct CoordinatorRunner<K: CoordinatorKind> {
     shard: Rc<Coordinators>,
     key: PartitionKey,
     /// The epoch in which it leads.
@@ -150,12 +150,12 @@ struct CoordinatorRunner<K: Kind> {
     last_request_id: u64,
     /// No log line about the size of the state before this time.
     next_limit_notice_ms: u64,
-    pending: VecDeque<Pending<K::Reply>>,
+    pending: VecDeque<PendingOutput<K::Reply>>,
     /// A request that waits until the deadlines that passed before it are handled.
     deferred: Option<QueuedRequest<K>>,
 }
 
-impl<K: Kind> CoordinatorRunner<K> {
+impl<K: CoordinatorKind> CoordinatorRunner<K> {
     /// Passes the read gate and begins with what is applied then.
     async fn open(
         shard: &Rc<Coordinators>,
@@ -179,10 +179,10 @@ impl<K: Kind> CoordinatorRunner<K> {
         }
         let mut images = shard.metadata.subscribe();
         images.mark_unchanged();
-        let (state, markers) = partition.follow();
+        let (state, markers) = partition.subscribe();
         let state_machine = K::lead(state, K::config(&shard.config, &shard.metadata.image()), shard.inputs());
         let (handle, inbox) = mpsc::channel(limits::COORDINATOR_REQUESTS_QUEUED_MAX);
-        K::active(&shard.active).open(key, handle);
+        K::active(&shard.active).register(key, handle);
         // Wakes the requests that wait for this coordinator to start.
         shard.view.notify();
         Some(CoordinatorRunner {
@@ -202,25 +202,25 @@ impl<K: Kind> CoordinatorRunner<K> {
     }
 
     async fn serve(mut self) {
-        let mut next = self.carry_out(Output::default());
-        while next == Next::Serve {
+        let mut next = self.process_output(Output::default());
+        while next == NextStep::Continue {
             next = self.step().await;
         }
-        K::active(&self.shard.active).close(self.key);
+        K::active(&self.shard.active).unregister(self.key);
         // Nobody is told anything that may not be so: whoever waits asks the next coordinator.
         self.waiting.clear();
         self.deferred = None;
         self.inbox.close();
         // What was appended may still be committed. The next one must not begin with a state that lacks it.
         for pending in self.pending {
-            if let Proof::Append(outcome) = pending.proof {
+            if let Confirmation::Append(outcome) = pending.confirmation {
                 let _ = outcome.await;
             }
         }
     }
 
     /// Takes whatever comes next.
-    async fn step(&mut self) -> Next {
+    async fn step(&mut self) -> NextStep {
         let shard = Rc::clone(&self.shard);
         let deadline_ms = self.state_machine.next_deadline_ms();
         // Deadlines that have passed come before requests, in portions between which appends can complete.
@@ -231,66 +231,66 @@ impl<K: Kind> CoordinatorRunner<K> {
             marker = self.markers.recv() => match marker {
                 Some(MarkerApplied { transaction, committed }) => {
                     let output = self.state_machine.on_marker(transaction, committed, shard.inputs());
-                    self.carry_out(output)
+                    self.process_output(output)
                 }
-                None => Next::Close,
+                None => NextStep::Stop,
             },
-            outcome = next_outcome(&mut self.pending) => self.on_outcome(outcome),
+            outcome = next_confirmation(&mut self.pending) => self.on_confirmation(outcome),
             // Before requests: whoever asks may know the newest metadata.
             changed = self.images.changed() => match changed {
                 Ok(()) => {
                     self.state_machine.configure(K::config(&shard.config, &shard.metadata.image()));
-                    Next::Serve
+                    NextStep::Continue
                 }
-                Err(_) => Next::Close,
+                Err(_) => NextStep::Stop,
             },
             queued = next_request(&mut self.deferred, &mut self.inbox), if !is_due => match queued {
-                Some(queued) => self.take(queued),
-                None => Next::Close,
+                Some(queued) => self.handle_request(queued),
+                None => NextStep::Stop,
             },
-            () = clock_reaches(&*shard.runtime, deadline_ms), if may_expire => {
+            () = sleep_until_clock(&*shard.runtime, deadline_ms), if may_expire => {
                 let output = self.state_machine.on_time(shard.inputs());
-                self.carry_out(output)
+                self.process_output(output)
             }
         }
     }
 
-    fn take(&mut self, queued: QueuedRequest<K>) -> Next {
+    fn handle_request(&mut self, queued: QueuedRequest<K>) -> NextStep {
         // The clock is read once, because a test may advance it at any moment.
         let inputs = self.shard.inputs();
         // A deadline may have passed while this coordinator waited for the request. Without this check, a heartbeat
         // could renew a session that has already expired, and EndTxn could commit a transaction that has timed out.
         if self.state_machine.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= inputs.now_ms) {
             self.deferred = Some(queued);
-            return Next::Serve;
+            return NextStep::Continue;
         }
         let QueuedRequest { request, verified, reply } = queued;
-        if let Some(Verified { producer, epoch, guard }) = verified
+        if let Some(VerifiedTransaction { producer, epoch, guard }) = verified
             && !self.host().is_transaction_verified(self.key, producer, epoch, guard)
         {
             // What the machine would append now would open a transaction that has ended. Dropped: whoever asks again
             // has it verified again.
             count(&self.shard.counters.verifications_lapsed);
-            return Next::Serve;
+            return NextStep::Continue;
         }
         if self.waiting.len() >= limits::COORDINATOR_REQUESTS_WAITING_MAX {
             self.waiting.retain(|_, waiting| !waiting.is_closed());
         }
         if self.waiting.len() >= limits::COORDINATOR_REQUESTS_WAITING_MAX {
             // Dropped: the client is told to look for its coordinator again, which takes a while.
-            return Next::Serve;
+            return NextStep::Continue;
         }
         self.last_request_id += 1;
         let request_id = RequestId(self.last_request_id);
         assert!(self.waiting.insert(request_id, reply).is_none(), "{request_id:?} was given twice");
         let output = self.state_machine.handle(request_id, request, inputs);
         self.report_rejection();
-        self.carry_out(output)
+        self.process_output(output)
     }
 
     /// Counts and logs a request that was rejected because of the size of the state.
     fn report_rejection(&mut self) {
-        let Some(full) = self.state_machine.take_rejection() else { return };
+        let Some(rejection) = self.state_machine.take_rejection() else { return };
         count(&self.shard.counters.state_limit_rejections);
         let now_ms = self.shard.runtime.now_ms();
         if now_ms >= self.next_limit_notice_ms {
@@ -298,9 +298,9 @@ impl<K: Kind> CoordinatorRunner<K> {
             tracing::warn!(
                 topic = K::TOPIC.name(),
                 partition = self.key.partition.0,
-                bytes = full.bytes,
-                added = full.added,
-                limit = full.limit,
+                bytes = rejection.bytes,
+                added = rejection.added,
+                limit = rejection.limit,
                 "rejecting a request: the coordinator's state would exceed its size limit; delete unused groups \
                  and offsets, or shorten their retention"
             );
@@ -308,54 +308,59 @@ impl<K: Kind> CoordinatorRunner<K> {
     }
 
     /// Appends what the machine wants, and lets its replies wait for that.
-    fn carry_out(&mut self, output: Output<K::Reply>) -> Next {
-        let appends = !output.batches.is_empty();
+    fn process_output(&mut self, output: Output<K::Reply>) -> NextStep {
+        let has_appends = !output.batches.is_empty();
         for batch in output.batches {
             assert!(!batch.records.is_empty(), "a coordinator appends a batch without records");
-            let Ok(bytes) = encode(&batch, self.shard.runtime.wall_ms()) else {
+            let Ok(bytes) = encode_batch(&batch, self.shard.runtime.wall_ms()) else {
                 tracing::error!(
                     topic = K::TOPIC.name(),
                     partition = self.key.partition.0,
                     records = batch.records.len(),
                     "cannot encode coordinator records; restarting the coordinator"
                 );
-                return Next::Close;
+                return NextStep::Stop;
             };
             count(&self.shard.counters.coordinator_batches);
             let config = &self.shard.config;
             if let Some(timeline) = &config.timeline {
-                for change in batch.records.iter().filter_map(K::CHANGE) {
+                for change in batch.records.iter().filter_map(K::TIMELINE_CHANGE) {
                     timeline.note_coordinator(self.shard.runtime.now_us(), config.node, change);
                 }
             }
             // Without a deadline: an append whose fate is open would leave a machine that does not know its own log.
             let outcome = self.host().append(self.key, bytes, Acks::All, u64::MAX);
-            let proof = Proof::Append(outcome);
-            self.pending.push_back(Pending { proof, replies: Vec::new(), orders: Vec::new() });
+            let confirmation = Confirmation::Append(outcome);
+            self.pending.push_back(PendingOutput {
+                confirmation,
+                replies: Vec::new(),
+                marker_requests: Vec::new(),
+            });
         }
-        let (mut replies, mut orders) = (output.replies, self.state_machine.take_markers());
-        let early = if appends { Mutant::CoordinatorRespondsEarly } else { Mutant::CoordinatorUngated };
-        if is_injected(early) {
+        let (mut replies, mut marker_requests) = (output.replies, self.state_machine.take_markers());
+        let early_reply_mutant =
+            if has_appends { Mutant::CoordinatorRespondsEarly } else { Mutant::CoordinatorUngated };
+        if is_injected(early_reply_mutant) {
             self.send_replies(std::mem::take(&mut replies));
         }
         if is_injected(Mutant::MarkersBeforeDecision) {
-            self.order(std::mem::take(&mut orders));
+            self.request_markers(std::mem::take(&mut marker_requests));
         }
-        if replies.is_empty() && orders.is_empty() {
-            return Next::Serve;
+        if replies.is_empty() && marker_requests.is_empty() {
+            return NextStep::Continue;
         }
         match self.pending.back_mut() {
-            Some(newest) if matches!(newest.proof, Proof::Append(_)) => {
+            Some(newest) if matches!(newest.confirmation, Confirmation::Append(_)) => {
                 newest.replies.extend(replies);
-                newest.orders.extend(orders);
+                newest.marker_requests.extend(marker_requests);
             }
             _ => {
                 let deadline_ms = self.shard.runtime.now_ms() + self.shard.config.gate_cap_ms;
-                let proof = Proof::Gate(self.host().enter_gate(self.key, deadline_ms));
-                self.pending.push_back(Pending { proof, replies, orders });
+                let confirmation = Confirmation::Gate(self.host().enter_gate(self.key, deadline_ms));
+                self.pending.push_back(PendingOutput { confirmation, replies, marker_requests });
             }
         }
-        Next::Serve
+        NextStep::Continue
     }
 
     fn host(&self) -> RefMut<'_, Host> {
@@ -372,33 +377,34 @@ impl<K: Kind> CoordinatorRunner<K> {
         }
     }
 
-    fn order(&self, orders: Vec<MarkerOrder>) {
-        for order in orders {
-            self.shard.carry_out::<K>(self.key, self.epoch, order);
+    fn request_markers(&self, marker_requests: Vec<MarkerOrder>) {
+        for marker_request in marker_requests {
+            self.shard.spawn_marker_writer::<K>(self.key, self.epoch, marker_request);
         }
     }
 
-    fn on_outcome(&mut self, outcome: Outcome) -> Next {
-        let proved = self.pending.pop_front();
-        let Pending { replies, orders, .. } = proved.expect("an outcome is that of the oldest proof");
+    fn on_confirmation(&mut self, outcome: ConfirmationResult) -> NextStep {
+        let oldest = self.pending.pop_front();
+        let PendingOutput { replies, marker_requests, .. } =
+            oldest.expect("an outcome is that of the oldest proof");
         match outcome {
-            Outcome::Proved => {
-                self.order(orders);
+            ConfirmationResult::Confirmed => {
+                self.request_markers(marker_requests);
                 self.send_replies(replies);
-                Next::Serve
+                NextStep::Continue
             }
             // The next active coordinator orders its markers once more.
-            Outcome::Unproved if !orders.is_empty() => Next::Close,
-            Outcome::Unproved => {
+            ConfirmationResult::Unconfirmed if !marker_requests.is_empty() => NextStep::Stop,
+            ConfirmationResult::Unconfirmed => {
                 for (request_id, _) in replies {
                     self.waiting.remove(&request_id);
                 }
-                Next::Serve
+                NextStep::Continue
             }
-            Outcome::NotAppended(error) => {
+            ConfirmationResult::AppendFailed(error) => {
                 tracing::info!(node = self.shard.config.node.0, topic = K::TOPIC.name(),
                     partition = self.key.partition.0, %error, "append failed; coordinator resigned");
-                Next::Close
+                NextStep::Stop
             }
         }
     }
@@ -413,23 +419,23 @@ async fn next_request<T>(deferred: &mut Option<T>, inbox: &mut mpsc::Receiver<T>
 }
 
 /// How the oldest proof comes out; never without one.
-async fn next_outcome<R>(pending: &mut VecDeque<Pending<R>>) -> Outcome {
-    match pending.front_mut().map(|pending| &mut pending.proof) {
-        Some(Proof::Append(outcome)) => match outcome.await {
-            Ok(Ok(_)) => Outcome::Proved,
-            Ok(Err(error)) => Outcome::NotAppended(error),
+async fn next_confirmation<R>(pending: &mut VecDeque<PendingOutput<R>>) -> ConfirmationResult {
+    match pending.front_mut().map(|pending| &mut pending.confirmation) {
+        Some(Confirmation::Append(outcome)) => match outcome.await {
+            Ok(Ok(_)) => ConfirmationResult::Confirmed,
+            Ok(Err(error)) => ConfirmationResult::AppendFailed(error),
             // A replica that is gone answers nobody any more.
-            Err(_) => Outcome::NotAppended(AppendError::TimedOut),
+            Err(_) => ConfirmationResult::AppendFailed(AppendError::TimedOut),
         },
-        Some(Proof::Gate(gate)) => match gate.await {
-            Ok(Ok(_)) => Outcome::Proved,
-            Ok(Err(_)) | Err(_) => Outcome::Unproved,
+        Some(Confirmation::Gate(gate)) => match gate.await {
+            Ok(Ok(_)) => ConfirmationResult::Confirmed,
+            Ok(Err(_)) | Err(_) => ConfirmationResult::Unconfirmed,
         },
         None => std::future::pending().await,
     }
 }
 
-fn encode(batch: &CoordinatorBatch, wall_ms: i64) -> Result<bytes::BytesMut, BuildError> {
+fn encode_batch(batch: &CoordinatorBatch, wall_ms: i64) -> Result<bytes::BytesMut, BuildError> {
     let mut builder = BatchBuilder::new();
     if let Some(transaction) = batch.transaction {
         builder = builder.producer(transaction.producer, transaction.epoch, NO_SEQUENCE).transactional();

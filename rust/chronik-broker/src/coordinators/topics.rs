@@ -8,7 +8,7 @@ use chronik_metadata::{MetaImage, NewTopic};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 
-use crate::admin::topics::Topics;
+use crate::admin::topics::TopicAdmin;
 use crate::config::BrokerConfig;
 use crate::internal_rpc::controller::ControllerClient;
 use crate::metadata::state::MetadataState;
@@ -46,7 +46,7 @@ impl InternalTopic {
     }
 
     /// The broker keys for its partitions, its replicas and its segments.
-    const fn keys(self) -> [&'static str; 3] {
+    const fn config_keys(self) -> [&'static str; 3] {
         match self {
             InternalTopic::ConsumerOffsets => [
                 "offsets.topic.num.partitions",
@@ -68,7 +68,7 @@ impl InternalTopic {
 }
 
 /// Whether clients may append to a topic: what coordinators have written is nobody else's to add to.
-pub(crate) fn may_be_produced_to(topic: &str) -> bool {
+pub(crate) fn accepts_client_produce(topic: &str) -> bool {
     InternalTopic::by_name(topic).is_none()
 }
 
@@ -88,7 +88,7 @@ pub(super) fn partitions(image: &MetaImage, topic: InternalTopic) -> Vec<Partiti
 }
 
 /// The topic key for a size of segments: a topic of clients has none below a megabyte, the brokers' keys allow it.
-fn segment_key(bytes: Option<i64>) -> &'static str {
+fn segment_bytes_key(bytes: Option<i64>) -> &'static str {
     if bytes.is_some_and(|bytes| bytes < SEGMENT_BYTES_MIN) {
         "internal.segment.bytes"
     } else {
@@ -101,7 +101,7 @@ pub(super) struct InternalTopics {
     pub(super) config: Arc<BrokerConfig>,
     pub(super) metadata: Arc<MetadataState>,
     pub(super) controller: Rc<ControllerClient>,
-    pub(super) topics: Rc<Topics>,
+    pub(super) topics: Rc<TopicAdmin>,
 }
 
 impl InternalTopics {
@@ -123,15 +123,15 @@ impl InternalTopics {
             .await
             .map_err(|_| ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
         if partition_of(&self.metadata.image(), topic, name).is_none() {
-            self.create_internal(topic, deadline_ms).await;
+            self.create_topic(topic, deadline_ms).await;
         }
         partition_of(&self.metadata.image(), topic, name).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
     /// Several may ask at a time: one creates it and the others are told that it exists.
-    async fn create_internal(&self, topic: InternalTopic, deadline_ms: u64) {
-        let new = self.internal_topic(topic);
-        for (name, outcome) in self.topics.create(vec![new], false, deadline_ms).await {
+    async fn create_topic(&self, topic: InternalTopic, deadline_ms: u64) {
+        let new_topic = self.build_new_topic(topic);
+        for (name, outcome) in self.topics.create(vec![new_topic], false, deadline_ms).await {
             match outcome {
                 Ok(_) => {
                     tracing::info!(node = self.config.node.0, topic = %name, "created internal topic")
@@ -148,21 +148,21 @@ impl InternalTopics {
         }
     }
 
-    fn internal_topic(&self, topic: InternalTopic) -> NewTopic {
+    fn build_new_topic(&self, topic: InternalTopic) -> NewTopic {
         let image = self.metadata.image();
         let config = &self.config;
-        let number = |key: &str| {
+        let read_number = |key: &str| {
             let resolved = image.broker_config(key, config.node, &config.broker_config)?;
             resolved.value?.trim().parse::<i64>().ok()
         };
-        let [partitions, replicas, segment_bytes] = topic.keys().map(number);
+        let [partitions, replicas, segment_bytes] = topic.config_keys().map(read_number);
         let brokers = image.brokers.len().max(1) as i64;
         let configs = [
             ("cleanup.policy", Some("compact".to_owned())),
             ("compression.type", Some("producer".to_owned())),
             // A quorum has every record that counts; one member short of a larger number must not stop all groups.
             ("min.insync.replicas", Some("1".to_owned())),
-            (segment_key(segment_bytes), segment_bytes.map(|bytes| bytes.to_string())),
+            (segment_bytes_key(segment_bytes), segment_bytes.map(|bytes| bytes.to_string())),
         ];
         NewTopic {
             name: topic.name().to_owned(),

@@ -32,13 +32,13 @@ impl LogReader {
         R: Send + 'static,
         F: FnOnce(&mut Host) -> R + Clone + Send + 'static,
     {
-        for tries in 0..limits::COLD_READ_TRIES_MAX {
+        for attempt in 0..limits::COLD_READ_TRIES_MAX {
             let task = read.clone();
-            let (found, cold) = self.hosts.with(key, move |host| read_non_blocking(|| task(host))).await?;
-            let Some(bytes) = cold else { return Ok(found) };
+            let (result, miss) = self.hosts.with(key, move |host| read_non_blocking(|| task(host))).await?;
+            let Some(cold_range) = miss else { return Ok(result) };
             count(&self.counters.cold_reads);
-            let ahead_bytes = limits::COLD_READ_BYTES << tries;
-            self.runtime.run_blocking(Box::new(move || bytes.prefetch(ahead_bytes))).await;
+            let read_ahead_bytes = limits::COLD_READ_BYTES << attempt;
+            self.runtime.run_blocking(Box::new(move || cold_range.prefetch(read_ahead_bytes))).await;
         }
         // The memory is taken away as fast as it is filled: better slow than never.
         self.hosts.with(key, read).await

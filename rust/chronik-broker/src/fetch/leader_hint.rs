@@ -9,7 +9,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use crate::cluster::shared_view::SharedView;
 
 /// The live, confirmed leader of a partition, or the "unknown" pair.
-pub(crate) fn hint(view: &SharedView, key: PartitionKey) -> LeaderIdAndEpoch {
+pub(crate) fn current_leader_hint(view: &SharedView, key: PartitionKey) -> LeaderIdAndEpoch {
     match view.with(|view| view.leader(key)) {
         Some((leader, epoch)) => LeaderIdAndEpoch { leader_id: leader.0, leader_epoch: epoch.0 },
         None => LeaderIdAndEpoch::default(),
@@ -17,13 +17,13 @@ pub(crate) fn hint(view: &SharedView, key: PartitionKey) -> LeaderIdAndEpoch {
 }
 
 /// Addresses of the nodes that hints name, each once, for a client that came through `listener`.
-pub(crate) fn endpoints(
+pub(crate) fn leader_endpoints(
     image: &MetaImage,
     hints: &[LeaderIdAndEpoch],
     listener: Option<&str>,
 ) -> Vec<NodeEndpoint> {
-    let named: BTreeSet<NodeId> = hints.iter().map(|hint| NodeId(hint.leader_id)).collect();
-    named
+    let leader_ids: BTreeSet<NodeId> = hints.iter().map(|hint| NodeId(hint.leader_id)).collect();
+    leader_ids
         .into_iter()
         .filter_map(|id| image.brokers.get(&id))
         .map(|broker| {

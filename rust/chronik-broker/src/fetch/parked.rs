@@ -8,17 +8,17 @@ use chronik_wire::types::PartitionKey;
 use crate::hosts::Hosts;
 
 /// Keeps a waiter parked at partitions, also when the client goes away in the middle.
-pub(crate) struct Parked {
+pub(crate) struct ParkedWaiter {
     hosts: Hosts,
     keys: Vec<PartitionKey>,
     /// Wakes when one of the partitions moved.
     pub(crate) waiter: Arc<Waiter>,
 }
 
-impl Parked {
+impl ParkedWaiter {
     /// Parks a waiter at every one of `keys`.
-    pub(crate) async fn new(hosts: Hosts, keys: Vec<PartitionKey>) -> Parked {
-        let parked = Parked { hosts, keys, waiter: Waiter::new() };
+    pub(crate) async fn new(hosts: Hosts, keys: Vec<PartitionKey>) -> ParkedWaiter {
+        let parked = ParkedWaiter { hosts, keys, waiter: Waiter::new() };
         for key in &parked.keys {
             let (key, waiter) = (*key, Arc::clone(&parked.waiter));
             // A replica that is gone by now shows at the next look.
@@ -28,7 +28,7 @@ impl Parked {
     }
 }
 
-impl Drop for Parked {
+impl Drop for ParkedWaiter {
     fn drop(&mut self) {
         for key in &self.keys {
             let (key, waiter) = (*key, Arc::clone(&self.waiter));

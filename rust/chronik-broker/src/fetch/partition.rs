@@ -18,11 +18,11 @@ use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionKey};
 use tokio::sync::oneshot;
 
 use crate::errors;
-use crate::fetch::preferred_replica::preferred;
+use crate::fetch::preferred_replica::select_preferred_replica;
 
 /// A requested partition that was found in the metadata.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Target {
+pub(crate) struct FetchTarget {
     pub(crate) key: PartitionKey,
     /// The topic's setting, which decides whether a read needs the gate.
     pub(crate) consistency: ReadConsistency,
@@ -36,30 +36,30 @@ pub(crate) struct ReadOptions {
     /// `read_committed`: only up to the last stable offset.
     pub(crate) committed_only: bool,
     /// Whether followers serve at all.
-    pub(crate) followers_serve: bool,
+    pub(crate) fetch_from_followers: bool,
     /// The client's rack and the racks of the live nodes, when a better replica may be named.
-    pub(crate) racks: Option<Arc<Racks>>,
+    pub(crate) racks: Option<Arc<RackInfo>>,
 }
 
 /// All that a replica needs to know to serve one partition. Cheap to clone: it is sent to the replica's shard.
 #[derive(Debug, Clone)]
 pub(crate) struct FetchSpec {
-    target: Target,
+    target: FetchTarget,
     request: FetchPartition,
     options: ReadOptions,
     /// The index at which the read gate opened; zero if it has not been passed.
-    passed: Index,
+    gate_index: Index,
 }
 
 impl FetchSpec {
     /// The spec of a read that has not passed the gate.
-    pub(crate) fn new(target: Target, request: &FetchPartition, options: &ReadOptions) -> FetchSpec {
-        FetchSpec { target, request: request.clone(), options: options.clone(), passed: Index::ZERO }
+    pub(crate) fn new(target: FetchTarget, request: &FetchPartition, options: &ReadOptions) -> FetchSpec {
+        FetchSpec { target, request: request.clone(), options: options.clone(), gate_index: Index::ZERO }
     }
 
-    /// The same read after the gate has opened at index `passed`.
-    pub(crate) fn after_gate(self, passed: Index) -> FetchSpec {
-        FetchSpec { passed, ..self }
+    /// The same read after the gate has opened at index `gate_index`.
+    pub(crate) fn after_gate(self, gate_index: Index) -> FetchSpec {
+        FetchSpec { gate_index, ..self }
     }
 }
 
@@ -84,13 +84,13 @@ impl ReadLimit {
 
 /// Who is where, for KIP-392.
 #[derive(Debug)]
-pub(crate) struct Racks {
+pub(crate) struct RackInfo {
     /// The client's.
-    pub(crate) client: String,
+    pub(crate) client_rack: String,
     /// This node's.
-    pub(crate) own: Option<String>,
+    pub(crate) local_rack: Option<String>,
     /// Those of the live nodes.
-    pub(crate) live: BTreeMap<NodeId, String>,
+    pub(crate) live_node_racks: BTreeMap<NodeId, String>,
 }
 
 /// What admission decided.
@@ -99,14 +99,14 @@ pub(crate) enum Admission {
     /// The answer is known already: an error or a hint.
     Finished(Box<PartitionData>),
     /// No gate is needed for what this read will claim.
-    Open(Role),
+    Ungated(Role),
     /// The gate was entered.
     Gated(Role, oneshot::Receiver<Result<GatePass, GateError>>),
 }
 
 /// A partition's part of the answer.
 #[derive(Debug)]
-pub(crate) struct Served {
+pub(crate) struct PartitionReadResult {
     /// The part.
     pub(crate) data: PartitionData,
     /// Whether the answer must leave now instead of waiting for more.
@@ -118,14 +118,18 @@ pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, gate_deadline_ms: u64) ->
     let view = match host.view(spec.target.key) {
         Ok(view) => view,
         Err(error) => {
-            return Admission::Finished(Box::new(error_with_leader_hint(spec, errors::replica(&error), None)));
+            return Admission::Finished(Box::new(error_with_leader_hint(
+                spec,
+                errors::from_replica_error(&error),
+                None,
+            )));
         }
     };
     if let Some(code) = find_rejection(spec, &view, view.role) {
         return Admission::Finished(Box::new(error_with_leader_hint(spec, code, Some(&view))));
     }
-    if let Some(replica) = better_replica(spec, &view) {
-        return Admission::Finished(Box::new(redirected(spec.request.partition, replica)));
+    if let Some(replica) = find_preferred_replica(spec, &view) {
+        return Admission::Finished(Box::new(redirect_data(spec.request.partition, replica)));
     }
     if is_injected(Mutant::OutOfRangeWhenBehind) && spec.request.fetch_offset > view.high_watermark.0 {
         return Admission::Finished(Box::new(error_with_leader_hint(
@@ -134,56 +138,66 @@ pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, gate_deadline_ms: u64) ->
             Some(&view),
         )));
     }
-    let claims_the_end = spec.request.fetch_offset >= end(spec, &view).0;
-    let mut gated = match spec.target.consistency {
+    let is_at_end = spec.request.fetch_offset >= visible_end(spec, &view).0;
+    let mut needs_gate = match spec.target.consistency {
         ReadConsistency::Linearizable => true,
-        ReadConsistency::Tail => claims_the_end,
+        ReadConsistency::Tail => is_at_end,
         ReadConsistency::Local => false,
     };
     if is_injected(Mutant::CommittedReadsUngated) && spec.options.committed_only {
-        gated = false;
+        needs_gate = false;
     }
-    if gated {
+    if needs_gate {
         Admission::Gated(view.role, host.enter_gate(spec.target.key, gate_deadline_ms))
     } else {
-        Admission::Open(view.role)
+        Admission::Ungated(view.role)
     }
 }
 
 /// What to answer when the gate could not be passed: never anything that looks like "nothing new".
-pub(crate) fn gate_failed(
+pub(crate) fn serve_after_gate_failure(
     host: &mut Host,
     spec: &FetchSpec,
     error: &GateError,
     role: Role,
     limit: ReadLimit,
-) -> Served {
+) -> PartitionReadResult {
     if spec.target.consistency == ReadConsistency::Tail {
         // In this mode records below the applied end may be served whatever became of the gate.
-        let served = serve(host, spec, role, limit);
-        if !served.data.records.is_empty() {
-            return served;
+        let result = serve(host, spec, role, limit);
+        if !result.data.records.is_empty() {
+            return result;
         }
     }
     let view = host.view(spec.target.key).ok();
     if is_injected(Mutant::EmptyOnTimeout)
         && let Some(view) = &view
     {
-        return final_result(figures(spec, view));
+        return final_result(watermark_data(spec, view));
     }
-    let mut data =
-        error_with_leader_hint(spec, errors::fetch_gate(error.kind, spec.options.version), view.as_ref());
+    let mut data = error_with_leader_hint(
+        spec,
+        errors::from_fetch_gate_error(error.kind, spec.options.version),
+        view.as_ref(),
+    );
     if let Some(leader) = error.leader {
         data.current_leader.leader_id = leader.0;
     }
-    Served { data, is_final: true }
+    PartitionReadResult { data, is_final: true }
 }
 
 /// One snapshot, and an answer from it.
-pub(crate) fn serve(host: &mut Host, spec: &FetchSpec, role_at_admission: Role, limit: ReadLimit) -> Served {
+pub(crate) fn serve(
+    host: &mut Host,
+    spec: &FetchSpec,
+    role_at_admission: Role,
+    limit: ReadLimit,
+) -> PartitionReadResult {
     let view = match host.view(spec.target.key) {
         Ok(view) => view,
-        Err(error) => return final_result(error_with_leader_hint(spec, errors::replica(&error), None)),
+        Err(error) => {
+            return final_result(error_with_leader_hint(spec, errors::from_replica_error(&error), None));
+        }
     };
     if let Some(code) = find_rejection(spec, &view, role_at_admission) {
         return final_result(error_with_leader_hint(spec, code, Some(&view)));
@@ -191,8 +205,8 @@ pub(crate) fn serve(host: &mut Host, spec: &FetchSpec, role_at_admission: Role, 
     if spec.request.current_leader_epoch > view.leader_epoch.0 {
         return final_result(error_with_leader_hint(spec, ErrorCode::UNKNOWN_LEADER_EPOCH, Some(&view)));
     }
-    if let Some(diverging) = divergence(host, spec) {
-        let mut data = figures(spec, &view);
+    if let Some(diverging) = find_diverging_epoch(host, spec) {
+        let mut data = watermark_data(spec, &view);
         data.diverging_epoch = diverging;
         return final_result(data);
     }
@@ -200,20 +214,20 @@ pub(crate) fn serve(host: &mut Host, spec: &FetchSpec, role_at_admission: Role, 
     if from < view.log_start || from > view.high_watermark {
         return final_result(error_with_leader_hint(spec, ErrorCode::OFFSET_OUT_OF_RANGE, Some(&view)));
     }
-    let end = end(spec, &view);
+    let end = visible_end(spec, &view);
     assert!(end <= view.high_watermark, "what is decided ends at {end}, above {}", view.high_watermark);
-    let mut data = figures(spec, &view);
+    let mut data = watermark_data(spec, &view);
     if from < end {
         match host.read(spec.target.key, from, end, limit.max_bytes, limit.at_least_one) {
             Ok(batches) => {
                 assert_readable(&batches, from, end);
                 if spec.options.committed_only {
-                    match aborted_among(host, spec.target.key, from, &batches) {
+                    match aborted_transactions_in(host, spec.target.key, from, &batches) {
                         Ok(aborted) => data.aborted_transactions = Some(aborted),
                         Err(error) => {
                             return final_result(error_with_leader_hint(
                                 spec,
-                                errors::read(&error),
+                                errors::from_read_error(&error),
                                 Some(&view),
                             ));
                         }
@@ -222,11 +236,15 @@ pub(crate) fn serve(host: &mut Host, spec: &FetchSpec, role_at_admission: Role, 
                 data.records = batches.into_iter().collect::<Records>();
             }
             Err(error) => {
-                return final_result(error_with_leader_hint(spec, errors::read(&error), Some(&view)));
+                return final_result(error_with_leader_hint(
+                    spec,
+                    errors::from_read_error(&error),
+                    Some(&view),
+                ));
             }
         }
     }
-    Served { data, is_final: false }
+    PartitionReadResult { data, is_final: false }
 }
 
 /// An error answer. It carries no watermarks: clients take them for claims.
@@ -237,17 +255,17 @@ pub(crate) fn error_data(partition: i32, code: ErrorCode) -> PartitionData {
 /// An error response that also names the current leader, if the error sends the client there.
 fn error_with_leader_hint(spec: &FetchSpec, code: ErrorCode, view: Option<&ReadView>) -> PartitionData {
     let mut data = error_data(spec.request.partition, code);
-    let points_to_leader =
+    let needs_leader_hint =
         code == ErrorCode::NOT_LEADER_OR_FOLLOWER || code == ErrorCode::FENCED_LEADER_EPOCH;
-    let leader = view.filter(|_| points_to_leader).and_then(|view| Some((view.leader?, view.leader_epoch)));
+    let leader = view.filter(|_| needs_leader_hint).and_then(|view| Some((view.leader?, view.leader_epoch)));
     if let Some((leader, epoch)) = leader {
         data.current_leader = LeaderIdAndEpoch::new(leader, epoch);
     }
     data
 }
 
-fn final_result(data: PartitionData) -> Served {
-    Served { data, is_final: true }
+fn final_result(data: PartitionData) -> PartitionReadResult {
+    PartitionReadResult { data, is_final: true }
 }
 
 /// Asked at every look: what makes this replica the wrong one to ask.
@@ -255,7 +273,7 @@ fn find_rejection(spec: &FetchSpec, view: &ReadView, role_at_admission: Role) ->
     if view.stopped {
         return Some(ErrorCode::KAFKA_STORAGE_ERROR);
     }
-    if view.role == Role::Follower && !spec.options.followers_serve {
+    if view.role == Role::Follower && !spec.options.fetch_from_followers {
         return Some(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
     let client_epoch = spec.request.current_leader_epoch;
@@ -265,16 +283,18 @@ fn find_rejection(spec: &FetchSpec, view: &ReadView, role_at_admission: Role) ->
     if view.role != role_at_admission {
         return Some(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
-    errors::check_pass(spec.passed, view).err()
+    errors::check_gate_pass(spec.gate_index, view).err()
 }
 
-fn better_replica(spec: &FetchSpec, view: &ReadView) -> Option<NodeId> {
+fn find_preferred_replica(spec: &FetchSpec, view: &ReadView) -> Option<NodeId> {
     let racks = spec.options.racks.as_ref()?;
-    preferred(view, &racks.client, racks.own.as_deref(), |node| racks.live.get(&node).cloned())
+    select_preferred_replica(view, &racks.client_rack, racks.local_rack.as_deref(), |node| {
+        racks.live_node_racks.get(&node).cloned()
+    })
 }
 
 /// A hint claims nothing: no records, no watermarks.
-pub(crate) fn redirected(partition: i32, replica: NodeId) -> PartitionData {
+pub(crate) fn redirect_data(partition: i32, replica: NodeId) -> PartitionData {
     PartitionData {
         partition_index: partition,
         preferred_read_replica: replica.0,
@@ -282,11 +302,11 @@ pub(crate) fn redirected(partition: i32, replica: NodeId) -> PartitionData {
     }
 }
 
-fn end(spec: &FetchSpec, view: &ReadView) -> Offset {
+fn visible_end(spec: &FetchSpec, view: &ReadView) -> Offset {
     if spec.options.committed_only { view.last_stable_offset } else { view.high_watermark }
 }
 
-fn figures(spec: &FetchSpec, view: &ReadView) -> PartitionData {
+fn watermark_data(spec: &FetchSpec, view: &ReadView) -> PartitionData {
     PartitionData {
         partition_index: spec.request.partition,
         high_watermark: view.high_watermark.0,
@@ -298,7 +318,7 @@ fn figures(spec: &FetchSpec, view: &ReadView) -> PartitionData {
 }
 
 /// The aborted transactions that a reader of committed records must leave out of these batches.
-fn aborted_among(
+fn aborted_transactions_in(
     host: &Host,
     key: PartitionKey,
     from: Offset,
@@ -314,7 +334,7 @@ fn aborted_among(
 }
 
 /// Where the client's log and this one part (KIP-595), if the client's last epoch ended here before its position.
-fn divergence(host: &Host, spec: &FetchSpec) -> Option<EpochEndOffset> {
+fn find_diverging_epoch(host: &Host, spec: &FetchSpec) -> Option<EpochEndOffset> {
     let epoch = spec.request.last_fetched_epoch;
     if epoch == LeaderEpoch::NONE.0 {
         return None;

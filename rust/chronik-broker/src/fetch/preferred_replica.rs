@@ -8,13 +8,13 @@ use chronik_wire::types::NodeId;
 
 /// The follower to name to a consumer in `rack`, or `None` to serve it here. Never names this node: only followers are
 /// looked at. `rack_of` answers for live nodes only.
-pub(crate) fn preferred(
+pub(crate) fn select_preferred_replica(
     view: &ReadView,
     rack: &str,
-    own_rack: Option<&str>,
+    local_rack: Option<&str>,
     rack_of: impl Fn(NodeId) -> Option<String>,
 ) -> Option<NodeId> {
-    if view.role != Role::Leader || !view.confirmed || rack.is_empty() || own_rack == Some(rack) {
+    if view.role != Role::Leader || !view.confirmed || rack.is_empty() || local_rack == Some(rack) {
         return None;
     }
     view.followers

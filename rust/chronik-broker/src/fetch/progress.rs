@@ -22,18 +22,18 @@ use chronik_wire::messages::fetch::{FetchPartition, PartitionData};
 use chronik_wire::types::PartitionKey;
 use tokio::sync::oneshot;
 
-use crate::fetch::partition::{Admission, Served, Target, error_data};
+use crate::fetch::partition::{Admission, FetchTarget, PartitionReadResult, error_data};
 
 /// How far the fetch of one partition has come.
-pub(crate) enum State {
+pub(crate) enum FetchState {
     /// The partition has not been found in this node's metadata.
     Unresolved,
     /// The partition exists. Its replica has not seen the request yet.
-    Resolved(Target),
+    Resolved(FetchTarget),
     /// Waiting at the replica's read gate.
-    Gated { target: Target, role: Role, gate: oneshot::Receiver<Result<GatePass, GateError>> },
+    Gated { target: FetchTarget, role: Role, gate: oneshot::Receiver<Result<GatePass, GateError>> },
     /// The read gate did not open. The response has yet to be built.
-    GateFailed { target: Target, role: Role, error: GateError },
+    GateFailed { target: FetchTarget, role: Role, error: GateError },
     /// The log is to be read, for the first time or because it may have changed.
     Readable(ReadPermit),
     /// The log has been read. A long poll may read it again and replace the result.
@@ -45,16 +45,16 @@ pub(crate) enum State {
 /// Permission to read a partition: it has passed the read gate, or does not need to.
 #[derive(Clone, Copy)]
 pub(crate) struct ReadPermit {
-    pub(crate) target: Target,
+    pub(crate) target: FetchTarget,
     /// The replica's role at admission. The read fails if the role has changed since.
     pub(crate) role: Role,
     /// The index at which the read gate opened; zero if no gate was needed.
-    pub(crate) passed: Index,
+    pub(crate) gate_index: Index,
 }
 
 /// What the log line and the counters report about a partition. The response does not depend on it.
 #[derive(Default)]
-pub(crate) struct Diagnostics {
+pub(crate) struct FetchDiagnostics {
     /// `None` if the partition was never resolved.
     pub(crate) key: Option<PartitionKey>,
     /// The replica's role, once its gate has responded or its log has been read.
@@ -68,8 +68,8 @@ pub(crate) struct PartitionFetch {
     pub(crate) topic: TopicName,
     pub(crate) request: FetchPartition,
     pub(crate) result: PartitionData,
-    state: State,
-    diagnostics: Diagnostics,
+    state: FetchState,
+    diagnostics: FetchDiagnostics,
 }
 
 impl PartitionFetch {
@@ -78,35 +78,35 @@ impl PartitionFetch {
             topic,
             request,
             result: PartitionData::default(),
-            state: State::Unresolved,
-            diagnostics: Diagnostics::default(),
+            state: FetchState::Unresolved,
+            diagnostics: FetchDiagnostics::default(),
         }
     }
 
-    pub(crate) fn state(&self) -> &State {
+    pub(crate) fn state(&self) -> &FetchState {
         &self.state
     }
 
-    pub(crate) fn diagnostics(&self) -> &Diagnostics {
+    pub(crate) fn diagnostics(&self) -> &FetchDiagnostics {
         &self.diagnostics
     }
 
     pub(crate) fn is_unresolved(&self) -> bool {
-        matches!(self.state, State::Unresolved)
+        matches!(self.state, FetchState::Unresolved)
     }
 
     pub(crate) fn is_gated(&self) -> bool {
-        matches!(self.state, State::Gated { .. })
+        matches!(self.state, FetchState::Gated { .. })
     }
 
     pub(crate) fn is_done(&self) -> bool {
-        matches!(self.state, State::Done)
+        matches!(self.state, FetchState::Done)
     }
 
     /// The partition's key, if it is `Served` and a long poll can wait for it to change.
     pub(crate) fn long_poll_key(&self) -> Option<PartitionKey> {
         match self.state {
-            State::Served(permit) => Some(permit.target.key),
+            FetchState::Served(permit) => Some(permit.target.key),
             _ => None,
         }
     }
@@ -117,28 +117,28 @@ impl PartitionFetch {
     }
 
     /// `Unresolved` to `Resolved`.
-    pub(crate) fn on_resolved(&mut self, target: Target) {
+    pub(crate) fn on_resolved(&mut self, target: FetchTarget) {
         self.diagnostics.key = Some(target.key);
-        self.state = State::Resolved(target);
+        self.state = FetchState::Resolved(target);
     }
 
     /// `Resolved` to `Gated`, `Readable` or `Done`, as the replica decided.
-    pub(crate) fn on_admission(&mut self, target: Target, admission: Admission) {
+    pub(crate) fn on_admission(&mut self, target: FetchTarget, admission: Admission) {
         match admission {
             Admission::Finished(data) => self.finish(*data),
-            Admission::Open(role) => self.skip_gate(target, role),
-            Admission::Gated(role, gate) => self.state = State::Gated { target, role, gate },
+            Admission::Ungated(role) => self.skip_gate(target, role),
+            Admission::Gated(role, gate) => self.state = FetchState::Gated { target, role, gate },
         }
     }
 
     /// To `Readable`, without a pass from the read gate.
-    pub(crate) fn skip_gate(&mut self, target: Target, role: Role) {
-        self.state = State::Readable(ReadPermit { target, role, passed: Index::ZERO });
+    pub(crate) fn skip_gate(&mut self, target: FetchTarget, role: Role) {
+        self.state = FetchState::Readable(ReadPermit { target, role, gate_index: Index::ZERO });
     }
 
     /// `Gated` to `Readable` or `GateFailed`, if the gate has responded. Returns whether the state changed.
     pub(crate) fn poll_gate(&mut self, task: &mut Context<'_>) -> bool {
-        let State::Gated { target, role, ref mut gate } = self.state else { return false };
+        let FetchState::Gated { target, role, ref mut gate } = self.state else { return false };
         let Poll::Ready(reply) = Pin::new(gate).poll(task) else { return false };
         // The channel closes without a reply when the replica is removed.
         let removed = GateError { kind: GateErrorKind::Removed, leader: None };
@@ -146,31 +146,31 @@ impl PartitionFetch {
         self.state = match reply.unwrap_or(Err(removed)) {
             Ok(pass) => {
                 self.diagnostics.gate_waited = pass.waited;
-                State::Readable(ReadPermit { target, role, passed: pass.index })
+                FetchState::Readable(ReadPermit { target, role, gate_index: pass.index })
             }
-            Err(error) => State::GateFailed { target, role, error },
+            Err(error) => FetchState::GateFailed { target, role, error },
         };
         true
     }
 
     /// `Readable` to `Served` or `Done`.
-    pub(crate) fn on_read(&mut self, permit: ReadPermit, served: Served) {
+    pub(crate) fn on_read(&mut self, permit: ReadPermit, result: PartitionReadResult) {
         self.diagnostics.role = Some(permit.role);
-        self.result = served.data;
-        self.state = if served.is_final { State::Done } else { State::Served(permit) };
+        self.result = result.data;
+        self.state = if result.is_final { FetchState::Done } else { FetchState::Served(permit) };
     }
 
     /// `Served` to `Readable`; does nothing in other states. The gate is not passed a second time.
     pub(crate) fn mark_stale(&mut self) {
-        if let State::Served(permit) = self.state {
-            self.state = State::Readable(permit);
+        if let FetchState::Served(permit) = self.state {
+            self.state = FetchState::Readable(permit);
         }
     }
 
     /// Any state to `Done`.
     pub(crate) fn finish(&mut self, result: PartitionData) {
         self.result = result;
-        self.state = State::Done;
+        self.state = FetchState::Done;
     }
 
     /// Any state to `Done`, with an error in place of the result so far.

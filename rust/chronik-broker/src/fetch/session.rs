@@ -22,16 +22,16 @@ pub(crate) type RequestedPartition = (TopicName, FetchPartition);
 
 /// What one Fetch is to do.
 #[derive(Debug)]
-pub(crate) struct Plan {
+pub(crate) struct FetchPlan {
     /// The session that the answer belongs to.
-    pub(crate) session: PlanKind,
+    pub(crate) session: SessionKind,
     /// Every partition to evaluate, in order.
     pub(crate) partitions: Vec<RequestedPartition>,
 }
 
 /// How a Fetch relates to sessions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PlanKind {
+pub(crate) enum SessionKind {
     /// No session: the answer holds everything asked for.
     Sessionless,
     /// The first fetch of a session: the answer holds everything, and the session's id.
@@ -49,35 +49,41 @@ struct SentOffsets {
 }
 
 #[derive(Debug)]
-struct Cached {
+struct CachedPartition {
     request: FetchPartition,
     last_sent: Option<SentOffsets>,
 }
 
 #[derive(Debug)]
-struct Session {
+struct FetchSession {
     epoch: i32,
-    used_at: u64,
-    partitions: IndexMap<(TopicName, i32), Cached>,
+    last_used: u64,
+    partitions: IndexMap<(TopicName, i32), CachedPartition>,
 }
 
 /// The sessions of one shard.
 #[derive(Debug)]
-pub(crate) struct SessionCache {
-    sessions: HashMap<i32, Session>,
+pub(crate) struct FetchSessionCache {
+    sessions: HashMap<i32, FetchSession>,
     next_id: u64,
-    uses: u64,
+    use_counter: u64,
     /// How many there may be.
-    pub(crate) most: usize,
+    pub(crate) max_sessions: usize,
     /// Sessions that had to make room, for the counter.
     pub(crate) evicted: u64,
 }
 
-impl SessionCache {
+impl FetchSessionCache {
     /// An empty table. Ids start at a random place, so that a session of an earlier start is not mistaken for ours.
-    pub(crate) fn new(seed: u64) -> SessionCache {
-        let most = limits::FETCH_SESSIONS_MAX;
-        SessionCache { sessions: HashMap::new(), next_id: seed, uses: 0, most, evicted: 0 }
+    pub(crate) fn new(seed: u64) -> FetchSessionCache {
+        let max_sessions = limits::FETCH_SESSIONS_MAX;
+        FetchSessionCache {
+            sessions: HashMap::new(),
+            next_id: seed,
+            use_counter: 0,
+            max_sessions,
+            evicted: 0,
+        }
     }
 
     /// Reads the session part of a request. Errors are answers for the whole request: FETCH_SESSION_ID_NOT_FOUND or
@@ -87,40 +93,43 @@ impl SessionCache {
         request: &FetchRequest,
         version: i16,
         by_id: bool,
-    ) -> Result<Plan, ErrorCode> {
-        let named = requested_partitions(request, by_id);
+    ) -> Result<FetchPlan, ErrorCode> {
+        let requested = requested_partitions(request, by_id);
         if version < 7 || request.session_epoch == EPOCH_FULL || request.session_epoch == EPOCH_NEW {
             if request.session_id != NO_SESSION {
                 self.sessions.remove(&request.session_id);
             }
             let creates_session = version >= 7 && request.session_epoch == EPOCH_NEW;
-            let session =
-                if creates_session { PlanKind::New(self.create(&named)) } else { PlanKind::Sessionless };
-            return Ok(Plan { session, partitions: named });
+            let session = if creates_session {
+                SessionKind::New(self.create(&requested))
+            } else {
+                SessionKind::Sessionless
+            };
+            return Ok(FetchPlan { session, partitions: requested });
         }
-        self.uses += 1;
+        self.use_counter += 1;
         let session =
             self.sessions.get_mut(&request.session_id).ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
         if session.epoch != request.session_epoch {
             return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
         }
         session.epoch = next_epoch(session.epoch);
-        session.used_at = self.uses;
+        session.last_used = self.use_counter;
         for forgotten in &request.forgotten_topics_data {
             let topic = TopicName::new(by_id, &forgotten.topic, forgotten.topic_id);
             for partition in &forgotten.partitions {
                 session.partitions.shift_remove(&(topic.clone(), *partition));
             }
         }
-        for (topic, partition_request) in named {
+        for (topic, partition_request) in requested {
             let key = (topic, partition_request.partition);
             // Reading on from another place is no reason to be told the same figures again.
             let last_sent = session.partitions.get(&key).and_then(|cached| cached.last_sent);
-            session.partitions.insert(key, Cached { request: partition_request, last_sent });
+            session.partitions.insert(key, CachedPartition { request: partition_request, last_sent });
         }
         if session.partitions.is_empty() {
             self.sessions.remove(&request.session_id);
-            return Ok(Plan { session: PlanKind::Sessionless, partitions: Vec::new() });
+            return Ok(FetchPlan { session: SessionKind::Sessionless, partitions: Vec::new() });
         }
         if session.partitions.len() > limits::FETCH_PARTITIONS_MAX {
             self.sessions.remove(&request.session_id);
@@ -131,38 +140,38 @@ impl SessionCache {
             .iter()
             .map(|((topic, _), cached)| (topic.clone(), cached.request.clone()))
             .collect();
-        Ok(Plan { session: PlanKind::Incremental(request.session_id), partitions: partition_request })
+        Ok(FetchPlan { session: SessionKind::Incremental(request.session_id), partitions: partition_request })
     }
 
     /// Whether a result has to be in the answer; remembers what the client is told.
     pub(crate) fn record_result(
         &mut self,
-        kind: PlanKind,
+        kind: SessionKind,
         topic: &TopicName,
         result: &PartitionData,
     ) -> bool {
         let (id, incremental) = match kind {
-            PlanKind::Sessionless => return true,
-            PlanKind::New(id) => (id, false),
-            PlanKind::Incremental(id) => (id, true),
+            SessionKind::Sessionless => return true,
+            SessionKind::New(id) => (id, false),
+            SessionKind::Incremental(id) => (id, true),
         };
         let Some(session) = self.sessions.get_mut(&id) else { return true };
         let Some(cached) = session.partitions.get_mut(&(topic.clone(), result.partition_index)) else {
             return true;
         };
-        let figures = SentOffsets {
+        let offsets = SentOffsets {
             high_watermark: result.high_watermark,
             last_stable_offset: result.last_stable_offset,
             log_start: result.log_start_offset,
         };
-        let remarkable = result.error_code != ErrorCode::NONE
+        let is_always_sent = result.error_code != ErrorCode::NONE
             || !result.records.is_empty()
             || result.preferred_read_replica >= 0
             || result.diverging_epoch.end_offset >= 0;
-        let has_changed = remarkable || cached.last_sent != Some(figures);
+        let has_changed = is_always_sent || cached.last_sent != Some(offsets);
         // After an error or a hint the client must hear the next ordinary answer, whatever its figures.
         cached.last_sent = if result.error_code == ErrorCode::NONE && result.preferred_read_replica < 0 {
-            Some(figures)
+            Some(offsets)
         } else {
             None
         };
@@ -171,43 +180,43 @@ impl SessionCache {
 
     /// After an answer: who got records goes to the back of the queue. Also when the answer was not full: a batch that
     /// does not fit beside another partition's must come first one day.
-    pub(crate) fn rotate(&mut self, kind: PlanKind, served: &HashSet<(TopicName, i32)>) {
-        let (PlanKind::New(id) | PlanKind::Incremental(id)) = kind else { return };
+    pub(crate) fn rotate(&mut self, kind: SessionKind, served: &HashSet<(TopicName, i32)>) {
+        let (SessionKind::New(id) | SessionKind::Incremental(id)) = kind else { return };
         let Some(session) = self.sessions.get_mut(&id) else { return };
         if served.is_empty() || served.len() >= session.partitions.len() {
             return;
         }
         let all = std::mem::take(&mut session.partitions);
-        let (behind, ahead): (Vec<_>, Vec<_>) = all.into_iter().partition(|(key, _)| served.contains(key));
-        session.partitions = ahead.into_iter().chain(behind).collect();
+        let (back, front): (Vec<_>, Vec<_>) = all.into_iter().partition(|(key, _)| served.contains(key));
+        session.partitions = front.into_iter().chain(back).collect();
     }
 
-    fn create(&mut self, named: &[RequestedPartition]) -> i32 {
-        if named.is_empty() || named.len() > limits::FETCH_PARTITIONS_MAX || self.most == 0 {
+    fn create(&mut self, requested: &[RequestedPartition]) -> i32 {
+        if requested.is_empty() || requested.len() > limits::FETCH_PARTITIONS_MAX || self.max_sessions == 0 {
             return NO_SESSION;
         }
-        while self.sessions.len() >= self.most {
-            let oldest = self.sessions.iter().min_by_key(|(_, session)| session.used_at).map(|(id, _)| *id);
+        while self.sessions.len() >= self.max_sessions {
+            let oldest = self.sessions.iter().min_by_key(|(_, session)| session.last_used).map(|(id, _)| *id);
             let Some(oldest) = oldest else { break };
             self.sessions.remove(&oldest);
             self.evicted += 1;
         }
-        let id = self.fresh_id();
-        self.uses += 1;
-        let partitions = named
+        let id = self.allocate_id();
+        self.use_counter += 1;
+        let partitions = requested
             .iter()
             .map(|(topic, partition_request)| {
                 (
                     (topic.clone(), partition_request.partition),
-                    Cached { request: partition_request.clone(), last_sent: None },
+                    CachedPartition { request: partition_request.clone(), last_sent: None },
                 )
             })
             .collect();
-        self.sessions.insert(id, Session { epoch: 1, used_at: self.uses, partitions });
+        self.sessions.insert(id, FetchSession { epoch: 1, last_used: self.use_counter, partitions });
         id
     }
 
-    fn fresh_id(&mut self) -> i32 {
+    fn allocate_id(&mut self) -> i32 {
         loop {
             self.next_id =
                 self.next_id.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -263,18 +272,18 @@ mod tests {
         TopicName::Name("t".to_owned())
     }
 
-    fn open(cache: &mut SessionCache) -> i32 {
+    fn open_session(cache: &mut FetchSessionCache) -> i32 {
         match cache.begin(&request(0, 0, &[0, 1]), 12, false).expect("begins").session {
-            PlanKind::New(id) => id,
+            SessionKind::New(id) => id,
             other => panic!("{other:?}"),
         }
     }
 
     #[test]
-    fn an_unchanged_partition_is_left_out_and_a_moved_watermark_brings_it_back() {
-        let mut cache = SessionCache::new(7);
-        let id = open(&mut cache);
-        assert!(cache.record_result(PlanKind::New(id), &topic(), &result(0, 5)));
+    fn incremental_response_omits_partition_until_its_watermark_changes() {
+        let mut cache = FetchSessionCache::new(7);
+        let id = open_session(&mut cache);
+        assert!(cache.record_result(SessionKind::New(id), &topic(), &result(0, 5)));
         let plan = cache.begin(&request(id, 1, &[]), 12, false).expect("continues");
         assert_eq!(plan.partitions.len(), 2);
         assert!(!cache.record_result(plan.session, &topic(), &result(0, 5)));
@@ -282,10 +291,10 @@ mod tests {
     }
 
     #[test]
-    fn a_hint_is_always_told_and_so_is_what_follows_it() {
-        let mut cache = SessionCache::new(7);
-        let id = open(&mut cache);
-        let kind = PlanKind::Incremental(id);
+    fn redirect_and_the_result_after_it_are_never_omitted() {
+        let mut cache = FetchSessionCache::new(7);
+        let id = open_session(&mut cache);
+        let kind = SessionKind::Incremental(id);
         cache.record_result(kind, &topic(), &result(0, 5));
         let hint = PartitionData { preferred_read_replica: 2, ..result(0, -1) };
         assert!(cache.record_result(kind, &topic(), &hint));
@@ -295,9 +304,9 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_epoch_is_71_and_an_unknown_session_70() {
-        let mut cache = SessionCache::new(7);
-        let id = open(&mut cache);
+    fn wrong_session_epoch_and_unknown_session_id_are_rejected() {
+        let mut cache = FetchSessionCache::new(7);
+        let id = open_session(&mut cache);
         let wrong = cache.begin(&request(id, 2, &[]), 12, false);
         assert_eq!(wrong.expect_err("refused"), ErrorCode::INVALID_FETCH_SESSION_EPOCH);
         let unknown = cache.begin(&request(id.wrapping_add(1) & i32::MAX, 1, &[]), 12, false);
@@ -305,22 +314,22 @@ mod tests {
     }
 
     #[test]
-    fn forgotten_partitions_leave_and_a_full_fetch_closes_the_session() {
-        let mut cache = SessionCache::new(7);
-        let id = open(&mut cache);
+    fn forgotten_partitions_are_removed_and_full_fetch_closes_the_session() {
+        let mut cache = FetchSessionCache::new(7);
+        let id = open_session(&mut cache);
         let mut forget = request(id, 1, &[]);
         forget.forgotten_topics_data =
             vec![ForgottenTopic { topic: "t".to_owned(), partitions: vec![0], ..ForgottenTopic::default() }];
         assert_eq!(cache.begin(&forget, 12, false).expect("continues").partitions.len(), 1);
         let full = cache.begin(&request(id, -1, &[0]), 12, false).expect("served");
-        assert_eq!(full.session, PlanKind::Sessionless);
+        assert_eq!(full.session, SessionKind::Sessionless);
         assert!(cache.begin(&request(id, 2, &[]), 12, false).is_err());
     }
 
     #[test]
-    fn a_session_without_partitions_is_over() {
-        let mut cache = SessionCache::new(7);
-        let id = open(&mut cache);
+    fn session_is_closed_when_its_last_partition_is_forgotten() {
+        let mut cache = FetchSessionCache::new(7);
+        let id = open_session(&mut cache);
         let mut forget = request(id, 1, &[]);
         forget.forgotten_topics_data = vec![ForgottenTopic {
             topic: "t".to_owned(),
@@ -328,32 +337,35 @@ mod tests {
             ..ForgottenTopic::default()
         }];
         let plan = cache.begin(&forget, 12, false).expect("answered");
-        assert_eq!((plan.session, plan.partitions.len()), (PlanKind::Sessionless, 0));
+        assert_eq!((plan.session, plan.partitions.len()), (SessionKind::Sessionless, 0));
         assert!(cache.sessions.is_empty());
     }
 
     #[test]
-    fn fewer_sessions_are_kept_as_soon_as_fewer_are_allowed() {
-        let mut cache = SessionCache::new(7);
-        assert!((0..3).all(|_| open(&mut cache) > 0));
-        cache.most = 2;
-        open(&mut cache);
+    fn lowered_session_limit_applies_when_the_next_session_is_created() {
+        let mut cache = FetchSessionCache::new(7);
+        assert!((0..3).all(|_| open_session(&mut cache) > 0));
+        cache.max_sessions = 2;
+        open_session(&mut cache);
         assert_eq!((cache.sessions.len(), cache.evicted), (2, 2));
-        cache.most = 0;
-        assert_eq!(cache.begin(&request(0, 0, &[0]), 12, false).expect("served").session, PlanKind::New(0));
+        cache.max_sessions = 0;
+        assert_eq!(
+            cache.begin(&request(0, 0, &[0]), 12, false).expect("served").session,
+            SessionKind::New(0)
+        );
     }
 
     #[test]
-    fn the_session_unused_longest_makes_room_at_the_limit() {
-        let mut cache = SessionCache::new(7);
-        let first = open(&mut cache);
-        let second = open(&mut cache);
+    fn least_recently_used_session_is_evicted_at_the_limit() {
+        let mut cache = FetchSessionCache::new(7);
+        let first = open_session(&mut cache);
+        let second = open_session(&mut cache);
         cache.begin(&request(first, 1, &[]), 12, false).expect("used");
         for _ in 2..limits::FETCH_SESSIONS_MAX {
-            open(&mut cache);
+            open_session(&mut cache);
         }
         assert_eq!((cache.sessions.len(), cache.evicted), (limits::FETCH_SESSIONS_MAX, 0));
-        open(&mut cache);
+        open_session(&mut cache);
         assert_eq!((cache.sessions.len(), cache.evicted), (limits::FETCH_SESSIONS_MAX, 1));
         assert!(cache.sessions.contains_key(&first) && !cache.sessions.contains_key(&second));
     }

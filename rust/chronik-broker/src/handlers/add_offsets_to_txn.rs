@@ -17,13 +17,13 @@ pub(crate) async fn handle(
     request: AddOffsetsToTxnRequest,
 ) -> HandlerResult<AddOffsetsToTxnResponse> {
     let id = request.transactional_id.clone();
-    if let Some(response) = context.carry::<Transactions, _>(&id, &request).await {
+    if let Some(response) = context.forward_if_pinned::<Transactions, _>(&id, &request).await {
         return Ok(Some(response));
     }
     let deadline_ms = context.arrived_ms + limits::COORDINATOR_SEARCH_MS;
     let topic = InternalTopic::ConsumerOffsets;
-    let kept_in = context.broker.coordinators.partition_for(topic, &request.group_id, deadline_ms).await;
-    let offsets_partition = match kept_in {
+    let offsets_key = context.broker.coordinators.partition_for(topic, &request.group_id, deadline_ms).await;
+    let offsets_partition = match offsets_key {
         Ok(key) => key.partition,
         Err(error_code) => {
             return Ok(Some(AddOffsetsToTxnResponse { error_code, ..AddOffsetsToTxnResponse::default() }));

@@ -17,23 +17,23 @@ use chronik_wire::messages::add_partitions_to_txn::{
 use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
-use crate::metadata::lookup::Absent;
+use crate::metadata::lookup::PartitionLookupError;
 
-const SEVERAL_FROM: i16 = 4;
+const BATCHED_FROM: i16 = 4;
 
 pub(crate) async fn handle(
     context: Context,
     mut request: AddPartitionsToTxnRequest,
 ) -> HandlerResult<AddPartitionsToTxnResponse> {
-    if context.version >= SEVERAL_FROM {
+    if context.version >= BATCHED_FROM {
         let mut response = AddPartitionsToTxnResponse::default();
         for transaction in request.transactions {
-            response.results_by_transaction.push(add(&context, transaction).await?);
+            response.results_by_transaction.push(add_partitions(&context, transaction).await?);
         }
         return Ok(Some(response));
     }
     let id = request.v3_and_below_transactional_id.clone();
-    if let Some(response) = context.carry::<Transactions, _>(&id, &request).await {
+    if let Some(response) = context.forward_if_pinned::<Transactions, _>(&id, &request).await {
         return Ok(Some(response));
     }
     let transaction = AddPartitionsToTxnTransaction {
@@ -43,14 +43,14 @@ pub(crate) async fn handle(
         verify_only: false,
         topics: std::mem::take(&mut request.v3_and_below_topics),
     };
-    let result = add(&context, transaction).await?;
+    let result = add_partitions(&context, transaction).await?;
     Ok(Some(AddPartitionsToTxnResponse {
         results_by_topic_v3_and_below: result.topic_results,
         ..AddPartitionsToTxnResponse::default()
     }))
 }
 
-async fn add(
+async fn add_partitions(
     context: &Context,
     transaction: AddPartitionsToTxnTransaction,
 ) -> Result<AddPartitionsToTxnResult, CloseReason> {
@@ -66,7 +66,7 @@ async fn add(
     }
     let found = context.broker.lookup.find(context.gate_deadline_ms(), &requested, |_, _, _| ()).await;
     if found.iter().any(Result::is_err) {
-        return Ok(not_attempted(transaction, found));
+        return Ok(not_attempted_result(transaction, found));
     }
     let id = transaction.transactional_id.clone();
     let call = TransactionRequest::AddPartitions { transaction, version: context.version };
@@ -77,17 +77,17 @@ async fn add(
 }
 
 /// One partition does not exist, or nobody knows whether it does: none is added.
-fn not_attempted(
+fn not_attempted_result(
     transaction: AddPartitionsToTxnTransaction,
-    found: Vec<Result<(), Absent>>,
+    found: Vec<Result<(), PartitionLookupError>>,
 ) -> AddPartitionsToTxnResult {
     let mut found = found.into_iter();
     let topics = transaction.topics.into_iter().map(|topic| {
         let results = topic.partitions.iter().map(|partition| AddPartitionsToTxnPartitionResult {
             partition_index: *partition,
             partition_error_code: match found.next() {
-                Some(Err(Absent::Unknown(code))) => code,
-                Some(Err(Absent::Unconfirmed)) => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
+                Some(Err(PartitionLookupError::Unknown(code))) => code,
+                Some(Err(PartitionLookupError::Unconfirmed)) => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
                 Some(Ok(())) | None => ErrorCode::OPERATION_NOT_ATTEMPTED,
             },
         });

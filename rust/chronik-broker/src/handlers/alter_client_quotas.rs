@@ -20,7 +20,7 @@ use crate::errors;
 use crate::internal_rpc::controller::ControllerError;
 
 /// The kind of entity that is an address.
-const IP: &str = "ip";
+const IP_ENTITY_TYPE: &str = "ip";
 
 pub(crate) async fn handle(
     context: Context,
@@ -28,7 +28,8 @@ pub(crate) async fn handle(
 ) -> HandlerResult<AlterClientQuotasResponse> {
     let entities: Vec<Vec<EntityData>> = request.entries.iter().map(|entry| entry.entity.clone()).collect();
     let entry_count = entities.len();
-    let outcomes = alter(&context, request).await.unwrap_or_else(|error| vec![Err(error); entry_count]);
+    let outcomes =
+        alter_quotas(&context, request).await.unwrap_or_else(|error| vec![Err(error); entry_count]);
     let entries = entities.into_iter().zip(outcomes).map(|(entity, outcome)| {
         let error = outcome.err();
         EntryResult {
@@ -40,20 +41,20 @@ pub(crate) async fn handle(
     Ok(Some(AlterClientQuotasResponse { throttle_time_ms: 0, entries: entries.collect() }))
 }
 
-async fn alter(
+async fn alter_quotas(
     context: &Context,
     request: AlterClientQuotasRequest,
 ) -> Result<Vec<Result<(), ItemError>>, ItemError> {
-    let checked: Vec<Result<(), ItemError>> = request.entries.iter().map(check).collect();
+    let checked: Vec<Result<(), ItemError>> = request.entries.iter().map(validate_ip_entity).collect();
     let valid = request.entries.into_iter().zip(&checked).filter(|(_, checked)| checked.is_ok());
-    let entries: Vec<QuotaChange> = valid.map(|(entry, _)| change(entry)).collect();
+    let entries: Vec<QuotaChange> = valid.map(|(entry, _)| to_quota_change(entry)).collect();
     if entries.is_empty() {
         return Ok(checked);
     }
     let action = Action::AlterQuotas(AlterQuotas { entries });
     let (broker, deadline_ms) = (&context.broker, context.admin_deadline_ms());
     let reply = if request.validate_only {
-        broker.controller.check(action, deadline_ms).await
+        broker.controller.dry_run(action, deadline_ms).await
     } else {
         broker.controller.call(action, deadline_ms).await
     };
@@ -63,23 +64,23 @@ async fn alter(
     };
     if !request.validate_only && !broker.controller.await_topics(reply.at, &[], deadline_ms).await {
         let message = "The request timed out. The quotas were changed, but not every broker has applied the change yet.".to_owned();
-        let late = ItemError { code: ErrorCode::REQUEST_TIMED_OUT, message };
+        let timed_out = ItemError { code: ErrorCode::REQUEST_TIMED_OUT, message };
         outcomes
             .iter_mut()
             .filter(|outcome| outcome.is_ok())
-            .for_each(|outcome| *outcome = Err(late.clone()));
+            .for_each(|outcome| *outcome = Err(timed_out.clone()));
     }
     let mut outcomes = outcomes.into_iter();
     Ok(checked.into_iter().map(|checked| checked.and_then(|()| outcomes.next().unwrap_or(Ok(())))).collect())
 }
 
 /// Refuses an address that is none.
-fn check(entry: &EntryData) -> Result<(), ItemError> {
-    let is_wrong = |part: &EntityData| {
+fn validate_ip_entity(entry: &EntryData) -> Result<(), ItemError> {
+    let is_invalid = |part: &EntityData| {
         let name = part.entity_name.as_deref().filter(|name| !name.is_empty());
-        part.entity_type == IP && name.is_some_and(|name| name.parse::<IpAddr>().is_err())
+        part.entity_type == IP_ENTITY_TYPE && name.is_some_and(|name| name.parse::<IpAddr>().is_err())
     };
-    match entry.entity.iter().find(|part| is_wrong(part)) {
+    match entry.entity.iter().find(|part| is_invalid(part)) {
         Some(part) => {
             let message = format!(
                 "{} is not a valid IP or resolvable host. Specify an IP address; host names are not resolved.",
@@ -91,7 +92,7 @@ fn check(entry: &EntryData) -> Result<(), ItemError> {
     }
 }
 
-fn change(entry: EntryData) -> QuotaChange {
+fn to_quota_change(entry: EntryData) -> QuotaChange {
     let op = |op: OpData| (op.key, (!op.remove).then(|| QuotaValue::new(op.value)));
     QuotaChange {
         entity: entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect(),

@@ -39,7 +39,8 @@ pub(crate) async fn handle(
 }
 
 fn to_config_change(context: &Context, resource: &AlterConfigsResource) -> CheckedConfigChange {
-    let named = context.broker.configs.resource(resource.resource_type, &resource.resource_name)?;
+    let config_resource =
+        context.broker.configs.parse_resource(resource.resource_type, &resource.resource_name)?;
     let configs = resource.configs.iter().map(|config| (config.name.clone(), config.value.clone()));
-    context.broker.configs.validate_change(named, Change::Replace(configs.collect()))
+    context.broker.configs.validate_change(config_resource, Change::Replace(configs.collect()))
 }

@@ -27,8 +27,8 @@ pub(crate) async fn handle(
     let partitions = request.topics.iter().flat_map(to_reassignments).collect();
     let action =
         Action::AlterReassignments(AlterReassignments { partitions, allow_replication_factor_change: allow });
-    let called = context.broker.controller.call(action, deadline_ms).await;
-    let outcome = match called {
+    let call_result = context.broker.controller.call(action, deadline_ms).await;
+    let outcome = match call_result {
         Ok(reply) => match reply.body {
             ReplyBody::ReassignmentsAltered(outcomes) => {
                 // Whoever asks this node next sees what was begun.
@@ -45,7 +45,7 @@ pub(crate) async fn handle(
     };
     Ok(Some(match outcome {
         Ok(outcomes) => {
-            AlterPartitionReassignmentsResponse { responses: by_topic(&request, outcomes), ..response }
+            AlterPartitionReassignmentsResponse { responses: group_by_topic(&request, outcomes), ..response }
         }
         Err(error) => {
             let error = errors::to_item_error(&error);
@@ -66,7 +66,7 @@ fn to_reassignments(topic: &ReassignableTopic) -> impl Iterator<Item = AlterReas
     })
 }
 
-fn by_topic(
+fn group_by_topic(
     request: &AlterPartitionReassignmentsRequest,
     outcomes: Vec<Result<(), ItemError>>,
 ) -> Vec<ReassignableTopicResponse> {

@@ -19,9 +19,9 @@ pub(crate) async fn handle(
     context: Context,
     request: AlterReplicaLogDirsRequest,
 ) -> HandlerResult<AlterReplicaLogDirsResponse> {
-    let metadata = MetadataView::take(&context).await;
+    let metadata = MetadataView::for_request(&context).await;
     let config = &context.broker.node.config;
-    let own: NodeId = config.node;
+    let local_node: NodeId = config.node;
     let directory = config.log_dir();
     let mut results: Vec<AlterReplicaLogDirTopicResult> = Vec::new();
     for requested_dir in request.dirs {
@@ -29,13 +29,14 @@ pub(crate) async fn handle(
             let known = metadata.image.topic(&topic.name);
             let outcome = |index: &i32| {
                 let assignment = known.and_then(|known| known.partitions.get(usize::try_from(*index).ok()?));
-                let error_code = if !assignment.is_some_and(|held| held.replicas.contains(&own)) {
-                    ErrorCode::REPLICA_NOT_AVAILABLE
-                } else if requested_dir.path == directory {
-                    ErrorCode::NONE
-                } else {
-                    ErrorCode::LOG_DIR_NOT_FOUND
-                };
+                let error_code =
+                    if !assignment.is_some_and(|assigned| assigned.replicas.contains(&local_node)) {
+                        ErrorCode::REPLICA_NOT_AVAILABLE
+                    } else if requested_dir.path == directory {
+                        ErrorCode::NONE
+                    } else {
+                        ErrorCode::LOG_DIR_NOT_FOUND
+                    };
                 AlterReplicaLogDirPartitionResult { partition_index: *index, error_code }
             };
             let partitions = topic.partitions.iter().map(outcome).collect();

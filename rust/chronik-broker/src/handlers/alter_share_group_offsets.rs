@@ -22,7 +22,7 @@ use chronik_wire::types::{Offset, TopicId};
 use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
-use crate::share_groups::initialize::{call_share_coordinators, report_shares};
+use crate::share_groups::initialize::{call_share_coordinators, report_initialized_states};
 
 pub(crate) async fn handle(
     context: Context,
@@ -32,14 +32,16 @@ pub(crate) async fn handle(
     if count > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many partitions in AlterShareGroupOffsets request"));
     }
-    if let Some(response) = context.carry::<Groups, _>(&request.group_id, &request).await {
+    if let Some(response) = context.forward_if_pinned::<Groups, _>(&request.group_id, &request).await {
         return Ok(Some(response));
     }
     if request.group_id.is_empty() {
         return Ok(Some(error_response(ErrorCode::INVALID_GROUP_ID)));
     }
-    let (start_offsets, mut response) = sort_out(&context, &request.topics).await;
-    if let Err(error_code) = move_to(&context, &request.group_id, &start_offsets, &mut response).await {
+    let (start_offsets, mut response) = resolve_partitions(&context, &request.topics).await;
+    if let Err(error_code) =
+        reset_start_offsets(&context, &request.group_id, &start_offsets, &mut response).await
+    {
         return Ok(Some(error_response(error_code)));
     }
     Ok(Some(response))
@@ -54,7 +56,7 @@ fn error_response(error_code: ErrorCode) -> AlterShareGroupOffsetsResponse {
 type StartOffsets = BTreeMap<(TopicId, i32), (String, i64)>;
 
 /// What can be done, and the answer in which it has still to be filled in what became of that.
-async fn sort_out(
+async fn resolve_partitions(
     context: &Context,
     topics: &[AlterShareGroupOffsetsRequestTopic],
 ) -> (StartOffsets, AlterShareGroupOffsetsResponse) {
@@ -65,7 +67,7 @@ async fn sort_out(
             topic.partitions.iter().map(move |partition| (name.clone(), partition.partition_index))
         })
         .collect();
-    let mut found = context.topics_of(&names).await.into_iter();
+    let mut found = context.resolve_topics(&names).await.into_iter();
     let image = context.broker.node.image();
     let mut start_offsets = StartOffsets::new();
     let mut response = AlterShareGroupOffsetsResponse::default();
@@ -101,7 +103,7 @@ async fn sort_out(
     (start_offsets, response)
 }
 
-async fn move_to(
+async fn reset_start_offsets(
     context: &Context,
     group: &str,
     start_offsets: &StartOffsets,
@@ -127,7 +129,7 @@ async fn move_to(
         ShareCall::Initialize { state_epoch, start: Offset(start) }
     })
     .await;
-    report_shares(context, group, None, &topics, &replies).await;
+    report_initialized_states(context, group, None, &topics, &replies).await;
     for topic in &mut response.responses {
         for partition in topic.partitions.iter_mut().filter(|partition| partition.error_code.is_none()) {
             if let Some(Err(code)) = replies.get(&(topic.topic_id, partition.partition_index)) {

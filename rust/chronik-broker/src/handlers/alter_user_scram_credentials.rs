@@ -15,25 +15,25 @@ use chronik_wire::messages::alter_user_scram_credentials::{
 };
 
 use super::{Context, HandlerResult};
-use crate::admin::change_everywhere;
+use crate::admin::commit_and_propagate;
 use crate::errors;
 use crate::internal_rpc::controller::ControllerError;
 
 /// A user's credential for one mechanism, by Kafka's number, and what is to become of it.
-type Change = ((String, u8), Option<ScramCredential>);
+type CredentialChange = ((String, u8), Option<ScramCredential>);
 
 pub(crate) async fn handle(
     context: Context,
     request: AlterUserScramCredentialsRequest,
 ) -> HandlerResult<AlterUserScramCredentialsResponse> {
-    let (changes, mut errors) = read(request);
+    let (changes, mut errors) = validate_request(request);
     if !changes.is_empty() {
         let users: Vec<String> = changes.iter().map(|((user, _), _)| user.clone()).collect();
-        let outcomes = alter(&context, changes).await;
+        let outcomes = alter_credentials(&context, changes).await;
         let outcomes = outcomes.unwrap_or_else(|error| vec![Err(error); users.len()]);
         for (user, outcome) in users.into_iter().zip(outcomes) {
-            let known = errors.entry(user).or_default();
-            *known = known.take().or(outcome.err());
+            let user_error = errors.entry(user).or_default();
+            *user_error = user_error.take().or(outcome.err());
         }
     }
     let result = |(user, error): (String, Option<ItemError>)| AlterUserScramCredentialsResult {
@@ -46,14 +46,16 @@ pub(crate) async fn handle(
 }
 
 /// The changes that make sense, and an entry for each user that has one that does not.
-fn read(request: AlterUserScramCredentialsRequest) -> (Vec<Change>, BTreeMap<String, Option<ItemError>>) {
+fn validate_request(
+    request: AlterUserScramCredentialsRequest,
+) -> (Vec<CredentialChange>, BTreeMap<String, Option<ItemError>>) {
     let (mut changes, mut errors) = (Vec::new(), BTreeMap::new());
-    let removed = request.deletions.into_iter().map(|one| (one.name, one.mechanism, None));
-    let set = request.upsertions.into_iter().map(|one| (one.name.clone(), one.mechanism, Some(one)));
+    let removed = request.deletions.into_iter().map(|entry| (entry.name, entry.mechanism, None));
+    let set = request.upsertions.into_iter().map(|entry| (entry.name.clone(), entry.mechanism, Some(entry)));
     let mut seen = BTreeSet::new();
     for (user, mechanism, upsertion) in removed.chain(set) {
         let is_new = seen.insert(user.clone());
-        match checked(&user, mechanism, upsertion) {
+        match validate_change(&user, mechanism, upsertion) {
             Ok(change) if is_new => changes.push(change),
             Ok(_) => {
                 let message = "A user credential cannot be altered twice in the same request";
@@ -70,12 +72,16 @@ fn item_error(code: ErrorCode, message: &str) -> ItemError {
     ItemError { code, message: message.to_owned() }
 }
 
-fn checked(user: &str, number: i8, upsertion: Option<ScramCredentialUpsertion>) -> Result<Change, ItemError> {
+fn validate_change(
+    user: &str,
+    mechanism_code: i8,
+    upsertion: Option<ScramCredentialUpsertion>,
+) -> Result<CredentialChange, ItemError> {
     let unacceptable = |message| item_error(ErrorCode::UNACCEPTABLE_CREDENTIAL, message);
     if user.is_empty() {
         return Err(unacceptable("Username must not be empty"));
     }
-    let mechanism = Mechanism::from_scram_number(number);
+    let mechanism = Mechanism::from_scram_number(mechanism_code);
     let mechanism = mechanism
         .ok_or_else(|| item_error(ErrorCode::UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism"))?;
     let credential = match upsertion {
@@ -94,12 +100,15 @@ fn checked(user: &str, number: i8, upsertion: Option<ScramCredentialUpsertion>) 
             Some(credential_of_salted(mechanism, &new.salted_password, &new.salt, iterations))
         }
     };
-    Ok(((user.to_owned(), number.unsigned_abs()), credential))
+    Ok(((user.to_owned(), mechanism_code.unsigned_abs()), credential))
 }
 
-async fn alter(context: &Context, changes: Vec<Change>) -> Result<Vec<Result<(), ItemError>>, ItemError> {
+async fn alter_credentials(
+    context: &Context,
+    changes: Vec<CredentialChange>,
+) -> Result<Vec<Result<(), ItemError>>, ItemError> {
     let action = Action::AlterScramCredentials(AlterScramCredentials { changes });
-    match change_everywhere(context, action).await?.body {
+    match commit_and_propagate(context, action).await?.body {
         ReplyBody::ScramCredentialsAltered(outcomes) => Ok(outcomes),
         other => Err(errors::to_item_error(&ControllerError::from_reply(&other))),
     }

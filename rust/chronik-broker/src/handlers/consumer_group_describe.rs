@@ -18,15 +18,16 @@ pub(crate) async fn handle(
     request: ConsumerGroupDescribeRequest,
 ) -> HandlerResult<ConsumerGroupDescribeResponse> {
     let (permissions, with_operations) = (context.permissions.clone(), request.include_authorized_operations);
-    let alone =
+    let single_group_request =
         |group| ConsumerGroupDescribeRequest { group_ids: vec![group], include_authorized_operations: false };
     let call = |group_id| GroupCall::ConsumerDescribe { group_id };
-    let pick = |reply| match reply {
+    let extract = |reply| match reply {
         GroupReply::ConsumerDescribe(group) => Some(group),
         _ => None,
     };
     let results = |response: ConsumerGroupDescribeResponse| response.groups;
-    let mut groups = context.describe_groups(request.group_ids, alone, results, call, pick).await?;
+    let mut groups =
+        context.describe_groups(request.group_ids, single_group_request, results, call, extract).await?;
     for group in &mut groups {
         group.authorized_operations =
             group_operations(&permissions, with_operations, &group.group_id, group.error_code);

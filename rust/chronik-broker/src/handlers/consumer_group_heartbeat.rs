@@ -17,9 +17,9 @@ pub(crate) async fn handle(
     request: ConsumerGroupHeartbeatRequest,
 ) -> HandlerResult<ConsumerGroupHeartbeatResponse> {
     let group = request.group_id.clone();
-    let pick = |reply| match reply {
+    let extract = |reply| match reply {
         GroupReply::ConsumerHeartbeat(response) => Some(response),
         _ => None,
     };
-    context.handle_group_request(group, request, GroupCall::ConsumerHeartbeat, pick).await
+    context.handle_group_request(group, request, GroupCall::ConsumerHeartbeat, extract).await
 }

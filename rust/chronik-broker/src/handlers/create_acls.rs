@@ -13,8 +13,8 @@ use chronik_wire::messages::create_acls::{
 };
 
 use super::{Context, HandlerResult};
-use crate::admin::acls::{demand_authorizer, entry_number};
-use crate::admin::change_everywhere;
+use crate::admin::acls::{acl_code_from_wire, require_authorizer};
+use crate::admin::commit_and_propagate;
 use crate::errors;
 use crate::internal_rpc::controller::ControllerError;
 
@@ -23,7 +23,8 @@ pub(crate) async fn handle(
     request: CreateAclsRequest,
 ) -> HandlerResult<CreateAclsResponse> {
     let creation_count = request.creations.len();
-    let outcomes = create(&context, request).await.unwrap_or_else(|error| vec![Err(error); creation_count]);
+    let outcomes =
+        create_acls(&context, request).await.unwrap_or_else(|error| vec![Err(error); creation_count]);
     let result = |outcome: Result<(), ItemError>| {
         let error = outcome.err();
         AclCreationResult {
@@ -35,27 +36,27 @@ pub(crate) async fn handle(
     Ok(Some(CreateAclsResponse { throttle_time_ms: 0, results }))
 }
 
-async fn create(
+async fn create_acls(
     context: &Context,
     request: CreateAclsRequest,
 ) -> Result<Vec<Result<(), ItemError>>, ItemError> {
-    demand_authorizer(context)?;
-    let acls = request.creations.into_iter().map(entry).collect();
-    let reply = change_everywhere(context, Action::CreateAcls { acls }).await?;
+    require_authorizer(context)?;
+    let acls = request.creations.into_iter().map(to_acl).collect();
+    let reply = commit_and_propagate(context, Action::CreateAcls { acls }).await?;
     match reply.body {
         ReplyBody::AclsCreated(outcomes) => Ok(outcomes),
         other => Err(errors::to_item_error(&ControllerError::from_reply(&other))),
     }
 }
 
-fn entry(creation: AclCreation) -> Acl {
+fn to_acl(creation: AclCreation) -> Acl {
     Acl {
-        resource_type: entry_number(creation.resource_type),
-        pattern_type: entry_number(creation.resource_pattern_type),
+        resource_type: acl_code_from_wire(creation.resource_type),
+        pattern_type: acl_code_from_wire(creation.resource_pattern_type),
         resource_name: creation.resource_name,
         principal: creation.principal,
         host: creation.host,
-        operation: entry_number(creation.operation),
-        permission: entry_number(creation.permission_type),
+        operation: acl_code_from_wire(creation.operation),
+        permission: acl_code_from_wire(creation.permission_type),
     }
 }

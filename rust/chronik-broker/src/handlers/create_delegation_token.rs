@@ -10,7 +10,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{CreateDelegationTokenRequest, CreateDelegationTokenResponse};
 
 use super::{Context, HandlerResult};
-use crate::admin::delegation_tokens::{DelegationTokens, type_and_name};
+use crate::admin::delegation_tokens::{DelegationTokens, split_principal};
 
 pub(crate) async fn handle(
     context: Context,
@@ -21,31 +21,34 @@ pub(crate) async fn handle(
         Some(name) => format!("{}:{name}", request.owner_principal_type.as_deref().unwrap_or_default()),
         None => requester.to_owned(),
     };
-    let mut response =
-        create(&context, &owner, &request).await.unwrap_or_else(|error_code| CreateDelegationTokenResponse {
+    let mut response = create_token(&context, &owner, &request).await.unwrap_or_else(|error_code| {
+        CreateDelegationTokenResponse {
             error_code,
             issue_timestamp_ms: -1,
             expiry_timestamp_ms: -1,
             max_timestamp_ms: -1,
             ..Default::default()
-        });
-    (response.principal_type, response.principal_name) = type_and_name(&owner);
+        }
+    });
+    (response.principal_type, response.principal_name) = split_principal(&owner);
     (response.token_requester_principal_type, response.token_requester_principal_name) =
-        type_and_name(requester);
+        split_principal(requester);
     Ok(Some(response))
 }
 
-async fn create(
+async fn create_token(
     context: &Context,
     owner: &str,
     request: &CreateDelegationTokenRequest,
 ) -> Result<CreateDelegationTokenResponse, ErrorCode> {
-    let tokens = DelegationTokens::take(context).await?;
+    let tokens = DelegationTokens::for_request(context).await?;
     if owner != context.connection.auth.principal() {
-        context.permissions.resource(ResourceType::User, owner)?;
+        context.permissions.authorize_resource(ResourceType::User, owner)?;
     }
-    let renewers =
-        request.renewers.iter().map(|one| format!("{}:{}", one.principal_type, one.principal_name));
+    let renewers = request
+        .renewers
+        .iter()
+        .map(|renewer| format!("{}:{}", renewer.principal_type, renewer.principal_name));
     let renewers: Vec<String> = renewers.collect();
     if !owner.starts_with(USER) || !renewers.iter().all(|renewer| renewer.starts_with(USER)) {
         return Err(ErrorCode::INVALID_PRINCIPAL_TYPE);

@@ -18,7 +18,7 @@ use chronik_wire::messages::create_partitions::{
 use chronik_wire::types::NodeId;
 
 use super::{Context, HandlerResult};
-use crate::admin::throttling::Mutations;
+use crate::admin::throttling::MutationQuota;
 
 const QUOTA_ERRORS_FROM: i16 = 3;
 
@@ -28,17 +28,17 @@ pub(crate) async fn handle(
 ) -> HandlerResult<CreatePartitionsResponse> {
     let deadline_ms = context.deadline_ms(request.timeout_ms);
     let names: Vec<String> = request.topics.iter().map(|topic| topic.name.clone()).collect();
-    let mut mutations = Mutations::of(&context, QUOTA_ERRORS_FROM);
+    let mut mutations = MutationQuota::for_request(&context, QUOTA_ERRORS_FROM);
     let image = context.broker.node.image();
     let admitted: Vec<Result<(), ItemError>> = request
         .topics
         .iter()
         .map(|topic| {
-            let present = image.topic(&topic.name).map(|topic| topic.partitions.len());
+            let current_count = image.topic(&topic.name).map(|topic| topic.partitions.len());
             let requested_count = usize::try_from(topic.count).unwrap_or(0);
             // What will be refused costs nothing.
-            match present.and_then(|present| requested_count.checked_sub(present)) {
-                Some(added) => mutations.admit(added),
+            match current_count.and_then(|current_count| requested_count.checked_sub(current_count)) {
+                Some(added) => mutations.try_charge(added),
                 None => Ok(()),
             }
         })

@@ -19,7 +19,7 @@ use chronik_wire::types::{NodeId, PartitionIndex, TopicId};
 
 use super::{Context, HandlerResult};
 use crate::admin::configs::warn_of_ineffective_configs;
-use crate::admin::throttling::Mutations;
+use crate::admin::throttling::MutationQuota;
 use crate::admin::topics::check_new_topic;
 
 const CONFIGS_IN_RESPONSE_FROM: i16 = 5;
@@ -30,10 +30,10 @@ pub(crate) async fn handle(
     request: CreateTopicsRequest,
 ) -> HandlerResult<CreateTopicsResponse> {
     let deadline_ms = context.deadline_ms(request.timeout_ms);
-    let topics: Vec<NewTopic> = request.topics.into_iter().map(new_topic).collect();
-    let mut mutations = Mutations::of(&context, QUOTA_ERRORS_FROM);
+    let topics: Vec<NewTopic> = request.topics.into_iter().map(to_new_topic).collect();
+    let mut mutations = MutationQuota::for_request(&context, QUOTA_ERRORS_FROM);
     let admitted: Vec<Result<(), ItemError>> =
-        topics.iter().map(|topic| admit(&context, topic, &mut mutations)).collect();
+        topics.iter().map(|topic| admit_topic(&context, topic, &mut mutations)).collect();
     let throttle_time_ms = mutations.throttle_time_ms();
     let creatable = topics.iter().zip(&admitted).filter(|(_, admitted)| admitted.is_ok());
     let creatable = creatable.map(|(topic, _)| topic.clone()).collect();
@@ -44,9 +44,9 @@ pub(crate) async fn handle(
         match admitted.and_then(|()| next_outcome(&mut outcomes)) {
             Ok(created) => {
                 warn_of_ineffective_configs(&topic.name, topic.configs.iter().map(|(name, _)| name.as_str()));
-                succeeded(&context, &image, topic, &created)
+                success_result(&context, &image, topic, &created)
             }
-            Err(error) => failed(topic, error),
+            Err(error) => error_result(topic, error),
         }
     });
     // Whoever names a topic twice is refused both times, and told once.
@@ -56,7 +56,11 @@ pub(crate) async fn handle(
 }
 
 /// Whether a topic is tried at all: only brokers create theirs, its name must be its own, and a client has a quota.
-fn admit(context: &Context, topic: &NewTopic, mutations: &mut Mutations<'_>) -> Result<(), ItemError> {
+fn admit_topic(
+    context: &Context,
+    topic: &NewTopic,
+    mutations: &mut MutationQuota<'_>,
+) -> Result<(), ItemError> {
     let image = context.broker.node.image();
     if image.topic(&topic.name).is_some() {
         // It is refused, and costs nothing.
@@ -72,7 +76,7 @@ fn admit(context: &Context, topic: &NewTopic, mutations: &mut Mutations<'_>) -> 
             usize::try_from(settings.num_partitions).unwrap_or(1)
         }
     };
-    mutations.admit(partitions)
+    mutations.try_charge(partitions)
 }
 
 fn next_outcome(
@@ -84,7 +88,7 @@ fn next_outcome(
     })
 }
 
-fn new_topic(topic: CreatableTopic) -> NewTopic {
+fn to_new_topic(topic: CreatableTopic) -> NewTopic {
     let assignments = topic.assignments.into_iter().map(|assignment| {
         (PartitionIndex(assignment.partition_index), assignment.broker_ids.into_iter().map(NodeId).collect())
     });
@@ -98,7 +102,7 @@ fn new_topic(topic: CreatableTopic) -> NewTopic {
     }
 }
 
-fn failed(topic: &NewTopic, error: ItemError) -> CreatableTopicResult {
+fn error_result(topic: &NewTopic, error: ItemError) -> CreatableTopicResult {
     CreatableTopicResult {
         name: topic.name.clone(),
         error_code: error.code,
@@ -107,14 +111,17 @@ fn failed(topic: &NewTopic, error: ItemError) -> CreatableTopicResult {
     }
 }
 
-fn succeeded(
+fn success_result(
     context: &Context,
     image: &MetaImage,
     topic: &NewTopic,
     created: &CreatedTopic,
 ) -> CreatableTopicResult {
-    let configs =
-        if context.version >= CONFIGS_IN_RESPONSE_FROM { configs(context, image, topic) } else { Vec::new() };
+    let configs = if context.version >= CONFIGS_IN_RESPONSE_FROM {
+        describe_topic_configs(context, image, topic)
+    } else {
+        Vec::new()
+    };
     CreatableTopicResult {
         name: topic.name.clone(),
         topic_id: created.id,
@@ -129,11 +136,15 @@ fn succeeded(
 
 /// The configuration of the topic as asked for: it is what the topic has at its creation, and what it would have when
 /// the request was only checked.
-fn configs(context: &Context, image: &MetaImage, topic: &NewTopic) -> Vec<CreatableTopicConfigs> {
-    let given: BTreeMap<String, String> =
+fn describe_topic_configs(
+    context: &Context,
+    image: &MetaImage,
+    topic: &NewTopic,
+) -> Vec<CreatableTopicConfigs> {
+    let overrides: BTreeMap<String, String> =
         topic.configs.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect();
     let requested_topic =
-        Topic { name: topic.name.as_str().into(), id: topic.id, partitions: Vec::new(), configs: given };
+        Topic { name: topic.name.as_str().into(), id: topic.id, partitions: Vec::new(), configs: overrides };
     let config = &context.broker.node.config;
     let resolved = config_catalogue::topic_keys().iter().filter_map(|key| {
         Some((key, image.topic_config(&requested_topic, key.name, config.node, &config.broker_config)?))

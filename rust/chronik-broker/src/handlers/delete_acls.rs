@@ -13,8 +13,8 @@ use chronik_wire::messages::delete_acls::{
 };
 
 use super::{Context, HandlerResult};
-use crate::admin::acls::{StatedFilter, demand_authorizer, shown_numbers};
-use crate::admin::change_everywhere;
+use crate::admin::acls::{RawAclFilter, acl_codes_to_wire, require_authorizer};
+use crate::admin::commit_and_propagate;
 use crate::errors;
 use crate::internal_rpc::controller::ControllerError;
 
@@ -22,10 +22,10 @@ pub(crate) async fn handle(
     context: Context,
     request: DeleteAclsRequest,
 ) -> HandlerResult<DeleteAclsResponse> {
-    let filters: Vec<Result<AclFilter, ItemError>> = request.filters.into_iter().map(read).collect();
+    let filters: Vec<Result<AclFilter, ItemError>> = request.filters.into_iter().map(parse_filter).collect();
     let valid: Vec<AclFilter> = filters.iter().flatten().cloned().collect();
     let valid_count = valid.len();
-    let removed = delete(&context, valid).await;
+    let removed = delete_acls(&context, valid).await;
     let mut removed: Vec<Result<Vec<Acl>, ItemError>> = match removed {
         Ok(removed) => removed.into_iter().map(Ok).collect(),
         Err(error) => vec![Err(error); valid_count],
@@ -34,12 +34,12 @@ pub(crate) async fn handle(
     let outcome = |filter: Result<AclFilter, ItemError>| {
         filter.and_then(|_| removed.pop().unwrap_or_else(|| Ok(Vec::new())))
     };
-    let filter_results = filters.into_iter().map(outcome).map(result).collect();
+    let filter_results = filters.into_iter().map(outcome).map(to_filter_result).collect();
     Ok(Some(DeleteAclsResponse { throttle_time_ms: 0, filter_results }))
 }
 
-fn read(filter: DeleteAclsFilter) -> Result<AclFilter, ItemError> {
-    StatedFilter {
+fn parse_filter(filter: DeleteAclsFilter) -> Result<AclFilter, ItemError> {
+    RawAclFilter {
         resource_type: filter.resource_type_filter,
         pattern_type: filter.pattern_type_filter,
         resource_name: filter.resource_name_filter,
@@ -48,25 +48,25 @@ fn read(filter: DeleteAclsFilter) -> Result<AclFilter, ItemError> {
         operation: filter.operation,
         permission: filter.permission_type,
     }
-    .read()
+    .validate()
 }
 
-async fn delete(context: &Context, filters: Vec<AclFilter>) -> Result<Vec<Vec<Acl>>, ItemError> {
-    demand_authorizer(context)?;
+async fn delete_acls(context: &Context, filters: Vec<AclFilter>) -> Result<Vec<Vec<Acl>>, ItemError> {
+    require_authorizer(context)?;
     if filters.is_empty() {
         return Ok(Vec::new());
     }
-    let reply = change_everywhere(context, Action::DeleteAcls { filters }).await?;
+    let reply = commit_and_propagate(context, Action::DeleteAcls { filters }).await?;
     match reply.body {
         ReplyBody::AclsDeleted(removed) => Ok(removed),
         other => Err(errors::to_item_error(&ControllerError::from_reply(&other))),
     }
 }
 
-fn result(outcome: Result<Vec<Acl>, ItemError>) -> DeleteAclsFilterResult {
+fn to_filter_result(outcome: Result<Vec<Acl>, ItemError>) -> DeleteAclsFilterResult {
     match outcome {
         Ok(removed) => DeleteAclsFilterResult {
-            matching_acls: removed.into_iter().map(matching).collect(),
+            matching_acls: removed.into_iter().map(to_matching_acl).collect(),
             ..DeleteAclsFilterResult::default()
         },
         Err(error) => DeleteAclsFilterResult {
@@ -77,8 +77,8 @@ fn result(outcome: Result<Vec<Acl>, ItemError>) -> DeleteAclsFilterResult {
     }
 }
 
-fn matching(acl: Acl) -> DeleteAclsMatchingAcl {
-    let [resource_type, pattern_type, operation, permission_type] = shown_numbers(&acl);
+fn to_matching_acl(acl: Acl) -> DeleteAclsMatchingAcl {
+    let [resource_type, pattern_type, operation, permission_type] = acl_codes_to_wire(&acl);
     DeleteAclsMatchingAcl {
         error_code: ErrorCode::NONE,
         error_message: None,

@@ -14,7 +14,7 @@ use chronik_wire::messages::delete_groups::{
 };
 
 use super::{Context, HandlerResult};
-use crate::share_groups::initialize::forget_shares;
+use crate::share_groups::initialize::delete_share_states;
 
 pub(crate) async fn handle(
     context: Context,
@@ -28,9 +28,9 @@ pub(crate) async fn handle(
             continue;
         }
         let request = DeleteGroupsRequest { groups_names: vec![group_id.clone()] };
-        let result = match context.carry::<Groups, _>(&group_id, &request).await {
+        let result = match context.forward_if_pinned::<Groups, _>(&group_id, &request).await {
             Some(response) => response.results.into_iter().next(),
-            None => delete(&context, &group_id).await,
+            None => delete_group(&context, &group_id).await,
         };
         let unknown = || DeletableGroupResult { group_id, error_code: ErrorCode::UNKNOWN_SERVER_ERROR };
         results.push(result.unwrap_or_else(unknown));
@@ -38,10 +38,10 @@ pub(crate) async fn handle(
     Ok(Some(DeleteGroupsResponse { results, ..DeleteGroupsResponse::default() }))
 }
 
-async fn delete(context: &Context, group: &str) -> Option<DeletableGroupResult> {
+async fn delete_group(context: &Context, group: &str) -> Option<DeletableGroupResult> {
     let group_id = group.to_owned();
     // Groups of other kinds have nothing to forget: what is wrong with those the deletion itself says.
-    match forget_shares(context, group, None).await {
+    match delete_share_states(context, group, None).await {
         Ok(codes) => {
             if let Some(error_code) = codes.into_values().find(|code| code.is_error()) {
                 return Some(DeletableGroupResult { group_id, error_code });

@@ -24,18 +24,18 @@ use tokio::sync::oneshot;
 
 use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
-use crate::fetch::parked::Parked;
+use crate::fetch::parked::ParkedWaiter;
 use crate::hosts::HostReply;
 use crate::internal_rpc::peer_requests::PeerRequest;
 use crate::limits;
-use crate::metadata::lookup::{Absent, Target};
+use crate::metadata::lookup::{PartitionLookupError, ResolvedPartition};
 use crate::metadata::topics::is_internal;
-use crate::runtime::until;
+use crate::runtime::timeout_at;
 
 /// Stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;
 /// The version in which nodes ask each other.
-const VERSION: i16 = 2;
+const FORWARD_VERSION: i16 = 2;
 
 pub(crate) async fn handle(
     context: Context,
@@ -62,25 +62,26 @@ pub(crate) async fn handle(
         .flat_map(|topic| topic.partitions.iter().map(|requested| requested.offset))
         .collect();
     // Every partition is under way before any is waited for.
-    let begun = context.broker.lookup.find(context.gate_deadline_ms(), &requested, |index, image, target| {
-        let offset = offsets.get(index).copied().unwrap_or(HIGH_WATERMARK);
-        begin(&context, image, &target, offset, deadline_ms)
-    });
-    let mut moving = Vec::with_capacity(count);
-    for begun in begun.await {
-        moving.push(match begun {
-            Ok(step) => propose(&context, step).await,
-            Err(Absent::Unknown(code)) => Err(code),
-            Err(Absent::Unconfirmed) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+    let started =
+        context.broker.lookup.find(context.gate_deadline_ms(), &requested, |index, image, target| {
+            let offset = offsets.get(index).copied().unwrap_or(HIGH_WATERMARK);
+            start_deletion(&context, image, &target, offset, deadline_ms)
+        });
+    let mut proposed = Vec::with_capacity(count);
+    for started in started.await {
+        proposed.push(match started {
+            Ok(step) => propose_deletion(&context, step).await,
+            Err(PartitionLookupError::Unknown(code)) => Err(code),
+            Err(PartitionLookupError::Unconfirmed) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         });
     }
-    let mut moving = moving.into_iter();
+    let mut proposed = proposed.into_iter();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for requested in topic.partitions {
-            let result = match moving.next().unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR)) {
-                Ok(moving) => finish(&context, moving, deadline_ms).await,
+            let result = match proposed.next().unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR)) {
+                Ok(proposed) => wait_for_deletion(&context, proposed, deadline_ms).await,
                 Err(code) => Err(code),
             };
             partitions.push(DeleteRecordsPartitionResult {
@@ -94,74 +95,97 @@ pub(crate) async fn handle(
     Ok(Some(DeleteRecordsResponse { throttle_time_ms: 0, topics }))
 }
 
-type Gate = HostReply<oneshot::Receiver<Result<GatePass, GateError>>>;
+type PendingGate = HostReply<oneshot::Receiver<Result<GatePass, GateError>>>;
 
 /// A partition whose log start shall move.
-enum Begun {
+enum StartedDeletion {
     /// Here, behind the gate.
-    Here(PartitionKey, i64, Gate),
+    Local(PartitionKey, i64, PendingGate),
     /// At its leader, on behalf of a client of the pinned address.
-    There(PeerRequest<DeleteRecordsRequest>),
+    Forwarded(PeerRequest<DeleteRecordsRequest>),
     /// It may not.
     Rejected(ErrorCode),
 }
 
 /// A log start that is on its way.
-enum Moving {
-    Here(PartitionKey, Offset),
-    There(PeerRequest<DeleteRecordsRequest>),
+enum ProposedDeletion {
+    Local(PartitionKey, Offset),
+    Forwarded(PeerRequest<DeleteRecordsRequest>),
 }
 
-fn begin(context: &Context, image: &Arc<MetaImage>, target: &Target, offset: i64, deadline_ms: u64) -> Begun {
+fn start_deletion(
+    context: &Context,
+    image: &Arc<MetaImage>,
+    target: &ResolvedPartition,
+    offset: i64,
+    deadline_ms: u64,
+) -> StartedDeletion {
     let (broker, key) = (&context.broker, target.key);
     if is_internal(&target.topic.name) {
-        return Begun::Rejected(ErrorCode::INVALID_TOPIC_EXCEPTION);
+        return StartedDeletion::Rejected(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
     let cleanup = broker.topic_configs.get(image, &target.topic, &broker.node.config).cleanup;
     if cleanup.compact && !cleanup.delete {
-        return Begun::Rejected(ErrorCode::POLICY_VIOLATION);
+        return StartedDeletion::Rejected(ErrorCode::POLICY_VIOLATION);
     }
     if offset < HIGH_WATERMARK {
-        return Begun::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE);
+        return StartedDeletion::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
-    let elsewhere = |leader: &NodeId| context.connection.pinned && *leader != broker.node.config.node;
+    let should_forward_to = |leader: &NodeId| context.connection.pinned && *leader != broker.node.config.node;
     if let Some(leader) =
-        broker.node.view(|view| view.leader(key)).map(|(leader, _)| leader).filter(elsewhere)
+        broker.node.view(|view| view.leader(key)).map(|(leader, _)| leader).filter(should_forward_to)
     {
-        let left_ms = deadline_ms.saturating_sub(broker.runtime.now_ms());
-        let sent = broker.peers.send(leader, VERSION, &single(target, offset, left_ms));
-        return sent.map_or(Begun::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER), Begun::There);
+        let remaining_ms = deadline_ms.saturating_sub(broker.runtime.now_ms());
+        let sent = broker.peers.send(
+            leader,
+            FORWARD_VERSION,
+            &single_partition_request(target, offset, remaining_ms),
+        );
+        return sent.map_or(
+            StartedDeletion::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+            StartedDeletion::Forwarded,
+        );
     }
     let gate_ms = deadline_ms.min(context.gate_deadline_ms());
-    Begun::Here(key, offset, broker.hosts.with(key, move |host| host.enter_gate(key, gate_ms)))
+    StartedDeletion::Local(key, offset, broker.hosts.with(key, move |host| host.enter_gate(key, gate_ms)))
 }
 
 /// The same request for one partition.
-fn single(target: &Target, offset: i64, left_ms: u64) -> DeleteRecordsRequest {
+fn single_partition_request(
+    target: &ResolvedPartition,
+    offset: i64,
+    remaining_ms: u64,
+) -> DeleteRecordsRequest {
     let partition = DeleteRecordsPartition { partition_index: target.key.partition.0, offset };
     DeleteRecordsRequest {
         topics: vec![DeleteRecordsTopic { name: target.topic.name.to_string(), partitions: vec![partition] }],
-        timeout_ms: i32::try_from(left_ms).unwrap_or(i32::MAX),
+        timeout_ms: i32::try_from(remaining_ms).unwrap_or(i32::MAX),
     }
 }
 
-async fn propose(context: &Context, begun: Begun) -> Result<Moving, ErrorCode> {
-    let gone = ErrorCode::NOT_LEADER_OR_FOLLOWER;
-    match begun {
-        Begun::Rejected(code) => Err(code),
-        Begun::There(sent) => Ok(Moving::There(sent)),
-        Begun::Here(key, offset, gate) => {
+async fn propose_deletion(
+    context: &Context,
+    started: StartedDeletion,
+) -> Result<ProposedDeletion, ErrorCode> {
+    let not_leader = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+    match started {
+        StartedDeletion::Rejected(code) => Err(code),
+        StartedDeletion::Forwarded(sent) => Ok(ProposedDeletion::Forwarded(sent)),
+        StartedDeletion::Local(key, offset, gate) => {
             // Whoever lost the leadership, or cannot confirm it, must not judge the offset.
-            gate.await.map_err(|_| gone)?.await.map_err(|_| gone)?.map_err(|_| gone)?;
+            gate.await.map_err(|_| not_leader)?.await.map_err(|_| not_leader)?.map_err(|_| not_leader)?;
             let moved = context.broker.hosts.with(key, move |host| move_log_start(host, key, offset)).await;
-            moved.map_err(|_| gone)?.map(|to| Moving::Here(key, to)).map_err(|error| to_error_code(&error))
+            moved
+                .map_err(|_| not_leader)?
+                .map(|new_start| ProposedDeletion::Local(key, new_start))
+                .map_err(|error| to_error_code(&error))
         }
     }
 }
 
 fn move_log_start(host: &mut Host, key: PartitionKey, offset: i64) -> Result<Offset, ReplicaError> {
-    let to = if offset == HIGH_WATERMARK { host.view(key)?.high_watermark } else { Offset(offset) };
-    host.move_log_start(key, to).map(|()| to)
+    let new_start = if offset == HIGH_WATERMARK { host.view(key)?.high_watermark } else { Offset(offset) };
+    host.move_log_start(key, new_start).map(|()| new_start)
 }
 
 fn to_error_code(error: &ReplicaError) -> ErrorCode {
@@ -173,32 +197,36 @@ fn to_error_code(error: &ReplicaError) -> ErrorCode {
 }
 
 /// Waits until the log starts where it should, and returns where that is.
-async fn finish(context: &Context, moving: Moving, deadline_ms: u64) -> Result<Offset, ErrorCode> {
+async fn wait_for_deletion(
+    context: &Context,
+    proposed: ProposedDeletion,
+    deadline_ms: u64,
+) -> Result<Offset, ErrorCode> {
     let broker = &context.broker;
-    let (key, to) = match moving {
-        Moving::Here(key, to) => (key, to),
-        Moving::There(sent) => {
-            let response = broker.peers.response(sent, deadline_ms).await;
-            return result(response);
+    let (key, new_start) = match proposed {
+        ProposedDeletion::Local(key, new_start) => (key, new_start),
+        ProposedDeletion::Forwarded(sent) => {
+            let response = broker.peers.await_response(sent, deadline_ms).await;
+            return low_watermark_from_response(response);
         }
     };
-    let parked = Parked::new(broker.hosts.clone(), vec![key]).await;
+    let parked = ParkedWaiter::new(broker.hosts.clone(), vec![key]).await;
     loop {
         let view = broker.hosts.with(key, move |host| host.view(key)).await;
         let view =
             view.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?.map_err(|error| to_error_code(&error))?;
-        if view.log_start >= to {
+        if view.log_start >= new_start {
             return Ok(view.log_start);
         }
         if view.role != Role::Leader {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
-        let woken = until(&*broker.runtime, deadline_ms, parked.waiter.wait()).await;
+        let woken = timeout_at(&*broker.runtime, deadline_ms, parked.waiter.wait()).await;
         woken.ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
     }
 }
 
-fn result(response: Option<DeleteRecordsResponse>) -> Result<Offset, ErrorCode> {
+fn low_watermark_from_response(response: Option<DeleteRecordsResponse>) -> Result<Offset, ErrorCode> {
     let response = response.ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
     let mut partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
     let partition = partitions.next().ok_or(ErrorCode::UNKNOWN_SERVER_ERROR)?;

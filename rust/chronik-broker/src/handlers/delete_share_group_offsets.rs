@@ -16,7 +16,7 @@ use chronik_wire::types::TopicId;
 use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
-use crate::share_groups::initialize::forget_shares;
+use crate::share_groups::initialize::delete_share_states;
 
 pub(crate) async fn handle(
     context: Context,
@@ -25,7 +25,7 @@ pub(crate) async fn handle(
     if request.topics.len() > limits::METADATA_TOPICS_MAX {
         return Err(CloseReason::CannotRespond("too many topics in one request"));
     }
-    if let Some(response) = context.carry::<Groups, _>(&request.group_id, &request).await {
+    if let Some(response) = context.forward_if_pinned::<Groups, _>(&request.group_id, &request).await {
         return Ok(Some(response));
     }
     if request.group_id.is_empty() {
@@ -34,9 +34,9 @@ pub(crate) async fn handle(
     // Every topic has a first partition.
     let names: Vec<_> =
         request.topics.iter().map(|topic| (TopicName::Name(topic.topic_name.clone()), 0)).collect();
-    let found = context.topics_of(&names).await;
+    let found = context.resolve_topics(&names).await;
     let known: Vec<TopicId> = found.iter().flatten().map(|topic| topic.id).collect();
-    let codes = match forget_shares(&context, &request.group_id, Some(known)).await {
+    let codes = match delete_share_states(&context, &request.group_id, Some(known)).await {
         Ok(codes) => codes,
         Err(error_code) => return Ok(Some(error_response(error_code))),
     };

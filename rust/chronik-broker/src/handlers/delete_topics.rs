@@ -17,7 +17,7 @@ use chronik_wire::messages::delete_topics::{
 use chronik_wire::types::TopicId;
 
 use super::{Context, HandlerResult};
-use crate::admin::throttling::Mutations;
+use crate::admin::throttling::MutationQuota;
 
 const BY_NAME_OR_ID_FROM: i16 = 6;
 const QUOTA_ERRORS_FROM: i16 = 5;
@@ -28,22 +28,22 @@ pub(crate) async fn handle(
 ) -> HandlerResult<DeleteTopicsResponse> {
     let deadline_ms = context.deadline_ms(request.timeout_ms);
     let requested = requested_topics(request, context.version);
-    let mut mutations = Mutations::of(&context, QUOTA_ERRORS_FROM);
+    let mut mutations = MutationQuota::for_request(&context, QUOTA_ERRORS_FROM);
     let image = context.broker.node.image();
     let mut admit = |topic: TopicRef| {
         let known = match &topic {
             TopicRef::Name(name) => image.topic(name),
             TopicRef::Id(id) => image.topic_by_id(*id),
         };
-        known.map_or(Ok(()), |known| mutations.admit(known.partitions.len())).map(|()| topic)
+        known.map_or(Ok(()), |known| mutations.try_charge(known.partitions.len())).map(|()| topic)
     };
     let refs: Vec<Result<TopicRef, ItemError>> =
-        requested.iter().map(reference).map(|topic| topic.and_then(&mut admit)).collect();
+        requested.iter().map(to_topic_ref).map(|topic| topic.and_then(&mut admit)).collect();
     let throttle_time_ms = mutations.throttle_time_ms();
     let valid = refs.iter().filter_map(|topic| topic.as_ref().ok().cloned()).collect();
     let mut outcomes = context.broker.topics.delete(valid, deadline_ms).await.into_iter();
     let responses = requested.into_iter().zip(refs).map(|(requested, topic)| match topic {
-        Err(error) => failed(requested, error),
+        Err(error) => error_result(requested, error),
         Ok(_) => match outcomes.next() {
             Some((_, Ok(deleted))) => DeletableTopicResult {
                 name: Some(deleted.name),
@@ -51,8 +51,8 @@ pub(crate) async fn handle(
                 error_code: ErrorCode::NONE,
                 error_message: None,
             },
-            Some((_, Err(error))) => failed(requested, error),
-            None => failed(
+            Some((_, Err(error))) => error_result(requested, error),
+            None => error_result(
                 requested,
                 item_error(
                     ErrorCode::UNKNOWN_SERVER_ERROR,
@@ -75,7 +75,7 @@ fn requested_topics(request: DeleteTopicsRequest, version: i16) -> Vec<DeleteTop
     request.topic_names.into_iter().map(by_name).collect()
 }
 
-fn reference(topic: &DeleteTopicState) -> Result<TopicRef, ItemError> {
+fn to_topic_ref(topic: &DeleteTopicState) -> Result<TopicRef, ItemError> {
     let reject = |message| Err(item_error(ErrorCode::INVALID_REQUEST, message));
     match (&topic.name, topic.topic_id) {
         (Some(name), TopicId::ZERO) => Ok(TopicRef::Name(name.clone())),
@@ -89,7 +89,7 @@ fn item_error(code: ErrorCode, message: &str) -> ItemError {
     ItemError { code, message: message.to_owned() }
 }
 
-fn failed(requested: DeleteTopicState, error: ItemError) -> DeletableTopicResult {
+fn error_result(requested: DeleteTopicState, error: ItemError) -> DeletableTopicResult {
     DeletableTopicResult {
         name: requested.name,
         topic_id: requested.topic_id,

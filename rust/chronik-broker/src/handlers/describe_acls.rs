@@ -12,7 +12,7 @@ use chronik_wire::messages::describe_acls::{
 };
 
 use super::{Context, HandlerResult};
-use crate::admin::acls::{StatedFilter, demand_authorizer, shown_numbers};
+use crate::admin::acls::{RawAclFilter, acl_codes_to_wire, require_authorizer};
 use crate::errors;
 use crate::metadata::view::MetadataView;
 
@@ -20,7 +20,7 @@ pub(crate) async fn handle(
     context: Context,
     request: DescribeAclsRequest,
 ) -> HandlerResult<DescribeAclsResponse> {
-    Ok(Some(match describe(&context, request).await {
+    Ok(Some(match describe_acls(&context, request).await {
         Ok(resources) => DescribeAclsResponse { resources, ..DescribeAclsResponse::default() },
         Err(error) => DescribeAclsResponse {
             error_code: error.code,
@@ -30,12 +30,12 @@ pub(crate) async fn handle(
     }))
 }
 
-async fn describe(
+async fn describe_acls(
     context: &Context,
     request: DescribeAclsRequest,
 ) -> Result<Vec<DescribeAclsResource>, ItemError> {
-    demand_authorizer(context)?;
-    let filter: AclFilter = StatedFilter {
+    require_authorizer(context)?;
+    let filter: AclFilter = RawAclFilter {
         resource_type: request.resource_type_filter,
         pattern_type: request.pattern_type_filter,
         resource_name: request.resource_name_filter,
@@ -44,8 +44,8 @@ async fn describe(
         operation: request.operation,
         permission: request.permission_type,
     }
-    .read()?;
-    let metadata = MetadataView::take(context).await;
+    .validate()?;
+    let metadata = MetadataView::for_request(context).await;
     if !metadata.confirmed {
         let message = errors::METADATA_UNCONFIRMED.to_owned();
         return Err(ItemError { code: ErrorCode::LEADER_NOT_AVAILABLE, message });
@@ -53,8 +53,8 @@ async fn describe(
     let mut resources: Vec<DescribeAclsResource> = Vec::new();
     // Entries are ordered by resource.
     for acl in metadata.image.acls.iter().filter(|acl| filter.matches(acl)) {
-        let [resource_type, pattern_type, operation, permission_type] = shown_numbers(acl);
-        let same = |last: &&mut DescribeAclsResource| {
+        let [resource_type, pattern_type, operation, permission_type] = acl_codes_to_wire(acl);
+        let is_same_resource = |last: &&mut DescribeAclsResource| {
             (last.resource_type, last.pattern_type) == (resource_type, pattern_type)
                 && last.resource_name == acl.resource_name
         };
@@ -64,7 +64,7 @@ async fn describe(
             operation,
             permission_type,
         };
-        match resources.last_mut().filter(same) {
+        match resources.last_mut().filter(is_same_resource) {
             Some(last) => last.acls.push(description),
             None => resources.push(DescribeAclsResource {
                 resource_type,

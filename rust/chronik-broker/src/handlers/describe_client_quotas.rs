@@ -21,27 +21,27 @@ use crate::errors;
 use crate::metadata::view::MetadataView;
 
 /// This name.
-const EXACT: i8 = 0;
+const MATCH_TYPE_EXACT: i8 = 0;
 /// The default of the kind.
-const DEFAULT: i8 = 1;
+const MATCH_TYPE_DEFAULT: i8 = 1;
 /// Any name, the default included.
-const SPECIFIED: i8 = 2;
+const MATCH_TYPE_SPECIFIED: i8 = 2;
 
 pub(crate) async fn handle(
     context: Context,
     request: DescribeClientQuotasRequest,
 ) -> HandlerResult<DescribeClientQuotasResponse> {
-    let filter = match filter(&request.components) {
+    let filter = match parse_filter(&request.components) {
         Ok(filter) => filter,
         Err(error) => return error_response(error),
     };
-    let metadata = MetadataView::take(&context).await;
+    let metadata = MetadataView::for_request(&context).await;
     if !metadata.confirmed {
         let message = errors::METADATA_UNCONFIRMED.to_owned();
         return error_response(ItemError { code: ErrorCode::LEADER_NOT_AVAILABLE, message });
     }
     let matching =
-        metadata.image.quotas.iter().filter(|(entity, _)| matches(&filter, request.strict, entity));
+        metadata.image.quotas.iter().filter(|(entity, _)| matches_filter(&filter, request.strict, entity));
     let entries = matching.map(|(entity, quotas)| EntryData {
         entity: entity
             .iter()
@@ -68,33 +68,33 @@ fn error_response(error: ItemError) -> HandlerResult<DescribeClientQuotasRespons
 enum EntityNameFilter {
     Name(String),
     Default,
-    Anything,
+    Any,
 }
 
-fn filter(components: &[ComponentData]) -> Result<BTreeMap<EntityKind, EntityNameFilter>, ItemError> {
+fn parse_filter(components: &[ComponentData]) -> Result<BTreeMap<EntityKind, EntityNameFilter>, ItemError> {
     let mut filter = BTreeMap::new();
     for component in components {
-        let shown = &component.entity_type;
-        if shown.is_empty() {
+        let entity_type = &component.entity_type;
+        if entity_type.is_empty() {
             return Err(invalid_request(
                 "Invalid empty entity type. Expected user, client-id or ip.".to_owned(),
             ));
         }
-        let kind = EntityKind::from_name(shown).ok_or_else(|| ItemError {
+        let kind = EntityKind::from_name(entity_type).ok_or_else(|| ItemError {
             code: ErrorCode::UNSUPPORTED_VERSION,
-            message: format!("Unsupported entity type {shown}. Expected user, client-id or ip."),
+            message: format!("Unsupported entity type {entity_type}. Expected user, client-id or ip."),
         })?;
         let name_filter = match (component.match_type, &component.match_name) {
-            (EXACT, Some(name)) => EntityNameFilter::Name(name.clone()),
-            (DEFAULT, None) => EntityNameFilter::Default,
-            (SPECIFIED, None) => EntityNameFilter::Anything,
-            (EXACT, None) => {
+            (MATCH_TYPE_EXACT, Some(name)) => EntityNameFilter::Name(name.clone()),
+            (MATCH_TYPE_DEFAULT, None) => EntityNameFilter::Default,
+            (MATCH_TYPE_SPECIFIED, None) => EntityNameFilter::Any,
+            (MATCH_TYPE_EXACT, None) => {
                 return Err(invalid_request(
                     "Request specified MATCH_TYPE_EXACT, but set match string to null.".to_owned(),
                 ));
             }
-            (DEFAULT | SPECIFIED, Some(_)) => {
-                let name = if component.match_type == DEFAULT { "DEFAULT" } else { "SPECIFIED" };
+            (MATCH_TYPE_DEFAULT | MATCH_TYPE_SPECIFIED, Some(_)) => {
+                let name = if component.match_type == MATCH_TYPE_DEFAULT { "DEFAULT" } else { "SPECIFIED" };
                 return Err(invalid_request(format!(
                     "Request specified MATCH_TYPE_{name}, but also specified a match string."
                 )));
@@ -107,7 +107,7 @@ fn filter(components: &[ComponentData]) -> Result<BTreeMap<EntityKind, EntityNam
         };
         if filter.insert(kind, name_filter).is_some() {
             return Err(invalid_request(format!(
-                "Entity type {shown} cannot appear more than once in the filter."
+                "Entity type {entity_type} cannot appear more than once in the filter."
             )));
         }
     }
@@ -118,13 +118,17 @@ fn filter(components: &[ComponentData]) -> Result<BTreeMap<EntityKind, EntityNam
     Ok(filter)
 }
 
-fn matches(filter: &BTreeMap<EntityKind, EntityNameFilter>, strict: bool, entity: &QuotaEntity) -> bool {
-    let met = |(kind, name_filter): (&EntityKind, &EntityNameFilter)| {
+fn matches_filter(
+    filter: &BTreeMap<EntityKind, EntityNameFilter>,
+    strict: bool,
+    entity: &QuotaEntity,
+) -> bool {
+    let matches_component = |(kind, name_filter): (&EntityKind, &EntityNameFilter)| {
         entity.get(kind).is_some_and(|name| match name_filter {
             EntityNameFilter::Name(name_filter) => name.as_ref() == Some(name_filter),
             EntityNameFilter::Default => name.is_none(),
-            EntityNameFilter::Anything => true,
+            EntityNameFilter::Any => true,
         })
     };
-    filter.iter().all(met) && (!strict || entity.len() == filter.len())
+    filter.iter().all(matches_component) && (!strict || entity.len() == filter.len())
 }

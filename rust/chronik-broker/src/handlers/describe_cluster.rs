@@ -17,16 +17,16 @@ use crate::authorization::cluster_operations;
 use crate::errors;
 use crate::metadata::view::MetadataView;
 
-const BROKERS: i8 = 1;
-const CONTROLLERS: i8 = 2;
+const ENDPOINT_TYPE_BROKER: i8 = 1;
+const ENDPOINT_TYPE_CONTROLLER: i8 = 2;
 
 pub(crate) async fn handle(
     context: Context,
     request: DescribeClusterRequest,
 ) -> HandlerResult<DescribeClusterResponse> {
     let rejection = match request.endpoint_type {
-        BROKERS => None,
-        CONTROLLERS => Some((
+        ENDPOINT_TYPE_BROKER => None,
+        ENDPOINT_TYPE_CONTROLLER => Some((
             ErrorCode::MISMATCHED_ENDPOINT_TYPE,
             "The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type CONTROLLER",
         )),
@@ -36,9 +36,9 @@ pub(crate) async fn handle(
         )),
     };
     if let Some((error_code, message)) = rejection {
-        return Ok(Some(failed(error_code, message)));
+        return Ok(Some(error_response(error_code, message)));
     }
-    let metadata = MetadataView::take(&context).await;
+    let metadata = MetadataView::for_request(&context).await;
     let listed = metadata.brokers(&context.broker.node.view, request.include_fenced_brokers).into_iter();
     let brokers = listed
         .map(|listed| DescribeClusterBroker {
@@ -50,9 +50,9 @@ pub(crate) async fn handle(
         })
         .collect();
     let mut response = if metadata.confirmed {
-        DescribeClusterResponse { endpoint_type: BROKERS, ..DescribeClusterResponse::default() }
+        DescribeClusterResponse { endpoint_type: ENDPOINT_TYPE_BROKER, ..DescribeClusterResponse::default() }
     } else {
-        failed(ErrorCode::LEADER_NOT_AVAILABLE, errors::METADATA_UNCONFIRMED)
+        error_response(ErrorCode::LEADER_NOT_AVAILABLE, errors::METADATA_UNCONFIRMED)
     };
     response.cluster_id = metadata.image.cluster_id.clone().unwrap_or_default();
     response.controller_id =
@@ -63,7 +63,7 @@ pub(crate) async fn handle(
     Ok(Some(response))
 }
 
-fn failed(error_code: ErrorCode, message: &str) -> DescribeClusterResponse {
+fn error_response(error_code: ErrorCode, message: &str) -> DescribeClusterResponse {
     DescribeClusterResponse {
         error_code,
         error_message: Some(message.to_owned()),

@@ -25,7 +25,7 @@ use crate::config::BrokerConfig;
 use crate::connection::CloseReason;
 use crate::errors;
 use crate::limits;
-use crate::metadata::topics::unknown_name;
+use crate::metadata::topics::missing_topic_error;
 use crate::metadata::view::MetadataView;
 
 pub(crate) async fn handle(
@@ -35,15 +35,18 @@ pub(crate) async fn handle(
     if request.resources.len() > limits::METADATA_TOPICS_MAX {
         return Err(CloseReason::CannotRespond("too many resources in one request"));
     }
-    let metadata = MetadataView::take(&context).await;
-    let statics = shown_statics(&context.broker.node.config);
-    let one = |resource: &DescribeConfigsResource| {
-        let (error_code, error_message, configs) = match describe(&context, &metadata, &statics, resource) {
-            Ok(found) => {
-                (ErrorCode::NONE, None, found.into_iter().map(|entry| show(&request, entry)).collect())
-            }
-            Err(error) => (error.code, Some(error.message), Vec::new()),
-        };
+    let metadata = MetadataView::for_request(&context).await;
+    let static_configs = effective_static_configs(&context.broker.node.config);
+    let describe_one = |resource: &DescribeConfigsResource| {
+        let (error_code, error_message, configs) =
+            match describe_resource(&context, &metadata, &static_configs, resource) {
+                Ok(found) => (
+                    ErrorCode::NONE,
+                    None,
+                    found.into_iter().map(|entry| to_config_result(&request, entry)).collect(),
+                ),
+                Err(error) => (error.code, Some(error.message), Vec::new()),
+            };
         DescribeConfigsResult {
             error_code,
             error_message,
@@ -52,12 +55,12 @@ pub(crate) async fn handle(
             configs,
         }
     };
-    let results = request.resources.iter().map(one).collect();
+    let results = request.resources.iter().map(describe_one).collect();
     Ok(Some(DescribeConfigsResponse { throttle_time_ms: 0, results }))
 }
 
 /// A key with its value in force.
-struct Entry {
+struct ConfigEntry {
     /// The key's name with a listener prefix, if it has one.
     prefixed_name: Option<String>,
     key: &'static ConfigKey,
@@ -65,9 +68,9 @@ struct Entry {
     read_only: bool,
 }
 
-impl Entry {
-    fn new(key: &'static ConfigKey, resolved: ResolvedConfig, read_only: bool) -> Entry {
-        Entry { prefixed_name: None, key, resolved, read_only }
+impl ConfigEntry {
+    fn new(key: &'static ConfigKey, resolved: ResolvedConfig, read_only: bool) -> ConfigEntry {
+        ConfigEntry { prefixed_name: None, key, resolved, read_only }
     }
 
     fn name(&self) -> &str {
@@ -75,19 +78,19 @@ impl Entry {
     }
 }
 
-fn describe(
+fn describe_resource(
     context: &Context,
     metadata: &MetadataView,
-    statics: &BTreeMap<String, String>,
+    static_configs: &BTreeMap<String, String>,
     resource: &DescribeConfigsResource,
-) -> Result<Vec<Entry>, ItemError> {
+) -> Result<Vec<ConfigEntry>, ItemError> {
     if !metadata.confirmed {
         return Err(item_error(ErrorCode::LEADER_NOT_AVAILABLE, errors::METADATA_UNCONFIRMED));
     }
     let entries = match resource.resource_type {
-        TOPIC => topic_entries(context, metadata, statics, &resource.resource_name)?,
-        BROKER => broker_entries(context, metadata, statics, &resource.resource_name)?,
-        GROUP => group_entries(context, metadata, statics, &resource.resource_name)?,
+        TOPIC => topic_entries(context, metadata, static_configs, &resource.resource_name)?,
+        BROKER => broker_entries(context, metadata, static_configs, &resource.resource_name)?,
+        GROUP => group_entries(context, metadata, static_configs, &resource.resource_name)?,
         other => {
             let message =
                 format!("Unsupported resource type: {other}. Expected 2 (topic), 4 (broker) or 32 (group).");
@@ -95,7 +98,7 @@ fn describe(
         }
     };
     let requested_keys = resource.configuration_keys.as_ref().filter(|names| !names.is_empty());
-    let is_requested = |entry: &Entry| match requested_keys {
+    let is_requested = |entry: &ConfigEntry| match requested_keys {
         Some(names) => names.iter().any(|name| name == entry.name()),
         None => !entry.key.is_internal() || entry.resolved.is_set(),
     };
@@ -105,19 +108,19 @@ fn describe(
 fn topic_entries(
     context: &Context,
     metadata: &MetadataView,
-    statics: &BTreeMap<String, String>,
+    static_configs: &BTreeMap<String, String>,
     name: &str,
-) -> Result<Vec<Entry>, ItemError> {
+) -> Result<Vec<ConfigEntry>, ItemError> {
     let node = context.broker.node.config.node;
     let topic = metadata.image.topic(name).ok_or_else(|| {
         item_error(
-            unknown_name(name),
+            missing_topic_error(name),
             &format!("This server does not host this topic-partition. Topic '{name}' does not exist."),
         )
     })?;
     let entry = |key: &'static ConfigKey| {
-        let resolved = metadata.image.topic_config(topic, key.name, node, statics)?;
-        Some(Entry::new(key, resolved, false))
+        let resolved = metadata.image.topic_config(topic, key.name, node, static_configs)?;
+        Some(ConfigEntry::new(key, resolved, false))
     };
     Ok(config_catalogue::topic_keys().iter().filter_map(entry).collect())
 }
@@ -125,9 +128,9 @@ fn topic_entries(
 fn broker_entries(
     context: &Context,
     metadata: &MetadataView,
-    statics: &BTreeMap<String, String>,
+    static_configs: &BTreeMap<String, String>,
     name: &str,
-) -> Result<Vec<Entry>, ItemError> {
+) -> Result<Vec<ConfigEntry>, ItemError> {
     let node = context.broker.node.config.node;
     if name.is_empty() {
         return Ok(cluster_entries(metadata));
@@ -139,57 +142,57 @@ fn broker_entries(
         return Err(item_error(ErrorCode::INVALID_REQUEST, &message));
     }
     let entry = |key: &'static ConfigKey| {
-        let resolved = metadata.image.broker_config(key.name, node, statics)?;
-        Some(Entry::new(key, resolved, key.scope == Scope::ReadOnly))
+        let resolved = metadata.image.broker_config(key.name, node, static_configs)?;
+        Some(ConfigEntry::new(key, resolved, key.scope == Scope::ReadOnly))
     };
-    let of_listener = |(name, value): (&String, &String)| {
+    let listener_entry = |(name, value): (&String, &String)| {
         let parsed = Some(SettingName::parse(name)).filter(|parsed| parsed.listener.is_some())?;
         let general = entry(config_catalogue::broker_key(parsed.key)?)?;
         let (value, source) = (Some(value.clone()), ConfigSource::StaticBroker);
-        let own = ConfigSynonym { name: name.clone(), value: value.clone(), source };
-        let synonyms = std::iter::once(own).chain(general.resolved.synonyms).collect();
+        let prefixed_synonym = ConfigSynonym { name: name.clone(), value: value.clone(), source };
+        let synonyms = std::iter::once(prefixed_synonym).chain(general.resolved.synonyms).collect();
         let resolved = ResolvedConfig { value, source, synonyms };
-        Some(Entry { prefixed_name: Some(name.clone()), key: general.key, resolved, read_only: true })
+        Some(ConfigEntry { prefixed_name: Some(name.clone()), key: general.key, resolved, read_only: true })
     };
     let general = config_catalogue::broker_keys().iter().filter_map(entry);
-    Ok(general.chain(statics.iter().filter_map(of_listener)).collect())
+    Ok(general.chain(static_configs.iter().filter_map(listener_entry)).collect())
 }
 
 fn group_entries(
     context: &Context,
     metadata: &MetadataView,
-    statics: &BTreeMap<String, String>,
+    static_configs: &BTreeMap<String, String>,
     name: &str,
-) -> Result<Vec<Entry>, ItemError> {
+) -> Result<Vec<ConfigEntry>, ItemError> {
     if name.is_empty() {
         return Err(item_error(ErrorCode::INVALID_REQUEST, "Group name must not be empty"));
     }
     let node = context.broker.node.config.node;
     let entry = |key: &'static ConfigKey| {
-        let resolved = metadata.image.group_config(name, key.name, node, statics)?;
-        Some(Entry::new(key, resolved, false))
+        let resolved = metadata.image.group_config(name, key.name, node, static_configs)?;
+        Some(ConfigEntry::new(key, resolved, false))
     };
     Ok(config_catalogue::group_keys().iter().filter_map(entry).collect())
 }
 
 /// The overrides that hold for all brokers; nothing else is known of "all".
-fn cluster_entries(metadata: &MetadataView) -> Vec<Entry> {
+fn cluster_entries(metadata: &MetadataView) -> Vec<ConfigEntry> {
     let overrides = metadata.image.broker_overrides(None).iter();
     overrides
         .filter_map(|(name, value)| {
             let source = ConfigSource::DynamicDefaultBroker;
             let synonym = ConfigSynonym { name: name.clone(), value: Some(value.clone()), source };
             let resolved = ResolvedConfig { value: Some(value.clone()), source, synonyms: vec![synonym] };
-            Some(Entry::new(config_catalogue::broker_key(name)?, resolved, false))
+            Some(ConfigEntry::new(config_catalogue::broker_key(name)?, resolved, false))
         })
         .collect()
 }
 
 /// What this node was started with, with what the I/O layer has settled for it.
-fn shown_statics(config: &BrokerConfig) -> BTreeMap<String, String> {
-    let mut statics = config.broker_config.clone();
+fn effective_static_configs(config: &BrokerConfig) -> BTreeMap<String, String> {
+    let mut static_configs = config.broker_config.clone();
     let address = format!("{}://{}:{}", config.protocol, config.advertised.host, config.advertised.port);
-    let settled = [
+    let derived = [
         ("node.id", Some(config.node.to_string())),
         ("broker.id", Some(config.node.to_string())),
         ("broker.rack", config.rack.clone()),
@@ -198,28 +201,28 @@ fn shown_statics(config: &BrokerConfig) -> BTreeMap<String, String> {
         ("chronik.fetch.from.followers", Some(config.fetch_from_followers.to_string())),
         ("chronik.fetch.follower.max.wait.ms", Some(config.gate_cap_ms.to_string())),
     ];
-    for (name, value) in settled {
+    for (name, value) in derived {
         if let Some(value) = value {
-            statics.entry(name.to_owned()).or_insert(value);
+            static_configs.entry(name.to_owned()).or_insert(value);
         }
     }
-    statics
+    static_configs
 }
 
-fn show(request: &DescribeConfigsRequest, entry: Entry) -> DescribeConfigsResourceResult {
+fn to_config_result(request: &DescribeConfigsRequest, entry: ConfigEntry) -> DescribeConfigsResourceResult {
     let name = entry.name().to_owned();
-    let Entry { key, resolved, read_only, .. } = entry;
+    let ConfigEntry { key, resolved, read_only, .. } = entry;
     let is_sensitive = key.sensitive || key.name == "super.users";
-    let shown = |value: Option<String>| if is_sensitive { None } else { value };
+    let redact = |value: Option<String>| if is_sensitive { None } else { value };
     let synonyms = if request.include_synonyms { resolved.synonyms } else { Vec::new() };
     let synonym = |synonym: ConfigSynonym| DescribeConfigsSynonym {
         name: synonym.name,
-        value: shown(synonym.value),
+        value: redact(synonym.value),
         source: synonym.source as i8,
     };
     DescribeConfigsResourceResult {
         name,
-        value: shown(resolved.value),
+        value: redact(resolved.value),
         read_only,
         config_source: resolved.source as i8,
         is_sensitive,

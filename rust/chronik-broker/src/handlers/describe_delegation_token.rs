@@ -15,39 +15,39 @@ use chronik_wire::messages::describe_delegation_token::{
 };
 
 use super::{Context, HandlerResult};
-use crate::admin::delegation_tokens::{DelegationTokens, type_and_name};
+use crate::admin::delegation_tokens::{DelegationTokens, split_principal};
 
 pub(crate) async fn handle(
     context: Context,
     request: DescribeDelegationTokenRequest,
 ) -> HandlerResult<DescribeDelegationTokenResponse> {
-    let all = match DelegationTokens::take(&context).await {
-        Ok(all) => all,
+    let token_store = match DelegationTokens::for_request(&context).await {
+        Ok(token_store) => token_store,
         Err(error_code) => {
             return Ok(Some(DescribeDelegationTokenResponse { error_code, ..Default::default() }));
         }
     };
     let owners: Option<BTreeSet<String>> = request.owners.map(|owners| {
-        owners.iter().map(|one| format!("{}:{}", one.principal_type, one.principal_name)).collect()
+        owners.iter().map(|owner| format!("{}:{}", owner.principal_type, owner.principal_name)).collect()
     });
     let is_requested = |token: &DelegationToken| {
         owners.as_ref().is_none_or(|owners| token.principals().any(|principal| owners.contains(principal)))
     };
-    let is_shown = |id: &str, token: &DelegationToken| {
-        token.principals().any(|principal| context.connection.auth.names().any(|name| name == principal))
-            || context.permissions.include(Operation::Describe, ResourceType::DelegationToken, id)
-            || context.permissions.include(Operation::DescribeTokens, ResourceType::User, &token.owner)
+    let is_visible = |id: &str, token: &DelegationToken| {
+        token.principals().any(|principal| context.connection.auth.principals().any(|name| name == principal))
+            || context.permissions.allows(Operation::Describe, ResourceType::DelegationToken, id)
+            || context.permissions.allows(Operation::DescribeTokens, ResourceType::User, &token.owner)
     };
-    let shown = all.matching(|id, token| is_requested(token) && is_shown(id, token));
-    let tokens = shown.map(|(id, token)| describe(id, token, all.hmac(id))).collect();
+    let visible = token_store.find_matching(|id, token| is_requested(token) && is_visible(id, token));
+    let tokens = visible.map(|(id, token)| describe_token(id, token, token_store.hmac(id))).collect();
     Ok(Some(DescribeDelegationTokenResponse { tokens, ..Default::default() }))
 }
 
-fn describe(id: &str, token: &DelegationToken, hmac: Vec<u8>) -> DescribedDelegationToken {
-    let (principal_type, principal_name) = type_and_name(&token.owner);
-    let (token_requester_principal_type, token_requester_principal_name) = type_and_name(&token.requester);
+fn describe_token(id: &str, token: &DelegationToken, hmac: Vec<u8>) -> DescribedDelegationToken {
+    let (principal_type, principal_name) = split_principal(&token.owner);
+    let (token_requester_principal_type, token_requester_principal_name) = split_principal(&token.requester);
     let renewer = |renewer: &String| {
-        let (principal_type, principal_name) = type_and_name(renewer);
+        let (principal_type, principal_name) = split_principal(renewer);
         DescribedDelegationTokenRenewer { principal_type, principal_name }
     };
     DescribedDelegationToken {

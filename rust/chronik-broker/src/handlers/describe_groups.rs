@@ -16,14 +16,16 @@ pub(crate) async fn handle(
     request: DescribeGroupsRequest,
 ) -> HandlerResult<DescribeGroupsResponse> {
     let (permissions, with_operations) = (context.permissions.clone(), request.include_authorized_operations);
-    let alone = |group| DescribeGroupsRequest { groups: vec![group], include_authorized_operations: false };
+    let single_group_request =
+        |group| DescribeGroupsRequest { groups: vec![group], include_authorized_operations: false };
     let call = |group_id| GroupCall::Describe { group_id };
-    let pick = |reply| match reply {
+    let extract = |reply| match reply {
         GroupReply::Describe(group) => Some(group),
         _ => None,
     };
     let results = |response: DescribeGroupsResponse| response.groups;
-    let mut groups = context.describe_groups(request.groups, alone, results, call, pick).await?;
+    let mut groups =
+        context.describe_groups(request.groups, single_group_request, results, call, extract).await?;
     for group in &mut groups {
         group.authorized_operations =
             group_operations(&permissions, with_operations, &group.group_id, group.error_code);

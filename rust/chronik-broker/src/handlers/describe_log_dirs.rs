@@ -15,7 +15,7 @@ use chronik_wire::messages::describe_log_dirs::{
 };
 
 use super::{Context, HandlerResult};
-use crate::inspection::{Inventory, ReplicaFacts, all_progress, inventory};
+use crate::inspection::{Inventory, ReplicaStatus, all_progress, inventory};
 
 pub(crate) async fn handle(
     context: Context,
@@ -37,7 +37,7 @@ pub(crate) async fn handle(
             .as_ref()
             .is_none_or(|requested| requested.contains(&(&topic.name, replica.key.partition.0)))
         {
-            topics.entry(&topic.name).or_default().push(described(&replica, request.include_progress));
+            topics.entry(&topic.name).or_default().push(describe_replica(&replica, request.include_progress));
         }
     }
     let topic = |(name, mut partitions): (&str, Vec<DescribeLogDirsPartition>)| {
@@ -62,7 +62,7 @@ pub(crate) async fn handle(
     }))
 }
 
-fn described(replica: &ReplicaFacts, with_offsets: bool) -> DescribeLogDirsPartition {
+fn describe_replica(replica: &ReplicaStatus, with_offsets: bool) -> DescribeLogDirsPartition {
     DescribeLogDirsPartition {
         partition_index: replica.key.partition.0,
         partition_size: i64::try_from(replica.bytes).unwrap_or(i64::MAX),

@@ -20,8 +20,8 @@ use crate::connection::CloseReason;
 use crate::errors;
 use crate::hosts::HostReply;
 use crate::limits;
-use crate::metadata::lookup::Absent;
-use crate::metadata::topics::unknown_name;
+use crate::metadata::lookup::PartitionLookupError;
+use crate::metadata::topics::missing_topic_error;
 
 pub(crate) async fn handle(
     context: Context,
@@ -32,11 +32,11 @@ pub(crate) async fn handle(
         return Err(CloseReason::CannotRespond("too many partitions in DescribeProducers request"));
     }
     let deadline_ms = context.gate_deadline_ms();
-    let of_topic = |topic: &TopicRequest| {
+    let topic_partitions = |topic: &TopicRequest| {
         let name = TopicName::Name(topic.name.clone());
         topic.partition_indexes.iter().map(move |partition| (name.clone(), *partition)).collect::<Vec<_>>()
     };
-    let requested: Vec<_> = request.topics.iter().flat_map(of_topic).collect();
+    let requested: Vec<_> = request.topics.iter().flat_map(topic_partitions).collect();
     // Every gate is entered before any is waited for.
     let gates = context.broker.lookup.find(deadline_ms, &requested, |_, _, target| {
         let key = target.key;
@@ -48,52 +48,65 @@ pub(crate) async fn handle(
         let mut partitions = Vec::with_capacity(topic.partition_indexes.len());
         for partition in topic.partition_indexes {
             let found = match gates.next() {
-                Some(Ok(gate)) => settle(&context, gate).await,
-                Some(Err(Absent::Unknown(_))) => Err(unknown_name(&topic.name)),
-                Some(Err(Absent::Unconfirmed)) | None => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+                Some(Ok(gate)) => read_after_gate(&context, gate).await,
+                Some(Err(PartitionLookupError::Unknown(_))) => Err(missing_topic_error(&topic.name)),
+                Some(Err(PartitionLookupError::Unconfirmed)) | None => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             };
-            partitions.push(respond(&context, partition, found));
+            partitions.push(to_partition_response(&context, partition, found));
         }
         topics.push(TopicResponse { name: topic.name, partitions });
     }
     Ok(Some(DescribeProducersResponse { throttle_time_ms: 0, topics }))
 }
 
-type Gate = HostReply<oneshot::Receiver<Result<GatePass, GateError>>>;
+type PendingGate = HostReply<oneshot::Receiver<Result<GatePass, GateError>>>;
 
-async fn settle(
+async fn read_after_gate(
     context: &Context,
-    (key, gate): (PartitionKey, Gate),
+    (key, gate): (PartitionKey, PendingGate),
 ) -> Result<Vec<ProducerState>, ErrorCode> {
-    let gone = ErrorCode::NOT_LEADER_OR_FOLLOWER;
-    let gate = gate.await.map_err(|_| gone)?;
-    let pass = gate.await.map_err(|_| gone)?.map_err(|error| errors::producers_gate(error.kind))?.index;
-    context.broker.hosts.with(key, move |host| read_producers(host, key, pass)).await.map_err(|_| gone)?
+    let not_hosted = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+    let gate = gate.await.map_err(|_| not_hosted)?;
+    let gate_index = gate
+        .await
+        .map_err(|_| not_hosted)?
+        .map_err(|error| errors::from_describe_producers_gate_error(error.kind))?
+        .index;
+    context
+        .broker
+        .hosts
+        .with(key, move |host| read_producers(host, key, gate_index))
+        .await
+        .map_err(|_| not_hosted)?
 }
 
-fn read_producers(host: &Host, key: PartitionKey, pass: Index) -> Result<Vec<ProducerState>, ErrorCode> {
-    let view = host.view(key).map_err(|error| errors::replica(&error))?;
-    errors::check_pass(pass, &view)?;
-    let producers = host.producers(key).map_err(|error| errors::read(&error))?;
-    let to_wire = |known: chronik_replica::ProducerState| ProducerState {
-        producer_id: known.producer,
-        producer_epoch: i32::from(known.epoch),
-        last_sequence: known.last_sequence.unwrap_or(-1),
-        last_timestamp: known.last_timestamp_ms,
-        coordinator_epoch: known.coordinator_epoch.unwrap_or(-1),
-        current_txn_start_offset: known.open_since.map_or(-1, |offset| offset.0),
+fn read_producers(
+    host: &Host,
+    key: PartitionKey,
+    gate_index: Index,
+) -> Result<Vec<ProducerState>, ErrorCode> {
+    let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
+    errors::check_gate_pass(gate_index, &view)?;
+    let producers = host.producers(key).map_err(|error| errors::from_read_error(&error))?;
+    let to_wire = |state: chronik_replica::ProducerState| ProducerState {
+        producer_id: state.producer,
+        producer_epoch: i32::from(state.epoch),
+        last_sequence: state.last_sequence.unwrap_or(-1),
+        last_timestamp: state.last_timestamp_ms,
+        coordinator_epoch: state.coordinator_epoch.unwrap_or(-1),
+        current_txn_start_offset: state.open_since.map_or(-1, |offset| offset.0),
     };
     Ok(producers.into_iter().map(to_wire).collect())
 }
 
-fn respond(
+fn to_partition_response(
     context: &Context,
     partition: i32,
     found: Result<Vec<ProducerState>, ErrorCode>,
 ) -> PartitionResponse {
     let error_code = *found.as_ref().err().unwrap_or(&ErrorCode::NONE);
     if error_code != ErrorCode::NONE {
-        context.broker.node.counters.count_code(error_code);
+        context.broker.node.counters.count_partition_error(error_code);
     }
     PartitionResponse {
         partition_index: partition,

@@ -17,14 +17,14 @@ use chronik_wire::messages::describe_quorum::{
 use chronik_wire::types::{NodeId, Offset, PartitionKey, TopicId};
 
 use super::{Context, HandlerResult};
-use crate::runtime::until;
+use crate::runtime::timeout_at;
 
 /// Kafka's name of the metadata log.
 const METADATA_LOG: &str = "__cluster_metadata";
 /// The listener that clients are told of.
 const LISTENER: &str = "PLAINTEXT";
 /// The version in which nodes ask each other.
-const VERSION: i16 = 2;
+const FORWARD_VERSION: i16 = 2;
 const UNKNOWN_TIME: i64 = -1;
 
 pub(crate) async fn handle(
@@ -32,21 +32,21 @@ pub(crate) async fn handle(
     request: DescribeQuorumRequest,
 ) -> HandlerResult<DescribeQuorumResponse> {
     let is_metadata_log = |topic: &str, partition: i32| topic == METADATA_LOG && partition == 0;
-    let mut named =
+    let mut requested =
         request.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |part| (topic, part)));
-    if !named.all(|(topic, partition)| is_metadata_log(&topic.topic_name, partition.partition_index)) {
-        return Ok(Some(unknown(&request)));
+    if !requested.all(|(topic, partition)| is_metadata_log(&topic.topic_name, partition.partition_index)) {
+        return Ok(Some(unknown_partition_response(&request)));
     }
     let deadline_ms = context.metadata_deadline_ms();
     let mut view_changes = context.broker.node.view.subscribe();
     loop {
         view_changes.borrow_and_update();
-        if let Some(response) = describe(&context, &request, deadline_ms).await {
+        if let Some(response) = describe_from_leader(&context, &request, deadline_ms).await {
             return Ok(Some(response));
         }
         // The leader has changed, or is being elected.
-        let changed = until(&*context.broker.runtime, deadline_ms, view_changes.changed()).await;
-        if context.connection.between_nodes || !matches!(changed, Some(Ok(()))) {
+        let changed = timeout_at(&*context.broker.runtime, deadline_ms, view_changes.changed()).await;
+        if context.connection.is_forwarded || !matches!(changed, Some(Ok(()))) {
             return Ok(Some(DescribeQuorumResponse {
                 error_code: ErrorCode::REQUEST_TIMED_OUT,
                 error_message: Some(
@@ -58,7 +58,7 @@ pub(crate) async fn handle(
     }
 }
 
-fn unknown(request: &DescribeQuorumRequest) -> DescribeQuorumResponse {
+fn unknown_partition_response(request: &DescribeQuorumRequest) -> DescribeQuorumResponse {
     let partition = |index| PartitionData {
         partition_index: index,
         error_code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
@@ -75,7 +75,7 @@ fn unknown(request: &DescribeQuorumRequest) -> DescribeQuorumResponse {
 }
 
 /// The answer of the leader, be it this node or another. `None` when nobody answers as leader.
-async fn describe(
+async fn describe_from_leader(
     context: &Context,
     request: &DescribeQuorumRequest,
     deadline_ms: u64,
@@ -83,19 +83,19 @@ async fn describe(
     let broker = &context.broker;
     let leader = broker.controller.leader().await?;
     if leader != broker.node.config.node {
-        if context.connection.between_nodes {
+        if context.connection.is_forwarded {
             return None;
         }
-        let sent = broker.peers.send(leader, VERSION, request)?;
-        let response = broker.peers.response(sent, deadline_ms).await?;
+        let sent = broker.peers.send(leader, FORWARD_VERSION, request)?;
+        let response = broker.peers.await_response(sent, deadline_ms).await?;
         return Some(response).filter(|response| !response.error_code.is_error());
     }
-    let quorum = broker.hosts.with(PartitionKey::META, Quorum::of).await.ok()??;
-    Some(quorum.shown(broker.node.image(), leader, broker.runtime.wall_ms()))
+    let quorum = broker.hosts.with(PartitionKey::META, QuorumState::from_leader).await.ok()??;
+    Some(quorum.to_response(broker.node.image(), leader, broker.runtime.wall_ms()))
 }
 
 /// The metadata group as its leader knows it.
-struct Quorum {
+struct QuorumState {
     view: ReadView,
     log_end: Offset,
     /// Members with a vote.
@@ -104,23 +104,23 @@ struct Quorum {
     members: Vec<(FollowerProgress, Option<Offset>)>,
 }
 
-impl Quorum {
-    fn of(host: &mut Host) -> Option<Quorum> {
+impl QuorumState {
+    fn from_leader(host: &mut Host) -> Option<QuorumState> {
         let view = host.view(PartitionKey::META).ok().filter(|view| view.role == Role::Leader)?;
         let replica = host.replica(PartitionKey::META)?;
         let voters = replica.membership().voters.iter().map(|member| member.node).collect();
         let log = replica.log();
         let members =
             view.followers.iter().map(|follower| (*follower, log.offset_after_index(follower.matched).ok()));
-        Some(Quorum { members: members.collect(), voters, log_end: log.log_end(), view: view.clone() })
+        Some(QuorumState { members: members.collect(), voters, log_end: log.log_end(), view: view.clone() })
     }
 
-    fn shown(&self, image: Arc<MetaImage>, leader: NodeId, wall_ms: i64) -> DescribeQuorumResponse {
+    fn to_response(&self, image: Arc<MetaImage>, leader: NodeId, wall_ms: i64) -> DescribeQuorumResponse {
         let directory = |node: NodeId| {
             image.brokers.get(&node).map_or(TopicId::ZERO, |broker| TopicId(broker.directory.0))
         };
-        let ago = |ms: u64| wall_ms.saturating_sub(i64::try_from(ms).unwrap_or(i64::MAX));
-        let own = ReplicaState {
+        let timestamp_before = |ms: u64| wall_ms.saturating_sub(i64::try_from(ms).unwrap_or(i64::MAX));
+        let leader_state = ReplicaState {
             replica_id: leader.0,
             replica_directory_id: directory(leader),
             log_end_offset: self.log_end.0,
@@ -133,20 +133,20 @@ impl Quorum {
             log_end_offset: end.unwrap_or(Offset::UNKNOWN).0,
             last_fetch_timestamp: follower
                 .last_contact_and_lag_ms
-                .map_or(UNKNOWN_TIME, |(since_contact_ms, _)| ago(since_contact_ms)),
+                .map_or(UNKNOWN_TIME, |(since_contact_ms, _)| timestamp_before(since_contact_ms)),
             last_caught_up_timestamp: follower
                 .last_contact_and_lag_ms
-                .map_or(UNKNOWN_TIME, |(_, lag)| ago(lag)),
+                .map_or(UNKNOWN_TIME, |(_, lag)| timestamp_before(lag)),
         };
         // The member of a disk that is lost has a vote that nobody can cast.
-        let votes = |state: &ReplicaState| {
+        let is_voter = |state: &ReplicaState| {
             let node = NodeId(state.replica_id);
             let lost = image.brokers.contains_key(&node) && !image.has_vote(node);
             self.voters.contains(&node) && !lost
         };
-        let mut states: Vec<ReplicaState> = self.members.iter().map(member).chain([own]).collect();
+        let mut states: Vec<ReplicaState> = self.members.iter().map(member).chain([leader_state]).collect();
         states.sort_by_key(|state| state.replica_id);
-        let (current_voters, observers): (Vec<_>, Vec<_>) = states.into_iter().partition(votes);
+        let (current_voters, observers): (Vec<_>, Vec<_>) = states.into_iter().partition(is_voter);
         let nodes = current_voters.iter().filter_map(|voter| {
             let broker = image.brokers.get(&NodeId(voter.replica_id))?;
             let listener = Listener {

@@ -28,7 +28,7 @@ use futures_util::stream::{self, StreamExt};
 use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
-use crate::share_groups::initialize::UNDECIDED;
+use crate::share_groups::initialize::UNSET_START_OFFSET;
 use crate::share_groups::initialize::call_share_coordinators;
 
 const LAG_FROM: i16 = 1;
@@ -46,28 +46,29 @@ pub(crate) async fn handle(
     }
     let mut groups = Vec::with_capacity(request.groups.len());
     for group in request.groups {
-        let alone = DescribeShareGroupOffsetsRequest { groups: vec![group.clone()] };
-        let described = match context.carry::<Groups, _>(&group.group_id, &alone).await {
-            Some(response) => response.groups.into_iter().next(),
-            None => Some(describe(&context, group).await),
-        };
-        groups.extend(described);
+        let single_group_request = DescribeShareGroupOffsetsRequest { groups: vec![group.clone()] };
+        let group_response =
+            match context.forward_if_pinned::<Groups, _>(&group.group_id, &single_group_request).await {
+                Some(response) => response.groups.into_iter().next(),
+                None => Some(describe_group(&context, group).await),
+            };
+        groups.extend(group_response);
     }
     Ok(Some(DescribeShareGroupOffsetsResponse { groups, ..Default::default() }))
 }
 
-async fn describe(
+async fn describe_group(
     context: &Context,
     group: DescribeShareGroupOffsetsRequestGroup,
 ) -> DescribeShareGroupOffsetsResponseGroup {
     let group_id = group.group_id;
     let call = GroupCall::ShareInitialized { group_id: group_id.clone() };
-    let known = match context.call_group_coordinator(&group_id, call).await {
-        GroupReply::ShareInitialized(known) => known,
+    let initialized = match context.call_group_coordinator(&group_id, call).await {
+        GroupReply::ShareInitialized(initialized) => initialized,
         _ => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     };
-    let known = match known {
-        Ok(known) => known,
+    let initialized = match initialized {
+        Ok(initialized) => initialized,
         Err(error_code) => {
             let error_message = error_code.name().map(str::to_owned);
             return DescribeShareGroupOffsetsResponseGroup {
@@ -79,11 +80,11 @@ async fn describe(
         }
     };
     let requested = match group.topics {
-        None => known,
-        Some(topics) => named(context, topics).await,
+        None => initialized,
+        Some(topics) => resolve_topics(context, topics).await,
     };
-    let exist = |topic: &&ShareTopicPartitions| topic.topic_id != TopicId::ZERO;
-    let existing: Vec<ShareTopicPartitions> = requested.iter().filter(exist).cloned().collect();
+    let exists = |topic: &&ShareTopicPartitions| topic.topic_id != TopicId::ZERO;
+    let existing: Vec<ShareTopicPartitions> = requested.iter().filter(exists).cloned().collect();
     let replies = call_share_coordinators(context, &group_id, &existing, |_, _| ShareCall::Summarize).await;
     let summaries: BTreeMap<(TopicId, i32), Result<ShareSummary, ErrorCode>> = replies
         .into_iter()
@@ -93,14 +94,17 @@ async fn describe(
             Err(code) => (partition_id, Err(code)),
         })
         .collect();
-    let lags =
-        if context.version >= LAG_FROM { lags(context, &existing, &summaries).await } else { Lags::new() };
-    let topics = requested.into_iter().map(|topic| described(topic, &summaries, &lags)).collect();
+    let lags = if context.version >= LAG_FROM {
+        compute_lags(context, &existing, &summaries).await
+    } else {
+        Lags::new()
+    };
+    let topics = requested.into_iter().map(|topic| to_topic_response(topic, &summaries, &lags)).collect();
     DescribeShareGroupOffsetsResponseGroup { group_id, topics, ..Default::default() }
 }
 
 /// The partitions asked for; topics that do not exist have no id.
-async fn named(
+async fn resolve_topics(
     context: &Context,
     topics: Vec<DescribeShareGroupOffsetsRequestTopic>,
 ) -> Vec<ShareTopicPartitions> {
@@ -120,7 +124,7 @@ async fn named(
 /// How many records are not done, by partition.
 type Lags = BTreeMap<(TopicId, i32), Result<i64, ErrorCode>>;
 
-async fn lags(
+async fn compute_lags(
     context: &Context,
     topics: &[ShareTopicPartitions],
     summaries: &BTreeMap<(TopicId, i32), Result<ShareSummary, ErrorCode>>,
@@ -129,20 +133,24 @@ async fn lags(
         topic.partitions.iter().filter_map(move |partition| {
             let partition_id = (topic.topic_id, *partition);
             let summary = summaries.get(&partition_id)?.as_ref().ok()?;
-            let decided = summary.start.0 != UNDECIDED && summary.complete_count >= 0;
-            let (start, done) = (summary.start.0, i64::from(summary.complete_count));
+            let has_start = summary.start.0 != UNSET_START_OFFSET && summary.complete_count >= 0;
+            let (start, complete_count) = (summary.start.0, i64::from(summary.complete_count));
             let lag = async move {
-                let end = end_of(context, &topic.topic_name, partition_id).await;
-                (partition_id, end.map(|end| (end - start - done).max(0)))
+                let end = fetch_end_offset(context, &topic.topic_name, partition_id).await;
+                (partition_id, end.map(|end| (end - start - complete_count).max(0)))
             };
-            decided.then_some(lag)
+            has_start.then_some(lag)
         })
     });
     stream::iter(lookups).buffered(limits::SHARE_CALLS_IN_FLIGHT_MAX).collect().await
 }
 
 /// The end of a partition, as its leader says.
-async fn end_of(context: &Context, topic: &str, partition_id: (TopicId, i32)) -> Result<i64, ErrorCode> {
+async fn fetch_end_offset(
+    context: &Context,
+    topic: &str,
+    partition_id: (TopicId, i32),
+) -> Result<i64, ErrorCode> {
     let key = PartitionKey::new(partition_id.0, PartitionIndex(partition_id.1));
     let leader = context.broker.node.view(|view| view.leader(key)).map(|(leader, _)| leader);
     let leader = leader.ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
@@ -154,7 +162,7 @@ async fn end_of(context: &Context, topic: &str, partition_id: (TopicId, i32)) ->
     let topics = vec![ListOffsetsTopic { name: topic.to_owned(), partitions: vec![partition] }];
     let request = ListOffsetsRequest { replica_id: -1, topics, ..ListOffsetsRequest::default() };
     let deadline_ms = context.gate_deadline_ms();
-    let served = context.broker.peers.served_by(leader, LIST_OFFSETS_VERSION, &request, deadline_ms).await;
+    let served = context.broker.peers.call_node(leader, LIST_OFFSETS_VERSION, &request, deadline_ms).await;
     let topic_responses = served.into_iter().flat_map(|response| response.topics);
     let result = topic_responses.flat_map(|topic| topic.partitions).next();
     match result.ok_or(ErrorCode::LEADER_NOT_AVAILABLE)? {
@@ -163,31 +171,31 @@ async fn end_of(context: &Context, topic: &str, partition_id: (TopicId, i32)) ->
     }
 }
 
-fn described(
+fn to_topic_response(
     topic: ShareTopicPartitions,
     summaries: &BTreeMap<(TopicId, i32), Result<ShareSummary, ErrorCode>>,
     lags: &Lags,
 ) -> DescribeShareGroupOffsetsResponseTopic {
     let partition = |partition_index: i32| {
-        let nothing = DescribeShareGroupOffsetsResponsePartition {
+        let unknown = DescribeShareGroupOffsetsResponsePartition {
             partition_index,
-            start_offset: UNDECIDED,
+            start_offset: UNSET_START_OFFSET,
             ..Default::default()
         };
         let partition_id = (topic.topic_id, partition_index);
         let error = |code: ErrorCode| DescribeShareGroupOffsetsResponsePartition {
             error_code: code,
             error_message: Some(code.to_string()),
-            ..nothing.clone()
+            ..unknown.clone()
         };
         match (summaries.get(&partition_id), lags.get(&partition_id)) {
-            (None, _) => nothing,
+            (None, _) => unknown,
             (Some(Err(code)), _) | (_, Some(Err(code))) => error(*code),
             (Some(Ok(summary)), lag) => DescribeShareGroupOffsetsResponsePartition {
                 start_offset: summary.start.0,
                 leader_epoch: summary.leader_epoch.0,
                 lag: lag.and_then(|lag| lag.as_ref().ok().copied()).unwrap_or(-1),
-                ..nothing
+                ..unknown
             },
         }
     };

@@ -20,7 +20,7 @@ use super::{Context, HandlerResult};
 use crate::authorization::topic_operations;
 use crate::connection::CloseReason;
 use crate::limits;
-use crate::metadata::topics::{is_internal, unknown_name};
+use crate::metadata::topics::{is_internal, missing_topic_error};
 use crate::metadata::view::{ListedPartition, MetadataView};
 
 pub(crate) async fn handle(
@@ -33,7 +33,7 @@ pub(crate) async fn handle(
     if request.cursor.as_ref().is_some_and(|cursor| cursor.partition_index < 0) {
         return Ok(Some(invalid_cursor_response(request)));
     }
-    let metadata = MetadataView::take(&context).await;
+    let metadata = MetadataView::for_request(&context).await;
     let is_all_topics = request.topics.is_empty();
     if is_all_topics && !metadata.confirmed {
         return Err(CloseReason::CannotRespond(
@@ -41,12 +41,13 @@ pub(crate) async fn handle(
         ));
     }
     let config = &context.broker.node.config;
-    let most = metadata.image.broker_settings(config.node, &config.broker_config).request_partitions_max;
+    let server_limit =
+        metadata.image.broker_settings(config.node, &config.broker_config).request_partitions_max;
     let client_limit = usize::try_from(request.response_partition_limit).unwrap_or(0);
-    let mut page = Page {
+    let mut page = ResponsePage {
         context: &context,
         metadata: &metadata,
-        left: client_limit.min(most).max(1),
+        capacity: client_limit.min(server_limit).max(1),
         topics: Vec::new(),
     };
 
@@ -54,17 +55,17 @@ pub(crate) async fn handle(
         Some(cursor) => (cursor.topic_name.as_str(), cursor.partition_index as usize),
         None => ("", 0),
     };
-    let from_of = |name: &str| if name == first_topic { first_partition } else { 0 };
+    let start_partition_of = |name: &str| if name == first_topic { first_partition } else { 0 };
     let next_cursor = if is_all_topics {
         let topics = metadata.image.topics_from(first_topic);
         // Before the pages are made: the cursor names a topic, too.
         let mut topics = topics.filter(|topic| context.permissions.can_describe_topic(&topic.name));
-        topics.find_map(|topic| page.add(topic, from_of(&topic.name)))
+        topics.find_map(|topic| page.add_topic(topic, start_partition_of(&topic.name)))
     } else {
         let names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
         names.range(first_topic..).find_map(|name| match metadata.image.topic(name) {
-            Some(topic) if metadata.confirmed => page.add(topic, from_of(name)),
-            _ => page.add_failed(name),
+            Some(topic) if metadata.confirmed => page.add_topic(topic, start_partition_of(name)),
+            _ => page.add_topic_error(name),
         })
     };
     Ok(Some(DescribeTopicPartitionsResponse { topics: page.topics, next_cursor, ..Default::default() }))
@@ -82,19 +83,19 @@ fn invalid_cursor_response(request: DescribeTopicPartitionsRequest) -> DescribeT
 }
 
 /// The page being filled.
-struct Page<'a> {
+struct ResponsePage<'a> {
     context: &'a Context,
     metadata: &'a MetadataView,
     /// Partitions that still fit.
-    left: usize,
+    capacity: usize,
     topics: Vec<DescribeTopicPartitionsResponseTopic>,
 }
 
-impl Page<'_> {
+impl ResponsePage<'_> {
     /// Adds a topic's partitions from `from` on as far as they fit; the cursor if they do not.
-    fn add(&mut self, topic: &Topic, from: usize) -> Option<Cursor> {
+    fn add_topic(&mut self, topic: &Topic, from: usize) -> Option<Cursor> {
         let remaining = topic.partitions.len().saturating_sub(from);
-        let taken = remaining.min(self.left);
+        let taken = remaining.min(self.capacity);
         if taken > 0 || remaining == 0 {
             let partitions = self.metadata.partitions(&self.context.broker.node.view, topic, from, taken);
             self.topics.push(DescribeTopicPartitionsResponseTopic {
@@ -105,7 +106,7 @@ impl Page<'_> {
                 partitions: partitions.into_iter().map(Into::into).collect(),
                 topic_authorized_operations: topic_operations(&self.context.permissions, true, &topic.name),
             });
-            self.left -= taken;
+            self.capacity -= taken;
         }
         (taken < remaining).then(|| Cursor {
             topic_name: topic.name.to_string(),
@@ -114,9 +115,9 @@ impl Page<'_> {
     }
 
     /// Adds a topic that cannot be described; it takes no room.
-    fn add_failed(&mut self, name: &str) -> Option<Cursor> {
+    fn add_topic_error(&mut self, name: &str) -> Option<Cursor> {
         let error_code =
-            if self.metadata.confirmed { unknown_name(name) } else { ErrorCode::LEADER_NOT_AVAILABLE };
+            if self.metadata.confirmed { missing_topic_error(name) } else { ErrorCode::LEADER_NOT_AVAILABLE };
         self.topics.push(DescribeTopicPartitionsResponseTopic {
             error_code,
             name: Some(name.to_owned()),

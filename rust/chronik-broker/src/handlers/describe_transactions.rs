@@ -18,9 +18,12 @@ pub(crate) async fn handle(
     context.check_group_count(request.transactional_ids.len())?;
     let mut response = DescribeTransactionsResponse::default();
     for transactional_id in request.transactional_ids {
-        let alone = DescribeTransactionsRequest { transactional_ids: vec![transactional_id.clone()] };
-        if let Some(carried) = context.carry::<Transactions, _>(&transactional_id, &alone).await {
-            response.transaction_states.extend(carried.transaction_states);
+        let single_id_request =
+            DescribeTransactionsRequest { transactional_ids: vec![transactional_id.clone()] };
+        if let Some(forwarded) =
+            context.forward_if_pinned::<Transactions, _>(&transactional_id, &single_id_request).await
+        {
+            response.transaction_states.extend(forwarded.transaction_states);
             continue;
         }
         let id = transactional_id.clone();

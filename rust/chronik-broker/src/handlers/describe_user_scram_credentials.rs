@@ -21,7 +21,7 @@ pub(crate) async fn handle(
     context: Context,
     request: DescribeUserScramCredentialsRequest,
 ) -> HandlerResult<DescribeUserScramCredentialsResponse> {
-    let metadata = MetadataView::take(&context).await;
+    let metadata = MetadataView::for_request(&context).await;
     if !metadata.confirmed {
         return Ok(Some(DescribeUserScramCredentialsResponse {
             error_code: ErrorCode::LEADER_NOT_AVAILABLE,
@@ -30,23 +30,29 @@ pub(crate) async fn handle(
         }));
     }
     let requested = request.users.filter(|users| !users.is_empty());
-    let mut named: BTreeMap<String, usize> = BTreeMap::new();
+    let mut occurrences_by_user: BTreeMap<String, usize> = BTreeMap::new();
     match requested {
-        Some(users) => users.into_iter().for_each(|user| *named.entry(user.name).or_default() += 1),
-        None => named.extend(metadata.image.scram_credentials.keys().map(|(user, _)| (user.clone(), 1))),
+        Some(users) => {
+            users.into_iter().for_each(|user| *occurrences_by_user.entry(user.name).or_default() += 1)
+        }
+        None => occurrences_by_user
+            .extend(metadata.image.scram_credentials.keys().map(|(user, _)| (user.clone(), 1))),
     }
-    let results = named.into_iter().map(|(user, times)| describe(&metadata.image, user, times)).collect();
+    let results = occurrences_by_user
+        .into_iter()
+        .map(|(user, occurrences)| describe_user(&metadata.image, user, occurrences))
+        .collect();
     Ok(Some(DescribeUserScramCredentialsResponse { results, ..Default::default() }))
 }
 
-fn describe(image: &MetaImage, user: String, times: usize) -> DescribeUserScramCredentialsResult {
+fn describe_user(image: &MetaImage, user: String, occurrences: usize) -> DescribeUserScramCredentialsResult {
     let info = |(key, credential): (&(String, u8), &chronik_metadata::ScramCredential)| CredentialInfo {
         mechanism: i8::try_from(key.1).unwrap_or(0),
         iterations: i32::try_from(credential.iterations).unwrap_or(i32::MAX),
     };
-    let all = (user.clone(), 0)..=(user.clone(), u8::MAX);
-    let credential_infos: Vec<_> = image.scram_credentials.range(all).map(info).collect();
-    let (error_code, message) = if times > 1 {
+    let user_keys = (user.clone(), 0)..=(user.clone(), u8::MAX);
+    let credential_infos: Vec<_> = image.scram_credentials.range(user_keys).map(info).collect();
+    let (error_code, message) = if occurrences > 1 {
         (
             ErrorCode::DUPLICATE_RESOURCE,
             Some("Cannot describe SCRAM credentials for the same user twice in a single request"),

@@ -24,27 +24,28 @@ use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::internal_rpc::peer_requests::PeerRequest;
 use crate::limits;
-use crate::runtime::until;
+use crate::runtime::timeout_at;
 
 /// An election of the preferred replica.
 const PREFERRED: i8 = 0;
 /// An election of whoever is left.
 const UNCLEAN: i8 = 1;
 /// The first version with kinds of elections; those before mean the preferred replica.
-const KINDS_FROM: i16 = 1;
+const ELECTION_TYPE_FROM: i16 = 1;
 /// The version in which nodes ask each other.
-const VERSION: i16 = 2;
+const FORWARD_VERSION: i16 = 2;
 
 pub(crate) async fn handle(
     context: Context,
     request: ElectLeadersRequest,
 ) -> HandlerResult<ElectLeadersResponse> {
-    let named: usize = request.topic_partitions.iter().flatten().map(|topic| topic.partitions.len()).sum();
-    if named > limits::REQUEST_PARTITIONS_MAX {
+    let partition_count: usize =
+        request.topic_partitions.iter().flatten().map(|topic| topic.partitions.len()).sum();
+    if partition_count > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many partitions in ElectLeaders request"));
     }
-    let kind = if context.version < KINDS_FROM { PREFERRED } else { request.election_type };
-    if ![PREFERRED, UNCLEAN].contains(&kind) {
+    let election_type = if context.version < ELECTION_TYPE_FROM { PREFERRED } else { request.election_type };
+    if ![PREFERRED, UNCLEAN].contains(&election_type) {
         return error_for_each_partition(request, ErrorCode::INVALID_REQUEST);
     }
     let deadline_ms = context.deadline_ms(request.timeout_ms);
@@ -58,25 +59,28 @@ pub(crate) async fn handle(
         return error_response(ErrorCode::REQUEST_TIMED_OUT);
     }
     let image = context.broker.node.image();
-    let all = request.topic_partitions.is_none();
-    let requested = request.topic_partitions.unwrap_or_else(|| every_partition(&image));
-    let mut elections: Vec<Election> = requested
+    let is_all_partitions = request.topic_partitions.is_none();
+    let requested = request.topic_partitions.unwrap_or_else(|| all_partitions(&image));
+    let mut elections: Vec<PartitionElection> = requested
         .iter()
         .flat_map(|topic| {
-            topic.partitions.iter().map(|index| Election::new(&context, &image, kind, topic, *index))
+            topic
+                .partitions
+                .iter()
+                .map(|index| PartitionElection::new(&context, &image, election_type, topic, *index))
         })
         .collect();
-    hold(&context, &mut elections, deadline_ms).await;
+    run_elections(&context, &mut elections, deadline_ms).await;
     let mut results: Vec<ReplicaElectionResult> = Vec::new();
     for election in elections {
         let code = election.outcome.unwrap_or(ErrorCode::REQUEST_TIMED_OUT);
-        if all && code == ErrorCode::ELECTION_NOT_NEEDED {
+        if is_all_partitions && code == ErrorCode::ELECTION_NOT_NEEDED {
             continue;
         }
         let result = PartitionResult {
             partition_id: election.partition,
             error_code: code,
-            error_message: explanation(code).map(str::to_owned),
+            error_message: error_message_for(code).map(str::to_owned),
         };
         match results.last_mut().filter(|last| last.topic == election.topic) {
             Some(last) => last.partition_result.push(result),
@@ -106,7 +110,7 @@ fn error_response(error_code: ErrorCode) -> HandlerResult<ElectLeadersResponse> 
     Ok(Some(ElectLeadersResponse { error_code, ..ElectLeadersResponse::default() }))
 }
 
-fn every_partition(image: &MetaImage) -> Vec<TopicPartitions> {
+fn all_partitions(image: &MetaImage) -> Vec<TopicPartitions> {
     let topic = |topic: &Arc<Topic>| TopicPartitions {
         topic: topic.name.to_string(),
         partitions: topic.keyed_partitions().map(|(key, _)| key.partition.0).collect(),
@@ -115,52 +119,53 @@ fn every_partition(image: &MetaImage) -> Vec<TopicPartitions> {
 }
 
 /// One partition that was asked about.
-struct Election {
+struct PartitionElection {
     topic: String,
     partition: i32,
     /// What became of it; `None` while it is open.
     outcome: Option<ErrorCode>,
     /// Who leads, and who shall, while it is open.
-    transfer: Option<Transfer>,
+    transfer: Option<LeaderTransfer>,
 }
 
 #[derive(Clone, Copy)]
-struct Transfer {
+struct LeaderTransfer {
     key: PartitionKey,
     from: NodeId,
     to: NodeId,
 }
 
-impl Election {
+impl PartitionElection {
     fn new(
         context: &Context,
         image: &MetaImage,
-        kind: i8,
+        election_type: i8,
         topic: &TopicPartitions,
         partition: i32,
-    ) -> Election {
-        let planned = plan_transfer(context, image, kind, &topic.topic, PartitionIndex(partition));
+    ) -> PartitionElection {
+        let planned = plan_transfer(context, image, election_type, &topic.topic, PartitionIndex(partition));
         let (outcome, transfer) = match planned {
             Ok(transfer) => (None, Some(transfer)),
             Err(code) => (Some(code), None),
         };
-        Election { topic: topic.topic.clone(), partition, outcome, transfer }
+        PartitionElection { topic: topic.topic.clone(), partition, outcome, transfer }
     }
 }
 
 fn plan_transfer(
     context: &Context,
     image: &MetaImage,
-    kind: i8,
+    election_type: i8,
     topic: &str,
     partition: PartitionIndex,
-) -> Result<Transfer, ErrorCode> {
+) -> Result<LeaderTransfer, ErrorCode> {
     let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
     let topic = image.topic(topic).ok_or(unknown)?;
-    let preferred = topic.partition(partition).and_then(|held| held.replicas.first()).ok_or(unknown)?;
+    let preferred =
+        topic.partition(partition).and_then(|assignment| assignment.replicas.first()).ok_or(unknown)?;
     let key = PartitionKey::new(topic.id, partition);
     let leader = context.broker.node.view(|view| view.leader(key)).map(|(leader, _)| leader);
-    if kind == UNCLEAN {
+    if election_type == UNCLEAN {
         return Err(match leader {
             Some(_) => ErrorCode::ELECTION_NOT_NEEDED,
             None => ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE,
@@ -171,38 +176,40 @@ fn plan_transfer(
     }
     let alive = context.broker.node.view(|view| view.is_alive(*preferred));
     match leader {
-        Some(from) if alive => Ok(Transfer { key, from, to: *preferred }),
+        Some(from) if alive => Ok(LeaderTransfer { key, from, to: *preferred }),
         _ => Err(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE),
     }
 }
 
 /// Has the present leaders hand over, and waits until this node knows the new ones.
-async fn hold(context: &Context, elections: &mut [Election], deadline_ms: u64) {
+async fn run_elections(context: &Context, elections: &mut [PartitionElection], deadline_ms: u64) {
     let broker = &context.broker;
-    let own = broker.node.config.node;
-    let forwarded = if context.connection.between_nodes {
+    let local_node = broker.node.config.node;
+    let forwarded = if context.connection.is_forwarded {
         Vec::new()
     } else {
         forward_to_leaders(context, elections, deadline_ms)
     };
     for election in elections.iter_mut().filter(|election| election.outcome.is_none()) {
-        let Some(Transfer { key, from, to }) = election.transfer else { continue };
-        if from == own {
-            let begun = broker.hosts.with(key, move |host| host.transfer_leader(key, to)).await;
-            election.outcome = match begun {
+        let Some(LeaderTransfer { key, from, to }) = election.transfer else { continue };
+        if from == local_node {
+            let started = broker.hosts.with(key, move |host| host.transfer_leader(key, to)).await;
+            election.outcome = match started {
                 Ok(Ok(())) => None,
                 Ok(Err(error)) => Some(to_error_code(&error)),
                 Err(_) => Some(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             };
-        } else if context.connection.between_nodes {
+        } else if context.connection.is_forwarded {
             election.outcome = Some(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
     }
-    let index = |(index, election): (usize, &Election)| ((election.topic.clone(), election.partition), index);
+    let index = |(index, election): (usize, &PartitionElection)| {
+        ((election.topic.clone(), election.partition), index)
+    };
     let indexes: BTreeMap<(String, i32), usize> = elections.iter().enumerate().map(index).collect();
     for forwarded in forwarded {
-        let response = broker.peers.response(forwarded, deadline_ms).await;
-        take_over(elections, &indexes, response);
+        let response = broker.peers.await_response(forwarded, deadline_ms).await;
+        record_remote_errors(elections, &indexes, response);
     }
     for election in elections.iter_mut().filter(|election| election.outcome.is_none()) {
         let Some(transfer) = election.transfer else { continue };
@@ -213,7 +220,7 @@ async fn hold(context: &Context, elections: &mut [Election], deadline_ms: u64) {
 /// One request to each other node that leads some of the partitions.
 fn forward_to_leaders(
     context: &Context,
-    elections: &[Election],
+    elections: &[PartitionElection],
     deadline_ms: u64,
 ) -> Vec<PeerRequest<ElectLeadersRequest>> {
     let broker = &context.broker;
@@ -225,22 +232,22 @@ fn forward_to_leaders(
             topics.entry(election.topic.clone()).or_default().push(election.partition);
         }
     }
-    let left_ms = deadline_ms.saturating_sub(broker.runtime.now_ms());
+    let remaining_ms = deadline_ms.saturating_sub(broker.runtime.now_ms());
     let forward = |(leader, topics): (NodeId, BTreeMap<String, Vec<i32>>)| {
         let topics = topics.into_iter().map(|(topic, partitions)| TopicPartitions { topic, partitions });
         let request = ElectLeadersRequest {
             election_type: PREFERRED,
             topic_partitions: Some(topics.collect()),
-            timeout_ms: i32::try_from(left_ms).unwrap_or(i32::MAX),
+            timeout_ms: i32::try_from(remaining_ms).unwrap_or(i32::MAX),
         };
-        broker.peers.send(leader, VERSION, &request)
+        broker.peers.send(leader, FORWARD_VERSION, &request)
     };
     by_leader.into_iter().filter_map(forward).collect()
 }
 
 /// The refusals of another node are the outcome; its successes are waited for here, too.
-fn take_over(
-    elections: &mut [Election],
+fn record_remote_errors(
+    elections: &mut [PartitionElection],
     indexes: &BTreeMap<(String, i32), usize>,
     response: Option<ElectLeadersResponse>,
 ) {
@@ -256,7 +263,7 @@ fn take_over(
     }
 }
 
-async fn wait_for_new_leader(context: &Context, transfer: Transfer, deadline_ms: u64) -> ErrorCode {
+async fn wait_for_new_leader(context: &Context, transfer: LeaderTransfer, deadline_ms: u64) -> ErrorCode {
     let broker = &context.broker;
     let mut view_changes = broker.node.view.subscribe();
     loop {
@@ -265,7 +272,7 @@ async fn wait_for_new_leader(context: &Context, transfer: Transfer, deadline_ms:
         if leader.is_some_and(|(leader, _)| leader == transfer.to) {
             return ErrorCode::NONE;
         }
-        if !matches!(until(&*broker.runtime, deadline_ms, view_changes.changed()).await, Some(Ok(()))) {
+        if !matches!(timeout_at(&*broker.runtime, deadline_ms, view_changes.changed()).await, Some(Ok(()))) {
             return ErrorCode::REQUEST_TIMED_OUT;
         }
     }
@@ -281,7 +288,7 @@ fn to_error_code(error: &ReplicaError) -> ErrorCode {
     }
 }
 
-fn explanation(code: ErrorCode) -> Option<&'static str> {
+fn error_message_for(code: ErrorCode) -> Option<&'static str> {
     match code {
         ErrorCode::NONE => None,
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => Some("No such partition."),

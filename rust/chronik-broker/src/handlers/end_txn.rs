@@ -16,7 +16,7 @@ use crate::connection::CloseReason;
 
 pub(crate) async fn handle(context: Context, request: EndTxnRequest) -> HandlerResult<EndTxnResponse> {
     let id = request.transactional_id.clone();
-    if let Some(response) = context.carry::<Transactions, _>(&id, &request).await {
+    if let Some(response) = context.forward_if_pinned::<Transactions, _>(&id, &request).await {
         return Ok(Some(response));
     }
     let version = context.version;

@@ -14,7 +14,7 @@ pub(crate) async fn handle(
     context: Context,
     request: ExpireDelegationTokenRequest,
 ) -> HandlerResult<ExpireDelegationTokenResponse> {
-    let expiry = match DelegationTokens::take(&context).await {
+    let expiry = match DelegationTokens::for_request(&context).await {
         Ok(tokens) => tokens.expire(&request.hmac, request.expiry_time_period_ms).await,
         Err(code) => Err(code),
     };

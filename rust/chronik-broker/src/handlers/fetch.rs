@@ -1,6 +1,6 @@
 //! Fetch (key 1), versions 4-18.
 //!
-//! [`handle`] lists the steps of a request. Each step advances the partitions that are in one [`State`];
+//! [`handle`] lists the steps of a request. Each step advances the partitions that are in one [`FetchState`];
 //! `fetch/progress` has the state machine, and `fetch/partition` the code that runs on the replica's shard.
 //!
 //! Behaviour: any replica serves; passes the read gate; answers each partition from one snapshot; an error answer
@@ -32,21 +32,21 @@ use chronik_wire::messages::fetch::{FetchRequest, FetchResponse, FetchableTopicR
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::{Context, HandlerResult};
-use crate::admin::quotas::{Direction, Quota};
-use crate::admin::throttling::{charge, quota_of};
+use crate::admin::quotas::{Quota, QuotaType};
+use crate::admin::throttling::{charge, find_quota};
 use crate::connection::CloseReason;
 use crate::counters::{BrokerCounters, add, count};
-use crate::fetch::leader_hint::endpoints;
-use crate::fetch::parked::Parked;
-use crate::fetch::partition::{self, FetchSpec, Racks, ReadLimit, ReadOptions, Target};
-use crate::fetch::progress::{PartitionFetch, State};
-use crate::fetch::session::{Plan, PlanKind, RequestedPartition};
+use crate::fetch::leader_hint::leader_endpoints;
+use crate::fetch::parked::ParkedWaiter;
+use crate::fetch::partition::{self, FetchSpec, FetchTarget, RackInfo, ReadLimit, ReadOptions};
+use crate::fetch::progress::{FetchState, PartitionFetch};
+use crate::fetch::session::{FetchPlan, RequestedPartition, SessionKind};
 use crate::interception::{self, Faults, Subject, intercept, topic_name};
 use crate::limits;
 use crate::metadata::lookup::find_partition;
 use crate::node_state::NodeState;
 use crate::parts::BrokerParts;
-use crate::runtime::until;
+use crate::runtime::timeout_at;
 
 const RACK_FROM: i16 = 11;
 const BY_ID_FROM: i16 = 13;
@@ -68,8 +68,9 @@ pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> Handl
     if plan.partitions.len() > limits::FETCH_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many partitions in Fetch request"));
     }
-    let faults = intercept(&mut context, ApiKey::Fetch, &|image| subject(image, &plan.partitions)).await;
-    let mut fetch = Fetch::new(context, &request, plan.partitions);
+    let faults =
+        intercept(&mut context, ApiKey::Fetch, &|image| interception_subject(image, &plan.partitions)).await;
+    let mut fetch = ActiveFetch::new(context, &request, plan.partitions);
 
     // 1. Find the partitions in this node's metadata and authorize the client.
     fetch.resolve();
@@ -100,7 +101,7 @@ pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> Handl
 }
 
 /// A Fetch request in progress.
-struct Fetch {
+struct ActiveFetch {
     context: Context,
     /// In the order of the response, which is also the order in which they use up `max_bytes`.
     partitions: Vec<PartitionFetch>,
@@ -112,20 +113,20 @@ struct Fetch {
     long_poll_deadline_ms: u64,
 }
 
-impl Fetch {
-    fn new(context: Context, request: &FetchRequest, requested: Vec<RequestedPartition>) -> Fetch {
+impl ActiveFetch {
+    fn new(context: Context, request: &FetchRequest, requested: Vec<RequestedPartition>) -> ActiveFetch {
         let config = &context.broker.node.config;
         let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0).min(limits::FETCH_WAIT_MS_MAX);
         let gate_ms = wait_ms.max(limits::GATE_WAIT_MS_MIN).min(config.gate_cap_ms);
-        let racks = racks(&context, &request.rack_id);
-        let quota = quota_of(&context, Direction::Fetch);
+        let racks = collect_racks(&context, &request.rack_id);
+        let quota = find_quota(&context, QuotaType::Fetch);
         // More than the quota lets through at once would keep the client waiting for longer than it listens.
         let quota_bytes = quota.as_ref().map_or(limits::FETCH_RESPONSE_BYTES_MAX, Quota::burst_bytes);
         let broker = &context.broker;
         let settings = broker.topic_configs.broker(&broker.node.image(), config);
         let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0).min(settings.fetch_max_bytes);
         let max_bytes = max_bytes.min(limits::FETCH_RESPONSE_BYTES_MAX).min(quota_bytes);
-        Fetch {
+        ActiveFetch {
             partitions: requested
                 .into_iter()
                 .map(|(topic, requested)| PartitionFetch::new(topic, requested))
@@ -133,7 +134,7 @@ impl Fetch {
             options: ReadOptions {
                 version: context.version,
                 committed_only: request.isolation_level == READ_COMMITTED,
-                followers_serve: config.fetch_from_followers,
+                fetch_from_followers: config.fetch_from_followers,
                 racks,
             },
             quota,
@@ -152,7 +153,7 @@ impl Fetch {
         for part in self.partitions.iter_mut().filter(|part| part.is_unresolved()) {
             if let Some(found) = find_partition(&image, &part.topic, part.request.partition) {
                 let settings = broker.topic_configs.get(&image, &found.topic, &broker.node.config);
-                part.on_resolved(Target { key: found.key, consistency: settings.read_consistency });
+                part.on_resolved(FetchTarget { key: found.key, consistency: settings.read_consistency });
             }
         }
     }
@@ -160,7 +161,7 @@ impl Fetch {
     /// Fails the partitions that the client may not read. The ACLs are checked on every request of a session.
     fn authorize(&mut self) {
         for part in &mut self.partitions {
-            match self.context.permissions.topic_named(&part.topic) {
+            match self.context.permissions.authorize_topic_name_or_id(&part.topic) {
                 Ok(()) => {}
                 // The metadata may be stale: `retry_unresolved` authorizes this partition again.
                 Err(ErrorCode::UNKNOWN_TOPIC_ID) if part.is_unresolved() => {}
@@ -175,7 +176,7 @@ impl Fetch {
         // Submit all before awaiting any, so that the gates are entered concurrently.
         let mut replies = Vec::new();
         for part in &mut self.partitions {
-            let State::Resolved(target) = *part.state() else { continue };
+            let FetchState::Resolved(target) = *part.state() else { continue };
             let spec = FetchSpec::new(target, &part.request, &self.options);
             let admit = move |host: &mut Host| partition::admit(host, &spec, deadline_ms);
             replies.push((part, target, self.context.broker.hosts.with(target.key, admit)));
@@ -186,7 +187,7 @@ impl Fetch {
                 Err(_) => part.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             }
         }
-        self.read().await;
+        self.read_partitions().await;
     }
 
     /// Looks up the `Unresolved` partitions again behind the read gate of the metadata log, because a node with stale
@@ -214,7 +215,7 @@ impl Fetch {
     /// the remaining gates get at most `GATE_STRAGGLER_MS_MAX`.
     async fn wait_for_gates(&mut self) {
         let broker = Rc::clone(&self.context.broker);
-        self.context.step("waits at the read gate");
+        self.context.trace_step("waits at the read gate");
         let entered_us = broker.runtime.now_us();
         let mut deadline_ms = self.gate_deadline_ms + GATE_GRACE_MS;
         while self.is_gated() {
@@ -225,12 +226,15 @@ impl Fetch {
             if self.has_result() {
                 deadline_ms = deadline_ms.min(broker.runtime.now_ms() + limits::GATE_STRAGGLER_MS_MAX);
             }
-            if until(&*broker.runtime, deadline_ms, poll_fn(|task| self.poll_gates(task))).await.is_none() {
+            if timeout_at(&*broker.runtime, deadline_ms, poll_fn(|task| self.poll_gates(task)))
+                .await
+                .is_none()
+            {
                 self.fail_pending_gates();
                 break;
             }
             self.finish_failed_gates().await;
-            self.read().await;
+            self.read_partitions().await;
         }
         broker.node.counters.gate_timings.add(broker.runtime.now_us().saturating_sub(entered_us));
     }
@@ -247,7 +251,7 @@ impl Fetch {
     /// Fails the partitions that are still `Gated`. An empty success would tell the consumer that it is at the end of
     /// the log, which the replica has not confirmed.
     fn fail_pending_gates(&mut self) {
-        let code = crate::errors::fetch_gate(GateErrorKind::Behind, self.context.version);
+        let code = crate::errors::from_fetch_gate_error(GateErrorKind::Behind, self.context.version);
         for part in self.partitions.iter_mut().filter(|part| part.is_gated()) {
             count(&self.context.broker.node.counters.fetches_refused_by_gate);
             part.fail(code);
@@ -261,18 +265,19 @@ impl Fetch {
     /// its link to the leader is down. The redirect has no watermarks. It is sent only after the gate's deadline, so two
     /// nodes that disagree about the leader cannot bounce a client back and forth at network speed.
     async fn finish_failed_gates(&mut self) {
-        if !self.partitions.iter().any(|part| matches!(part.state(), State::GateFailed { .. })) {
+        if !self.partitions.iter().any(|part| matches!(part.state(), FetchState::GateFailed { .. })) {
             return;
         }
         let broker = &self.context.broker;
         let mut used_bytes = self.record_bytes();
         for part in &mut self.partitions {
-            let State::GateFailed { target, role, error } = *part.state() else { continue };
+            let FetchState::GateFailed { target, role, error } = *part.state() else { continue };
             count(&broker.node.counters.fetches_refused_by_gate);
             let spec = FetchSpec::new(target, &part.request, &self.options);
             let limit = ReadLimit::new(&part.request, self.max_bytes, used_bytes);
-            let read = move |host: &mut Host| partition::gate_failed(host, &spec, &error, role, limit);
-            let Ok(served) = broker.logs.read(target.key, read).await else {
+            let read =
+                move |host: &mut Host| partition::serve_after_gate_failure(host, &spec, &error, role, limit);
+            let Ok(result) = broker.logs.read(target.key, read).await else {
                 part.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER);
                 continue;
             };
@@ -281,29 +286,30 @@ impl Fetch {
             let chosen_by_rack = role == Role::Follower && self.options.racks.is_some();
             if timed_out
                 && chosen_by_rack
-                && served.data.error_code != ErrorCode::NONE
+                && result.data.error_code != ErrorCode::NONE
                 && let Some(leader) = remote_leader(&broker.node, target.key)
             {
-                part.finish(partition::redirected(part.request.partition, leader));
+                part.finish(partition::redirect_data(part.request.partition, leader));
             } else {
-                part.finish(served.data);
+                part.finish(result.data);
             }
             used_bytes += part.record_bytes();
         }
     }
 
     /// Reads the `Readable` partitions in order, each within what the others leave of `max_bytes`.
-    async fn read(&mut self) {
+    async fn read_partitions(&mut self) {
         let mut used_bytes = self.record_bytes();
         for part in &mut self.partitions {
-            let State::Readable(permit) = *part.state() else { continue };
+            let FetchState::Readable(permit) = *part.state() else { continue };
             // This read replaces the result of an earlier one.
             used_bytes -= part.record_bytes();
-            let spec = FetchSpec::new(permit.target, &part.request, &self.options).after_gate(permit.passed);
+            let spec =
+                FetchSpec::new(permit.target, &part.request, &self.options).after_gate(permit.gate_index);
             let limit = ReadLimit::new(&part.request, self.max_bytes, used_bytes);
             let read = move |host: &mut Host| partition::serve(host, &spec, permit.role, limit);
             match self.context.broker.logs.read(permit.target.key, read).await {
-                Ok(served) => part.on_read(permit, served),
+                Ok(result) => part.on_read(permit, result),
                 Err(_) => part.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             }
             used_bytes += part.record_bytes();
@@ -319,14 +325,14 @@ impl Fetch {
             return;
         }
         count(&broker.node.counters.fetches_parked);
-        self.context.step("waits for records");
-        let parked = Parked::new(broker.hosts.clone(), keys).await;
+        self.context.trace_step("waits for records");
+        let parked = ParkedWaiter::new(broker.hosts.clone(), keys).await;
         // Records applied between the first read and the registration of the waiter did not wake it.
         self.partitions.iter_mut().for_each(PartitionFetch::mark_stale);
-        self.read().await;
+        self.read_partitions().await;
         while !self.is_complete() {
             let Some(changed) =
-                until(&*broker.runtime, self.long_poll_deadline_ms, parked.waiter.wait()).await
+                timeout_at(&*broker.runtime, self.long_poll_deadline_ms, parked.waiter.wait()).await
             else {
                 return;
             };
@@ -336,7 +342,7 @@ impl Fetch {
                     part.mark_stale();
                 }
             }
-            self.read().await;
+            self.read_partitions().await;
         }
     }
 
@@ -358,7 +364,7 @@ impl Fetch {
         self.partitions.iter().map(PartitionFetch::record_bytes).sum()
     }
 
-    fn respond(mut self, session: PlanKind) -> FetchResponse {
+    fn respond(mut self, session: SessionKind) -> FetchResponse {
         let broker = Rc::clone(&self.context.broker);
         let mut sessions = broker.fetch_sessions.borrow_mut();
         let throttle_time_ms =
@@ -366,12 +372,12 @@ impl Fetch {
         let mut response = FetchResponse {
             throttle_time_ms,
             session_id: match session {
-                PlanKind::Sessionless => 0,
-                PlanKind::New(id) | PlanKind::Incremental(id) => id,
+                SessionKind::Sessionless => 0,
+                SessionKind::New(id) | SessionKind::Incremental(id) => id,
             },
             ..FetchResponse::default()
         };
-        let mut served = HashSet::new();
+        let mut with_records = HashSet::new();
         let mut hints = Vec::new();
         for mut part in std::mem::take(&mut self.partitions) {
             if self.context.connection.is_client() {
@@ -381,7 +387,7 @@ impl Fetch {
             part.result.error_code =
                 crate::errors::for_version(part.result.error_code, ApiKey::Fetch, self.context.version);
             if !part.result.records.is_empty() {
-                served.insert((part.topic.clone(), part.request.partition));
+                with_records.insert((part.topic.clone(), part.request.partition));
             }
             // Behind the pinned address this node is all that exists. Before the version that carries addresses, a
             // client may not know the leader that is named: kafka-python then throws at its user. The error makes it
@@ -395,21 +401,21 @@ impl Fetch {
             if part.result.current_leader.leader_id >= 0 {
                 hints.push(part.result.current_leader.clone());
             }
-            push(&mut response.responses, &part.topic, part.result);
+            push_partition(&mut response.responses, &part.topic, part.result);
         }
-        sessions.rotate(session, &served);
+        sessions.rotate(session, &with_records);
         if !hints.is_empty() {
             let listener = self.context.connection.listener.as_deref();
-            response.node_endpoints = endpoints(&broker.node.image(), &hints, listener);
+            response.node_endpoints = leader_endpoints(&broker.node.image(), &hints, listener);
         }
         response
     }
 }
 
 /// Support for tests: interceptions, timelines and a planted bug.
-impl Fetch {
-    /// Fails the partitions that a test rejects and, once the fetch `is_served`, those that it fails afterwards.
-    fn inject_errors(&mut self, faults: &Faults, is_served: bool) {
+impl ActiveFetch {
+    /// Fails the partitions that a test rejects and, once the fetch `after_serving`, those that it fails afterwards.
+    fn inject_errors(&mut self, faults: &Faults, after_serving: bool) {
         if !faults.has_errors() {
             return;
         }
@@ -417,7 +423,7 @@ impl Fetch {
         for part in &mut self.partitions {
             let (topic, partition) = (topic_name(&image, &part.topic), Some(part.request.partition));
             if let Some(code) = faults.error(topic, partition)
-                && faults.rejects(topic, partition) != is_served
+                && faults.rejects(topic, partition) != after_serving
             {
                 part.fail(code);
             }
@@ -438,16 +444,16 @@ impl Fetch {
     async fn read_without_gates(&mut self) {
         for part in &mut self.partitions {
             match *part.state() {
-                State::Gated { target, role, .. } => part.skip_gate(target, role),
+                FetchState::Gated { target, role, .. } => part.skip_gate(target, role),
                 _ => part.mark_stale(),
             }
         }
-        self.read().await;
+        self.read_partitions().await;
     }
 }
 
 /// The partitions of the session, for interceptions: an incremental request lists only those that have changed.
-fn subject(image: &MetaImage, partitions: &[RequestedPartition]) -> Subject {
+fn interception_subject(image: &MetaImage, partitions: &[RequestedPartition]) -> Subject {
     let mut subject = Subject::default();
     for (topic, requested) in partitions {
         subject.add_partitions(image, topic, vec![requested.partition]);
@@ -455,14 +461,14 @@ fn subject(image: &MetaImage, partitions: &[RequestedPartition]) -> Subject {
     subject
 }
 
-fn begin_session(broker: &BrokerParts, request: &FetchRequest, version: i16) -> Result<Plan, ErrorCode> {
+fn begin_session(broker: &BrokerParts, request: &FetchRequest, version: i16) -> Result<FetchPlan, ErrorCode> {
     let mut sessions = broker.fetch_sessions.borrow_mut();
     let evicted = sessions.evicted;
     let settings = broker.topic_configs.broker(&broker.node.image(), &broker.node.config);
-    sessions.most = settings.fetch_sessions_max;
+    sessions.max_sessions = settings.fetch_sessions_max;
     let plan = sessions.begin(request, version, version >= BY_ID_FROM)?;
     let counters = &broker.node.counters;
-    if matches!(plan.session, PlanKind::New(id) if id != 0) {
+    if matches!(plan.session, SessionKind::New(id) if id != 0) {
         count(&counters.fetch_sessions_created);
     }
     if sessions.evicted > evicted {
@@ -472,9 +478,9 @@ fn begin_session(broker: &BrokerParts, request: &FetchRequest, version: i16) -> 
 }
 
 /// The racks to choose a better replica by: only for a client that names its own, and never on the pinned address.
-fn racks(context: &Context, client: &str) -> Option<Arc<Racks>> {
+fn collect_racks(context: &Context, client_rack: &str) -> Option<Arc<RackInfo>> {
     let config = &context.broker.node.config;
-    if client.is_empty()
+    if client_rack.is_empty()
         || context.version < RACK_FROM
         || context.connection.pinned
         || !config.fetch_from_followers
@@ -482,10 +488,16 @@ fn racks(context: &Context, client: &str) -> Option<Arc<Racks>> {
         return None;
     }
     let image = context.broker.node.image();
-    let live = context.broker.node.view(|view| view.live());
-    let live =
-        live.into_iter().filter_map(|node| Some((node, image.brokers.get(&node)?.rack.clone()?))).collect();
-    Some(Arc::new(Racks { client: client.to_owned(), own: config.rack.clone(), live }))
+    let live_node_racks = context.broker.node.view(|view| view.live_nodes());
+    let live_node_racks = live_node_racks
+        .into_iter()
+        .filter_map(|node| Some((node, image.brokers.get(&node)?.rack.clone()?)))
+        .collect();
+    Some(Arc::new(RackInfo {
+        client_rack: client_rack.to_owned(),
+        local_rack: config.rack.clone(),
+        live_node_racks,
+    }))
 }
 
 /// The leader of the partition, if it is known and is another node.
@@ -494,9 +506,10 @@ fn remote_leader(node: &NodeState, key: PartitionKey) -> Option<NodeId> {
     leader.filter(|leader| *leader != node.config.node)
 }
 
-fn push(responses: &mut Vec<FetchableTopicResponse>, topic: &TopicName, data: PartitionData) {
-    let same = responses.last().is_some_and(|last| last.topic == topic.name() && last.topic_id == topic.id());
-    if !same {
+fn push_partition(responses: &mut Vec<FetchableTopicResponse>, topic: &TopicName, data: PartitionData) {
+    let is_same_topic =
+        responses.last().is_some_and(|last| last.topic == topic.name() && last.topic_id == topic.id());
+    if !is_same_topic {
         responses.push(FetchableTopicResponse {
             topic: topic.name(),
             topic_id: topic.id(),
@@ -528,7 +541,7 @@ fn log_fetch(context: &Context, part: &PartitionFetch) {
 
 /// Counts the partition's result. A redirect does not count as a served fetch.
 fn update_counters(counters: &BrokerCounters, part: &PartitionFetch) {
-    counters.count_code(part.result.error_code);
+    counters.count_partition_error(part.result.error_code);
     add(&counters.bytes_fetched, part.record_bytes());
     if part.result.diverging_epoch.end_offset >= 0 {
         count(&counters.epochs_diverging);
@@ -536,7 +549,11 @@ fn update_counters(counters: &BrokerCounters, part: &PartitionFetch) {
     if part.result.preferred_read_replica >= 0 {
         count(&counters.preferred_replica_hints);
     } else if part.result.error_code == ErrorCode::NONE {
-        let leader = part.diagnostics().role == Some(Role::Leader);
-        count(if leader { &counters.fetches_served_as_leader } else { &counters.fetches_served_as_follower });
+        let is_leader = part.diagnostics().role == Some(Role::Leader);
+        count(if is_leader {
+            &counters.fetches_served_as_leader
+        } else {
+            &counters.fetches_served_as_follower
+        });
     }
 }

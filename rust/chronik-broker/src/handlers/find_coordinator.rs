@@ -18,7 +18,7 @@ use crate::connection::CloseReason;
 use crate::coordinators::InternalTopic;
 use crate::limits;
 
-const SEVERAL_KEYS_FROM: i16 = 4;
+const BATCHED_KEYS_FROM: i16 = 4;
 const NO_NODE: i32 = -1;
 
 pub(crate) async fn handle(
@@ -28,8 +28,8 @@ pub(crate) async fn handle(
     if request.coordinator_keys.len() > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many keys in FindCoordinator request"));
     }
-    if context.version < SEVERAL_KEYS_FROM {
-        let found = find(&context, request.key_type, std::mem::take(&mut request.key)).await;
+    if context.version < BATCHED_KEYS_FROM {
+        let found = find_coordinator(&context, request.key_type, std::mem::take(&mut request.key)).await;
         return Ok(Some(FindCoordinatorResponse {
             error_code: found.error_code,
             error_message: found.error_message,
@@ -41,12 +41,12 @@ pub(crate) async fn handle(
     }
     let mut coordinators = Vec::with_capacity(request.coordinator_keys.len());
     for key in request.coordinator_keys {
-        coordinators.push(find(&context, request.key_type, key).await);
+        coordinators.push(find_coordinator(&context, request.key_type, key).await);
     }
     Ok(Some(FindCoordinatorResponse { coordinators, ..Default::default() }))
 }
 
-async fn find(context: &Context, key_type: i8, key: String) -> Coordinator {
+async fn find_coordinator(context: &Context, key_type: i8, key: String) -> Coordinator {
     let topic = match key_type {
         GROUP => InternalTopic::ConsumerOffsets,
         TRANSACTION => InternalTopic::TransactionState,
@@ -75,7 +75,7 @@ async fn find(context: &Context, key_type: i8, key: String) -> Coordinator {
             );
         }
     };
-    let Some(Endpoint { host, port }) = context.address_of(node) else {
+    let Some(Endpoint { host, port }) = context.advertised_endpoint(node) else {
         return error_result(
             key,
             ErrorCode::COORDINATOR_NOT_AVAILABLE,

@@ -12,9 +12,9 @@ use super::{Context, HandlerResult};
 
 pub(crate) async fn handle(context: Context, request: HeartbeatRequest) -> HandlerResult<HeartbeatResponse> {
     let group = request.group_id.clone();
-    let pick = |reply| match reply {
+    let extract = |reply| match reply {
         GroupReply::Heartbeat(response) => Some(response),
         _ => None,
     };
-    context.handle_group_request(group, request, GroupCall::Heartbeat, pick).await
+    context.handle_group_request(group, request, GroupCall::Heartbeat, extract).await
 }

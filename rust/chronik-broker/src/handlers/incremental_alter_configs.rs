@@ -41,12 +41,13 @@ pub(crate) async fn handle(
 }
 
 fn to_config_change(context: &Context, resource: &AlterConfigsResource) -> CheckedConfigChange {
-    let named = context.broker.configs.resource(resource.resource_type, &resource.resource_name)?;
-    let ops: Vec<ConfigOp> = resource.configs.iter().map(operation).collect::<Result<_, _>>()?;
-    context.broker.configs.validate_change(named, Change::Incremental(ops))
+    let config_resource =
+        context.broker.configs.parse_resource(resource.resource_type, &resource.resource_name)?;
+    let ops: Vec<ConfigOp> = resource.configs.iter().map(to_config_op).collect::<Result<_, _>>()?;
+    context.broker.configs.validate_change(config_resource, Change::Incremental(ops))
 }
 
-fn operation(config: &AlterableConfig) -> Result<ConfigOp, ItemError> {
+fn to_config_op(config: &AlterableConfig) -> Result<ConfigOp, ItemError> {
     let kind = OpKind::try_from(config.config_operation).map_err(|unknown| {
         invalid_request(format!(
             "Unknown operations type {unknown} for {}. Expected 0 (set), 1 (delete), 2 (append) or 3 (subtract).",

@@ -20,25 +20,25 @@ pub(crate) async fn handle(
     request: InitProducerIdRequest,
 ) -> HandlerResult<InitProducerIdResponse> {
     match request.transactional_id.clone() {
-        None => Ok(Some(idempotent(&context).await)),
-        Some(id) if id.is_empty() => Ok(Some(failed(ErrorCode::INVALID_REQUEST))),
-        Some(id) => transactional(&context, &id, request).await,
+        None => Ok(Some(init_idempotent_producer(&context).await)),
+        Some(id) if id.is_empty() => Ok(Some(error_response(ErrorCode::INVALID_REQUEST))),
+        Some(id) => init_transactional_producer(&context, &id, request).await,
     }
 }
 
-async fn idempotent(context: &Context) -> InitProducerIdResponse {
-    match fresh_producer_id(context).await {
+async fn init_idempotent_producer(context: &Context) -> InitProducerIdResponse {
+    match allocate_producer_id(context).await {
         Some(producer_id) => InitProducerIdResponse { producer_id, producer_epoch: 0, ..Default::default() },
-        None => failed(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
+        None => error_response(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
     }
 }
 
-async fn transactional(
+async fn init_transactional_producer(
     context: &Context,
     id: &str,
     request: InitProducerIdRequest,
 ) -> HandlerResult<InitProducerIdResponse> {
-    if let Some(response) = context.carry::<Transactions, _>(id, &request).await {
+    if let Some(response) = context.forward_if_pinned::<Transactions, _>(id, &request).await {
         return Ok(Some(response));
     }
     let version = context.version;
@@ -50,14 +50,14 @@ async fn transactional(
     match call_with_producer_id(context, id, build_call).await {
         Some(TransactionReply::InitProducerId(response)) => Ok(Some(response)),
         Some(_) => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
-        None => Ok(Some(failed(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS))),
+        None => Ok(Some(error_response(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS))),
     }
 }
 
 /// A producer id that nobody has; `None` if the controller gives none in time.
-async fn fresh_producer_id(context: &Context) -> Option<i64> {
+async fn allocate_producer_id(context: &Context) -> Option<i64> {
     let deadline_ms = context.arrived_ms + limits::PRODUCER_ID_TIMEOUT_MS;
-    let id = context.broker.producer_ids.next(deadline_ms).await;
+    let id = context.broker.producer_ids.allocate(deadline_ms).await;
     id.inspect_err(|error| {
         tracing::warn!(node = context.broker.node.config.node.0, %error, "cannot allocate a producer id");
     })
@@ -69,17 +69,17 @@ async fn fresh_producer_id(context: &Context) -> Option<i64> {
 pub(super) async fn call_with_producer_id(
     context: &Context,
     id: &str,
-    request: impl Fn(Option<i64>) -> TransactionRequest,
+    build_call: impl Fn(Option<i64>) -> TransactionRequest,
 ) -> Option<TransactionReply> {
-    match context.call_coordinator::<Transactions>(id, request(None)).await {
+    match context.call_coordinator::<Transactions>(id, build_call(None)).await {
         TransactionReply::ProducerIdNeeded => {
-            let fresh = fresh_producer_id(context).await?;
-            Some(context.call_coordinator::<Transactions>(id, request(Some(fresh))).await)
+            let fresh = allocate_producer_id(context).await?;
+            Some(context.call_coordinator::<Transactions>(id, build_call(Some(fresh))).await)
         }
         reply => Some(reply),
     }
 }
 
-fn failed(error_code: ErrorCode) -> InitProducerIdResponse {
+fn error_response(error_code: ErrorCode) -> InitProducerIdResponse {
     InitProducerIdResponse { error_code, producer_id: -1, producer_epoch: -1, ..Default::default() }
 }

@@ -12,9 +12,9 @@ use super::{Context, HandlerResult};
 
 pub(crate) async fn handle(context: Context, request: JoinGroupRequest) -> HandlerResult<JoinGroupResponse> {
     let group = request.group_id.clone();
-    let pick = |reply| match reply {
+    let extract = |reply| match reply {
         GroupReply::Join(response) => Some(response),
         _ => None,
     };
-    context.handle_group_request(group, request, GroupCall::Join, pick).await
+    context.handle_group_request(group, request, GroupCall::Join, extract).await
 }

@@ -14,9 +14,9 @@ pub(crate) async fn handle(
     request: LeaveGroupRequest,
 ) -> HandlerResult<LeaveGroupResponse> {
     let group = request.group_id.clone();
-    let pick = |reply| match reply {
+    let extract = |reply| match reply {
         GroupReply::Leave(response) => Some(response),
         _ => None,
     };
-    context.handle_group_request(group, request, GroupCall::Leave, pick).await
+    context.handle_group_request(group, request, GroupCall::Leave, extract).await
 }

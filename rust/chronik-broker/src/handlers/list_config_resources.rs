@@ -15,7 +15,7 @@ use super::{Context, HandlerResult};
 use crate::admin::configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::metadata::view::MetadataView;
 
-const ALL: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
+const ALL_RESOURCE_TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 
 pub(crate) async fn handle(
     context: Context,
@@ -23,13 +23,13 @@ pub(crate) async fn handle(
 ) -> HandlerResult<ListConfigResourcesResponse> {
     let kinds = match (context.version, request.resource_types.as_slice()) {
         (0, _) => &[CLIENT_METRICS],
-        (_, []) => &ALL[..],
+        (_, []) => &ALL_RESOURCE_TYPES[..],
         (_, requested) => requested,
     };
-    if kinds.iter().any(|kind| !ALL.contains(kind)) {
+    if kinds.iter().any(|kind| !ALL_RESOURCE_TYPES.contains(kind)) {
         return error_response(ErrorCode::UNSUPPORTED_VERSION);
     }
-    let metadata = MetadataView::take(&context).await;
+    let metadata = MetadataView::for_request(&context).await;
     if !metadata.confirmed {
         return error_response(ErrorCode::LEADER_NOT_AVAILABLE);
     }
@@ -48,7 +48,8 @@ pub(crate) async fn handle(
             _ => Vec::new(),
         }
     };
-    let config_resources = ALL.into_iter().filter(|kind| kinds.contains(kind)).flat_map(list).collect();
+    let config_resources =
+        ALL_RESOURCE_TYPES.into_iter().filter(|kind| kinds.contains(kind)).flat_map(list).collect();
     Ok(Some(ListConfigResourcesResponse { config_resources, ..ListConfigResourcesResponse::default() }))
 }
 

@@ -17,12 +17,12 @@ pub(crate) async fn handle(
     request: ListGroupsRequest,
 ) -> HandlerResult<ListGroupsResponse> {
     let mut listed = ListGroupsResponse::default();
-    match list(&context, &request).await {
+    match list_local_groups(&context, &request).await {
         Ok(groups) => listed.groups = groups,
         Err(code) => listed.error_code = code,
     }
     if context.connection.pinned && listed.error_code == ErrorCode::NONE {
-        for other in context.carry_to_all::<Groups, _>(&request).await {
+        for other in context.forward_to_all_coordinators::<Groups, _>(&request).await {
             match other {
                 Some(other) if other.error_code == ErrorCode::NONE => listed.groups.extend(other.groups),
                 _ => listed.error_code = ErrorCode::COORDINATOR_NOT_AVAILABLE,
@@ -32,11 +32,14 @@ pub(crate) async fn handle(
     if listed.error_code != ErrorCode::NONE {
         listed.groups.clear();
     }
-    listed.groups.sort_unstable_by(|one, other| one.group_id.cmp(&other.group_id));
+    listed.groups.sort_unstable_by(|first, other| first.group_id.cmp(&other.group_id));
     Ok(Some(listed))
 }
 
-async fn list(context: &Context, request: &ListGroupsRequest) -> Result<Vec<ListedGroup>, ErrorCode> {
+async fn list_local_groups(
+    context: &Context,
+    request: &ListGroupsRequest,
+) -> Result<Vec<ListedGroup>, ErrorCode> {
     let replies = context.call_all_local_group_coordinators(|| GroupCall::List {
         states_filter: request.states_filter.clone(),
         types_filter: request.types_filter.clone(),

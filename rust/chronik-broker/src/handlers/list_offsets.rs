@@ -29,14 +29,14 @@ use crate::connection::CloseReason;
 use crate::counters::count;
 use crate::errors;
 use crate::limits;
-use crate::metadata::lookup::Absent;
+use crate::metadata::lookup::PartitionLookupError;
 
 const READ_COMMITTED: i8 = 1;
 const NONE: i64 = -1;
 
 /// Offset, timestamp and epoch of an answer.
-type Found = (i64, i64, i32);
-const NOTHING: Found = (NONE, NONE, -1);
+type FoundOffset = (i64, i64, i32);
+const NOT_FOUND: FoundOffset = (NONE, NONE, -1);
 
 pub(crate) async fn handle(
     context: Context,
@@ -56,10 +56,13 @@ pub(crate) async fn handle(
             topic.partitions.iter().map(move |requested| (name(topic), requested.partition_index))
         })
         .collect();
-    let mut times: HashMap<&(TopicName, i32), usize> = HashMap::new();
-    requested.iter().for_each(|one| *times.entry(one).or_default() += 1);
-    let twice: HashSet<(TopicName, i32)> =
-        times.into_iter().filter(|(_, times)| *times > 1).map(|(one, _)| one.clone()).collect();
+    let mut occurrences: HashMap<&(TopicName, i32), usize> = HashMap::new();
+    requested.iter().for_each(|partition| *occurrences.entry(partition).or_default() += 1);
+    let duplicates: HashSet<(TopicName, i32)> = occurrences
+        .into_iter()
+        .filter(|(_, occurrences)| *occurrences > 1)
+        .map(|(partition, _)| partition.clone())
+        .collect();
     // Every gate is entered before any is waited for.
     let gates = context.broker.lookup.find(deadline_ms, &requested, |_, _, target| {
         let key = target.key;
@@ -74,10 +77,10 @@ pub(crate) async fn handle(
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for requested in topic.partitions {
             let pending_gate = gates.next();
-            let named = (TopicName::Name(topic.name.clone()), requested.partition_index);
-            if !twice.is_empty() && twice.contains(&named) {
-                if reported.insert(named) {
-                    partitions.push(respond(
+            let topic_partition = (TopicName::Name(topic.name.clone()), requested.partition_index);
+            if !duplicates.is_empty() && duplicates.contains(&topic_partition) {
+                if reported.insert(topic_partition) {
+                    partitions.push(to_partition_response(
                         &context,
                         requested.partition_index,
                         Err(ErrorCode::INVALID_REQUEST),
@@ -86,39 +89,39 @@ pub(crate) async fn handle(
                 continue;
             }
             let found = match pending_gate {
-                Some(Ok(gate)) => settle(&context, gate, &requested, committed_only).await,
-                Some(Err(Absent::Unknown(code))) => Err(code),
-                Some(Err(Absent::Unconfirmed)) => Err(ErrorCode::LEADER_NOT_AVAILABLE),
+                Some(Ok(gate)) => read_after_gate(&context, gate, &requested, committed_only).await,
+                Some(Err(PartitionLookupError::Unknown(code))) => Err(code),
+                Some(Err(PartitionLookupError::Unconfirmed)) => Err(ErrorCode::LEADER_NOT_AVAILABLE),
                 None => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
             };
-            partitions.push(respond(&context, requested.partition_index, found));
+            partitions.push(to_partition_response(&context, requested.partition_index, found));
         }
         topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
     }
     Ok(Some(ListOffsetsResponse { throttle_time_ms: 0, topics }))
 }
 
-type Gate = crate::hosts::HostReply<
+type PendingGate = crate::hosts::HostReply<
     tokio::sync::oneshot::Receiver<Result<chronik_replica::GatePass, chronik_replica::GateError>>,
 >;
 
-async fn settle(
+async fn read_after_gate(
     context: &Context,
-    (key, gate): (PartitionKey, Gate),
+    (key, gate): (PartitionKey, PendingGate),
     requested: &ListOffsetsPartition,
     committed_only: bool,
-) -> Result<Found, ErrorCode> {
-    let gone = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+) -> Result<FoundOffset, ErrorCode> {
+    let not_hosted = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     let version = context.version;
-    if version < known_since(requested.timestamp) {
+    if version < min_version_for(requested.timestamp) {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
-    let gate = gate.await.map_err(|_| gone)?;
+    let gate = gate.await.map_err(|_| not_hosted)?;
     let pass = if is_injected(Mutant::ListOffsetsUngated) {
         Index::ZERO
     } else {
-        let pass = gate.await.map_err(|_| gone)?;
-        pass.map_err(|error| errors::list_offsets_gate(error.kind, version))?.index
+        let pass = gate.await.map_err(|_| not_hosted)?;
+        pass.map_err(|error| errors::from_list_offsets_gate_error(error.kind, version))?.index
     };
     let requested = requested.clone();
     context
@@ -126,7 +129,7 @@ async fn settle(
         .logs
         .read(key, move |host| find_offset(host, (key, pass), &requested, committed_only))
         .await
-        .map_err(|_| gone)?
+        .map_err(|_| not_hosted)?
 }
 
 /// One snapshot, one answer.
@@ -135,47 +138,51 @@ fn find_offset(
     (key, pass): (PartitionKey, Index),
     requested: &ListOffsetsPartition,
     committed_only: bool,
-) -> Result<Found, ErrorCode> {
-    let view = host.view(key).map_err(|error| errors::replica(&error))?;
+) -> Result<FoundOffset, ErrorCode> {
+    let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
     if view.stopped {
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
-    errors::check_pass(pass, &view)?;
-    errors::check_epoch(requested.current_leader_epoch, view.leader_epoch)?;
+    errors::check_gate_pass(pass, &view)?;
+    errors::check_leader_epoch(requested.current_leader_epoch, view.leader_epoch)?;
     let epoch = view.leader_epoch.0;
     let end = if committed_only { view.last_stable_offset } else { view.high_watermark };
     match requested.timestamp {
         LATEST_TIMESTAMP => Ok((end.0, NONE, epoch)),
         EARLIEST_TIMESTAMP | EARLIEST_LOCAL_TIMESTAMP => Ok((view.log_start.0, NONE, epoch)),
-        LATEST_TIERED_TIMESTAMP | EARLIEST_PENDING_UPLOAD_TIMESTAMP => Ok(NOTHING),
+        LATEST_TIERED_TIMESTAMP | EARLIEST_PENDING_UPLOAD_TIMESTAMP => Ok(NOT_FOUND),
         MAX_TIMESTAMP => {
-            let batch = host.max_timestamp(key, view.high_watermark).map_err(|error| errors::read(&error))?;
+            let batch = host
+                .max_timestamp(key, view.high_watermark)
+                .map_err(|error| errors::from_read_error(&error))?;
             let found = batch.map(|batch| {
-                first_at(&batch, view.log_start, batch.max_timestamp)
-                    .unwrap_or_else(|| whole(&batch, view.log_start))
+                first_record_at_or_after(&batch, view.log_start, batch.max_timestamp)
+                    .unwrap_or_else(|| offset_from_batch_header(&batch, view.log_start))
             });
             // The latest record may be one that the client is not to see yet.
-            Ok(found.filter(|found| found.0 < end.0).unwrap_or(NOTHING))
+            Ok(found.filter(|found| found.0 < end.0).unwrap_or(NOT_FOUND))
         }
         time if time >= 0 => {
-            let mut find_batch =
-                |from| host.batch_for_timestamp(key, time, from, end).map_err(|error| errors::read(&error));
-            let Some(mut batch) = find_batch(view.log_start)? else { return Ok(NOTHING) };
-            let mut found = first_at(&batch, view.log_start, time);
+            let mut find_batch = |from| {
+                host.batch_for_timestamp(key, time, from, end)
+                    .map_err(|error| errors::from_read_error(&error))
+            };
+            let Some(mut batch) = find_batch(view.log_start)? else { return Ok(NOT_FOUND) };
+            let mut found = first_record_at_or_after(&batch, view.log_start, time);
             if found.is_none() && batch.base_offset < view.log_start {
                 // The record was deleted and its batch is still there, for those behind it.
-                let Some(next) = find_batch(next_offset(&batch))? else { return Ok(NOTHING) };
+                let Some(next) = find_batch(next_offset(&batch))? else { return Ok(NOT_FOUND) };
                 batch = next;
-                found = first_at(&batch, view.log_start, time);
+                found = first_record_at_or_after(&batch, view.log_start, time);
             }
-            Ok(found.unwrap_or_else(|| whole(&batch, view.log_start)))
+            Ok(found.unwrap_or_else(|| offset_from_batch_header(&batch, view.log_start)))
         }
         _ => Err(ErrorCode::UNSUPPORTED_VERSION),
     }
 }
 
 /// The first version in which a client may ask for this timestamp.
-const fn known_since(timestamp: i64) -> i16 {
+const fn min_version_for(timestamp: i64) -> i16 {
     match timestamp {
         MAX_TIMESTAMP => 7,
         EARLIEST_LOCAL_TIMESTAMP => 8,
@@ -186,29 +193,29 @@ const fn known_since(timestamp: i64) -> i16 {
 }
 
 /// The first record of a batch, from the log start on, that is not older than `time`.
-fn first_at(batch: &FoundBatch, log_start: Offset, time: i64) -> Option<Found> {
+fn first_record_at_or_after(batch: &FoundBatch, log_start: Offset, time: i64) -> Option<FoundOffset> {
     let view = BatchView::parse(batch.batch.clone()).ok()?;
     let (offset, timestamp) = first_record_since(&view, log_start, time).ok()??;
-    Some((offset.0, timestamp, epoch(batch)))
+    Some((offset.0, timestamp, leader_epoch_of(batch)))
 }
 
 /// The answer for a batch that was stored before records were looked at: they cannot be read, or its header was wrong.
-fn whole(batch: &FoundBatch, log_start: Offset) -> Found {
-    (batch.base_offset.max(log_start).0, batch.max_timestamp, epoch(batch))
+fn offset_from_batch_header(batch: &FoundBatch, log_start: Offset) -> FoundOffset {
+    (batch.base_offset.max(log_start).0, batch.max_timestamp, leader_epoch_of(batch))
 }
 
 fn next_offset(batch: &FoundBatch) -> Offset {
     BatchView::parse(batch.batch.clone()).map_or(batch.base_offset, |view| view.header().next_offset())
 }
 
-fn epoch(batch: &FoundBatch) -> i32 {
+fn leader_epoch_of(batch: &FoundBatch) -> i32 {
     i32::try_from(batch.term.0).unwrap_or(i32::MAX)
 }
 
-fn respond(
+fn to_partition_response(
     context: &Context,
     partition: i32,
-    found: Result<Found, ErrorCode>,
+    found: Result<FoundOffset, ErrorCode>,
 ) -> ListOffsetsPartitionResponse {
     match found {
         Ok((offset, timestamp, leader_epoch)) => {
@@ -222,7 +229,7 @@ fn respond(
             }
         }
         Err(code) => {
-            context.broker.node.counters.count_code(code);
+            context.broker.node.counters.count_partition_error(code);
             ListOffsetsPartitionResponse {
                 partition_index: partition,
                 error_code: code,

@@ -19,7 +19,7 @@ pub(crate) async fn handle(
     context: Context,
     request: ListPartitionReassignmentsRequest,
 ) -> HandlerResult<ListPartitionReassignmentsResponse> {
-    let metadata = MetadataView::take(&context).await;
+    let metadata = MetadataView::for_request(&context).await;
     if !metadata.confirmed {
         return Ok(Some(ListPartitionReassignmentsResponse {
             error_code: ErrorCode::REQUEST_TIMED_OUT,
@@ -30,39 +30,42 @@ pub(crate) async fn handle(
         }));
     }
     let topics = match &request.topics {
-        None => metadata.image.topics().filter_map(|topic| ongoing(topic, None)).collect(),
+        None => metadata.image.topics().filter_map(|topic| ongoing_reassignments(topic, None)).collect(),
         Some(requested) => requested
             .iter()
             .filter_map(|requested| {
-                ongoing(metadata.image.topic(&requested.name)?, Some(&requested.partition_indexes))
+                ongoing_reassignments(
+                    metadata.image.topic(&requested.name)?,
+                    Some(&requested.partition_indexes),
+                )
             })
             .collect(),
     };
     Ok(Some(ListPartitionReassignmentsResponse { topics, ..ListPartitionReassignmentsResponse::default() }))
 }
 
-fn ongoing(topic: &Topic, requested: Option<&[i32]>) -> Option<OngoingTopicReassignment> {
-    let moving = |(index, assignment): &(i32, &Assignment)| {
+fn ongoing_reassignments(topic: &Topic, requested: Option<&[i32]>) -> Option<OngoingTopicReassignment> {
+    let is_listed = |(index, assignment): &(i32, &Assignment)| {
         assignment.is_moving() && requested.is_none_or(|requested| requested.contains(index))
     };
     let partitions: Vec<_> = (0..)
         .zip(&topic.partitions)
-        .filter(moving)
+        .filter(is_listed)
         .map(|(index, assignment)| OngoingPartitionReassignment {
             partition_index: index,
-            replicas: ids(&assignment.replicas),
+            replicas: to_broker_ids(&assignment.replicas),
             // Those that an earlier target added go like all the others that go.
-            adding_replicas: ids(&coming(assignment)),
-            removing_replicas: ids(&assignment.removing),
+            adding_replicas: to_broker_ids(&adding_replicas(assignment)),
+            removing_replicas: to_broker_ids(&assignment.removing),
         })
         .collect();
     (!partitions.is_empty()).then(|| OngoingTopicReassignment { name: topic.name.to_string(), partitions })
 }
 
-fn coming(assignment: &Assignment) -> Vec<NodeId> {
+fn adding_replicas(assignment: &Assignment) -> Vec<NodeId> {
     assignment.adding.iter().copied().filter(|node| !assignment.removing.contains(node)).collect()
 }
 
-fn ids(nodes: &[NodeId]) -> Vec<i32> {
+fn to_broker_ids(nodes: &[NodeId]) -> Vec<i32> {
     nodes.iter().map(|node| node.0).collect()
 }

@@ -29,22 +29,24 @@ pub(crate) async fn handle(
     if context.connection.pinned {
         let unavailable = ErrorCode::COORDINATOR_NOT_AVAILABLE;
         let missing = || ListTransactionsResponse { error_code: unavailable, ..Default::default() };
-        let others = context.carry_to_all::<Transactions, _>(&request).await;
+        let others = context.forward_to_all_coordinators::<Transactions, _>(&request).await;
         parts.extend(others.into_iter().map(|other| other.unwrap_or_else(missing)));
     }
-    Ok(Some(join(parts)))
+    Ok(Some(merge_responses(parts)))
 }
 
 /// One answer out of several; an error of one is the answer.
-fn join(parts: Vec<ListTransactionsResponse>) -> ListTransactionsResponse {
-    let mut all = ListTransactionsResponse::default();
+fn merge_responses(parts: Vec<ListTransactionsResponse>) -> ListTransactionsResponse {
+    let mut merged = ListTransactionsResponse::default();
     for part in parts {
         if part.error_code != ErrorCode::NONE {
             return ListTransactionsResponse { error_code: part.error_code, ..Default::default() };
         }
-        all.unknown_state_filters = part.unknown_state_filters;
-        all.transaction_states.extend(part.transaction_states);
+        merged.unknown_state_filters = part.unknown_state_filters;
+        merged.transaction_states.extend(part.transaction_states);
     }
-    all.transaction_states.sort_unstable_by(|one, other| one.transactional_id.cmp(&other.transactional_id));
-    all
+    merged
+        .transaction_states
+        .sort_unstable_by(|first, other| first.transactional_id.cmp(&other.transactional_id));
+    merged
 }

@@ -25,15 +25,15 @@ use chronik_wire::messages::metadata::{
 use chronik_wire::types::TopicId;
 
 use super::{Context, HandlerResult};
-use crate::admin::topics::{check_collision, plain_topic};
+use crate::admin::topics::{check_collision, topic_with_defaults};
 use crate::authorization::{Permissions, cluster_operations, topic_operations};
 use crate::connection::CloseReason;
 use crate::interception::{self, Faults, Subject, intercept};
 use crate::limits;
-use crate::metadata::topics::{is_internal, unknown_name};
+use crate::metadata::topics::{is_internal, missing_topic_error};
 use crate::metadata::view::{ListedPartition, MetadataView};
 
-const NULL_ASKS_FOR_ALL_FROM: i16 = 1;
+const NULL_MEANS_ALL_FROM: i16 = 1;
 const CREATION_FLAG_FROM: i16 = 4;
 const TOPICS_BY_ID_FROM: i16 = 12;
 
@@ -43,7 +43,7 @@ enum RequestedTopic {
     Name(String),
     Id(TopicId),
     /// Neither a name nor an id that this version may use.
-    Nothing,
+    Invalid,
 }
 
 impl RequestedTopic {
@@ -67,10 +67,10 @@ pub(crate) async fn handle(
     }
     let requested = requested_topics(&request, context.version);
     let faults = intercept(&mut context, ApiKey::Metadata, &|image| {
-        Subject::of(image, &request, &named(requested.as_deref()))
+        Subject::from_request(image, &request, &interception_topics(requested.as_deref()))
     })
     .await;
-    let mut metadata = MetadataView::take(&context).await;
+    let mut metadata = MetadataView::for_request(&context).await;
     let by_id: Option<Vec<TopicId>> =
         requested.as_ref().map(|requested| requested.iter().filter_map(RequestedTopic::id).collect());
     let mut topics: Vec<_> = match requested {
@@ -81,15 +81,15 @@ pub(crate) async fn handle(
         }
         None => {
             let known = metadata.image.topics();
-            known.map(|topic| describe(&context, &request, &metadata, topic)).collect()
+            known.map(|topic| describe_topic(&context, &request, &metadata, topic)).collect()
         }
         Some(requested) => {
             let creation_errors =
-                create_missing(&context, &request, &mut metadata, &requested, &faults).await;
-            let each = requested.iter().map(|requested| {
+                auto_create_topics(&context, &request, &mut metadata, &requested, &faults).await;
+            let results = requested.iter().map(|requested| {
                 describe_requested_topic(&context, &request, &metadata, requested, &creation_errors)
             });
-            each.collect()
+            results.collect()
         }
     };
     if faults.has_errors() {
@@ -106,10 +106,10 @@ pub(crate) async fn handle(
             };
         }
     }
-    withhold(&context.permissions, &mut topics, by_id.as_deref());
+    hide_unauthorized_topics(&context.permissions, &mut topics, by_id.as_deref());
     interception::finish(&context, &faults)?;
     Ok(Some(MetadataResponse {
-        brokers: brokers(&context, &metadata),
+        brokers: list_brokers(&context, &metadata),
         cluster_id: metadata.image.cluster_id.clone(),
         controller_id: metadata.controller_id(&context.broker.controller, &context.broker.node.view).await,
         topics,
@@ -124,23 +124,23 @@ pub(crate) async fn handle(
 /// The topics named in the request, each once; `None` asks for all.
 fn requested_topics(request: &MetadataRequest, version: i16) -> Option<Vec<RequestedTopic>> {
     let topics = request.topics.as_ref()?;
-    if topics.is_empty() && version < NULL_ASKS_FOR_ALL_FROM {
+    if topics.is_empty() && version < NULL_MEANS_ALL_FROM {
         return None;
     }
     let mut seen = HashSet::new();
-    let one = |topic: &MetadataRequestTopic| match &topic.name {
+    let to_requested = |topic: &MetadataRequestTopic| match &topic.name {
         _ if topic.topic_id != TopicId::ZERO && version >= TOPICS_BY_ID_FROM => {
             RequestedTopic::Id(topic.topic_id)
         }
         Some(name) if topic.topic_id == TopicId::ZERO => RequestedTopic::Name(name.clone()),
-        _ => RequestedTopic::Nothing,
+        _ => RequestedTopic::Invalid,
     };
-    Some(topics.iter().map(one).filter(|requested| seen.insert(requested.clone())).collect())
+    Some(topics.iter().map(to_requested).filter(|requested| seen.insert(requested.clone())).collect())
 }
 
 /// Takes out of the answer what the client may not know of. Of topics that it named itself it learns that, and not
 /// whether they are there.
-fn withhold(
+fn hide_unauthorized_topics(
     permissions: &Permissions,
     topics: &mut Vec<MetadataResponseTopic>,
     requested_ids: Option<&[TopicId]>,
@@ -150,7 +150,7 @@ fn withhold(
             .retain(|topic| topic.name.as_deref().is_none_or(|name| permissions.can_describe_topic(name)));
     };
     let is_denied = |topic: &MetadataResponseTopic| {
-        topic.name.as_deref().is_some_and(|name| permissions.describe_topic(name).is_err())
+        topic.name.as_deref().is_some_and(|name| permissions.authorize_describe_topic(name).is_err())
     };
     for topic in topics.iter_mut().filter(|topic| is_denied(topic)) {
         let by_id = requested_ids.contains(&topic.topic_id);
@@ -164,18 +164,18 @@ fn withhold(
 }
 
 /// The topics a test's rules may be about.
-fn named(requested: Option<&[RequestedTopic]>) -> Named {
+fn interception_topics(requested: Option<&[RequestedTopic]>) -> Named {
     let Some(requested) = requested else { return Named::AllTopics };
     let name = |requested: &RequestedTopic| match requested {
         RequestedTopic::Name(name) => Some(TopicName::Name(name.clone())),
         RequestedTopic::Id(id) => Some(TopicName::Id(*id)),
-        RequestedTopic::Nothing => None,
+        RequestedTopic::Invalid => None,
     };
     Named::Topics(requested.iter().filter_map(name).collect())
 }
 
 /// Creates what is asked for by name and does not exist, if the client and the configuration allow it.
-async fn create_missing(
+async fn auto_create_topics(
     context: &Context,
     request: &MetadataRequest,
     metadata: &mut MetadataView,
@@ -198,12 +198,12 @@ async fn create_missing(
         if !context.permissions.can_describe_topic(name) {
             continue;
         }
-        if let Err(code) = context.permissions.create_topic(name) {
+        if let Err(code) = context.permissions.authorize_create_topic(name) {
             creation_errors.insert(name.clone(), code);
             continue;
         }
         match check_collision(&metadata.image, name) {
-            Ok(()) => missing.push(plain_topic(name.clone())),
+            Ok(()) => missing.push(topic_with_defaults(name.clone())),
             Err(error) => drop(creation_errors.insert(name.clone(), error.code)),
         }
     }
@@ -213,11 +213,11 @@ async fn create_missing(
     let deadline_ms = context.arrived_ms + limits::INTERNAL_CALL_TIMEOUT_MS;
     let outcomes = context.broker.topics.create(missing, false, deadline_ms).await;
     metadata.image = context.broker.node.image();
-    let mut made_by_others = Vec::new();
+    let mut created_concurrently = Vec::new();
     for (name, outcome) in outcomes {
         let Err(error) = outcome else { continue };
         match metadata.image.topic(&name) {
-            Some(topic) => made_by_others.push(topic.id),
+            Some(topic) => created_concurrently.push(topic.id),
             None => {
                 tracing::debug!(node = config.node.0, topic = %name, %error, "topic is not created on first use");
                 creation_errors.insert(name, auto_creation_error(error.code));
@@ -225,7 +225,11 @@ async fn create_missing(
         }
     }
     // Somebody else was quicker, perhaps by a moment: the client is to find the topic usable all the same.
-    context.broker.controller.await_topics_here(metadata.image.offset, &made_by_others, deadline_ms).await;
+    context
+        .broker
+        .controller
+        .await_topics_locally(metadata.image.offset, &created_concurrently, deadline_ms)
+        .await;
     creation_errors
 }
 
@@ -244,24 +248,24 @@ fn describe_requested_topic(
     requested: &RequestedTopic,
     creation_errors: &CreationErrors,
 ) -> MetadataResponseTopic {
-    let (found, absent) = match requested {
+    let (found, absent_code) = match requested {
         RequestedTopic::Name(name) => {
-            let absent = creation_errors.get(name).copied().unwrap_or_else(|| unknown_name(name));
-            (metadata.image.topic(name), absent)
+            let absent_code = creation_errors.get(name).copied().unwrap_or_else(|| missing_topic_error(name));
+            (metadata.image.topic(name), absent_code)
         }
         RequestedTopic::Id(id) => (metadata.image.topic_by_id(*id), ErrorCode::UNKNOWN_TOPIC_ID),
-        RequestedTopic::Nothing => (None, ErrorCode::INVALID_REQUEST),
+        RequestedTopic::Invalid => (None, ErrorCode::INVALID_REQUEST),
     };
     match found {
-        Some(topic) if metadata.confirmed => describe(context, request, metadata, topic),
+        Some(topic) if metadata.confirmed => describe_topic(context, request, metadata, topic),
         _ => {
-            let code = if metadata.confirmed { absent } else { ErrorCode::LEADER_NOT_AVAILABLE };
-            failed(context, request, requested, code)
+            let code = if metadata.confirmed { absent_code } else { ErrorCode::LEADER_NOT_AVAILABLE };
+            topic_error(context, request, requested, code)
         }
     }
 }
 
-fn describe(
+fn describe_topic(
     context: &Context,
     request: &MetadataRequest,
     metadata: &MetadataView,
@@ -282,7 +286,7 @@ fn describe(
     }
 }
 
-fn failed(
+fn topic_error(
     context: &Context,
     request: &MetadataRequest,
     requested: &RequestedTopic,
@@ -291,7 +295,7 @@ fn failed(
     let (name, topic_id) = match requested {
         RequestedTopic::Name(name) => (Some(name.clone()), TopicId::ZERO),
         RequestedTopic::Id(id) => (None, *id),
-        RequestedTopic::Nothing => (None, TopicId::ZERO),
+        RequestedTopic::Invalid => (None, TopicId::ZERO),
     };
     // Before version 12 a response has no null names.
     let name = if context.version < TOPICS_BY_ID_FROM { Some(name.unwrap_or_default()) } else { name };
@@ -304,7 +308,7 @@ fn failed(
     MetadataResponseTopic { error_code, name, topic_id, topic_authorized_operations, ..Default::default() }
 }
 
-fn brokers(context: &Context, metadata: &MetadataView) -> Vec<MetadataResponseBroker> {
+fn list_brokers(context: &Context, metadata: &MetadataView) -> Vec<MetadataResponseBroker> {
     let listed = metadata.brokers(&context.broker.node.view, false).into_iter();
     listed
         .map(|listed| MetadataResponseBroker {

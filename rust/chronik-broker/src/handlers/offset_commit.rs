@@ -30,26 +30,26 @@ pub(crate) async fn handle(
         return Err(CloseReason::CannotRespond("too many partitions in offset commit request"));
     }
     let group = request.group_id.clone();
-    if let Some(response) = context.carry::<Groups, _>(&group, &request).await {
+    if let Some(response) = context.forward_if_pinned::<Groups, _>(&group, &request).await {
         return Ok(Some(response));
     }
     let topics = std::mem::take(&mut request.topics);
-    let (known, mut response) = sort_out(&context, topics).await;
+    let (known, mut response) = resolve_partitions(&context, topics).await;
     request.topics = known;
-    let taken = if request.topics.is_empty() {
+    let coordinator_response = if request.topics.is_empty() {
         OffsetCommitResponse::default()
     } else {
         match context.call_group_coordinator(&group, GroupCall::OffsetCommit(request)).await {
-            GroupReply::OffsetCommit(taken) => taken,
+            GroupReply::OffsetCommit(coordinator_response) => coordinator_response,
             _ => return Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
         }
     };
-    fill(&mut response, taken);
+    merge_coordinator_results(&mut response, coordinator_response);
     Ok(Some(response))
 }
 
 /// What the coordinator gets, by name; and the answer, in which it has still to be filled in what became of that.
-async fn sort_out(
+async fn resolve_partitions(
     context: &Context,
     topics: Vec<OffsetCommitRequestTopic>,
 ) -> (Vec<OffsetCommitRequestTopic>, OffsetCommitResponse) {
@@ -61,7 +61,7 @@ async fn sort_out(
             topic.partitions.iter().map(move |partition| (name.clone(), partition.partition_index))
         })
         .collect();
-    let mut found = context.topics_of(&requested).await.into_iter();
+    let mut found = context.resolve_topics(&requested).await.into_iter();
     let mut response = OffsetCommitResponse::default();
     let mut known = Vec::with_capacity(topics.len());
     for mut topic in topics {
@@ -92,13 +92,18 @@ async fn sort_out(
 }
 
 /// The coordinator answers what it was given, in that order.
-fn fill(response: &mut OffsetCommitResponse, taken: OffsetCommitResponse) {
-    response.throttle_time_ms = taken.throttle_time_ms;
-    let mut taken = taken.topics.into_iter().flat_map(|topic| topic.partitions);
+fn merge_coordinator_results(
+    response: &mut OffsetCommitResponse,
+    coordinator_response: OffsetCommitResponse,
+) {
+    response.throttle_time_ms = coordinator_response.throttle_time_ms;
+    let mut coordinator_response = coordinator_response.topics.into_iter().flat_map(|topic| topic.partitions);
     for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
         if partition.error_code == ErrorCode::NONE {
             partition.error_code =
-                taken.next().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |taken| taken.error_code);
+                coordinator_response.next().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |coordinator_response| {
+                    coordinator_response.error_code
+                });
         }
     }
 }

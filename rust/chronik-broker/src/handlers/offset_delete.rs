@@ -14,9 +14,9 @@ pub(crate) async fn handle(
     request: OffsetDeleteRequest,
 ) -> HandlerResult<OffsetDeleteResponse> {
     let group = request.group_id.clone();
-    let pick = |reply| match reply {
+    let extract = |reply| match reply {
         GroupReply::OffsetDelete(response) => Some(response),
         _ => None,
     };
-    context.handle_group_request(group, request, GroupCall::OffsetDelete, pick).await
+    context.handle_group_request(group, request, GroupCall::OffsetDelete, extract).await
 }

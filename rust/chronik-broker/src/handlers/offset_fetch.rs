@@ -20,7 +20,7 @@ use chronik_wire::types::TopicId;
 
 use super::{Context, HandlerResult};
 
-const SEVERAL_GROUPS_FROM: i16 = 8;
+const BATCHED_GROUPS_FROM: i16 = 8;
 const BY_ID_FROM: i16 = 10;
 /// First version with an error code for the group as a whole.
 const GROUP_ERROR_FROM: i16 = 2;
@@ -31,41 +31,43 @@ pub(crate) async fn handle(
     context: Context,
     request: OffsetFetchRequest,
 ) -> HandlerResult<OffsetFetchResponse> {
-    if context.version < SEVERAL_GROUPS_FROM {
-        if let Some(response) = context.carry::<Groups, _>(&request.group_id, &request).await {
+    if context.version < BATCHED_GROUPS_FROM {
+        if let Some(response) = context.forward_if_pinned::<Groups, _>(&request.group_id, &request).await {
             return Ok(Some(response));
         }
-        let group = one_group(&request);
-        let fetched = fetch(&context, group.clone(), request.require_stable).await;
-        return Ok(Some(old_form(context.version, &group, fetched)));
+        let group = to_batched_request(&request);
+        let fetched = fetch_group_offsets(&context, group.clone(), request.require_stable).await;
+        return Ok(Some(to_legacy_response(context.version, &group, fetched)));
     }
     context.check_group_count(request.groups.len())?;
     let require_stable = request.require_stable;
     let mut response = OffsetFetchResponse::default();
     for group in request.groups {
-        let alone = OffsetFetchRequest { groups: vec![group.clone()], require_stable, ..Default::default() };
-        let fetched = match context.carry::<Groups, _>(&group.group_id, &alone).await {
-            Some(carried) => carried.groups.into_iter().next(),
-            None => Some(fetch(&context, group, require_stable).await),
-        };
+        let single_group_request =
+            OffsetFetchRequest { groups: vec![group.clone()], require_stable, ..Default::default() };
+        let fetched =
+            match context.forward_if_pinned::<Groups, _>(&group.group_id, &single_group_request).await {
+                Some(forwarded) => forwarded.groups.into_iter().next(),
+                None => Some(fetch_group_offsets(&context, group, require_stable).await),
+            };
         response.groups.extend(fetched);
     }
     Ok(Some(response))
 }
 
-async fn fetch(
+async fn fetch_group_offsets(
     context: &Context,
     mut group: OffsetFetchRequestGroup,
     require_stable: bool,
 ) -> OffsetFetchResponseGroup {
     let by_id = context.version >= BY_ID_FROM;
-    let unknown = if by_id { name_topics(context, &mut group).await } else { Vec::new() };
+    let unknown = if by_id { resolve_topic_ids(context, &mut group).await } else { Vec::new() };
     let name = group.group_id.clone();
     let call = |knows_topics| GroupCall::OffsetFetch { group: group.clone(), require_stable, knows_topics };
     let mut reply = context.call_group_coordinator(&name, call(false)).await;
     if matches!(reply, GroupReply::OffsetFetch { in_doubt: true, .. }) {
-        let fresh = context.broker.controller.pass_metadata_gate(context.gate_deadline_ms()).await;
-        reply = match fresh {
+        let gate_result = context.broker.controller.pass_metadata_gate(context.gate_deadline_ms()).await;
+        reply = match gate_result {
             Ok(_) => context.call_group_coordinator(&name, call(true)).await,
             // Retriable: the offsets may be those of a topic that is gone.
             Err(_) => call(true).error_reply(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
@@ -82,14 +84,14 @@ async fn fetch(
     if by_id {
         let image = context.broker.node.image();
         // A topic that is gone has no id to answer with.
-        fetched.topics.retain_mut(|topic| identify(&image, topic));
+        fetched.topics.retain_mut(|topic| set_topic_id(&image, topic));
         fetched.topics.extend(unknown);
     }
     fetched
 }
 
 /// Gives the topics of a request their names; the answers for those that do not exist.
-async fn name_topics(
+async fn resolve_topic_ids(
     context: &Context,
     group: &mut OffsetFetchRequestGroup,
 ) -> Vec<OffsetFetchResponseTopics> {
@@ -109,14 +111,14 @@ async fn name_topics(
             true
         }
         None => {
-            unknown.push(unknown_topic(topic));
+            unknown.push(unknown_topic_result(topic));
             false
         }
     });
     unknown
 }
 
-fn unknown_topic(topic: &OffsetFetchRequestTopics) -> OffsetFetchResponseTopics {
+fn unknown_topic_result(topic: &OffsetFetchRequestTopics) -> OffsetFetchResponseTopics {
     let partitions = topic.partition_indexes.iter().map(|index| OffsetFetchResponsePartitions {
         partition_index: *index,
         committed_offset: NO_OFFSET,
@@ -131,33 +133,33 @@ fn unknown_topic(topic: &OffsetFetchRequestTopics) -> OffsetFetchResponseTopics 
     }
 }
 
-fn identify(image: &MetaImage, topic: &mut OffsetFetchResponseTopics) -> bool {
+fn set_topic_id(image: &MetaImage, topic: &mut OffsetFetchResponseTopics) -> bool {
     topic.topic_id = image.topic(&topic.name).map_or(TopicId::ZERO, |known| known.id);
     topic.topic_id != TopicId::ZERO
 }
 
 /// A request for one group in the form of those for several.
-fn one_group(request: &OffsetFetchRequest) -> OffsetFetchRequestGroup {
+fn to_batched_request(request: &OffsetFetchRequest) -> OffsetFetchRequestGroup {
     let topics = request.topics.as_ref().map(|topics| {
-        let of = topics.iter().map(|topic| OffsetFetchRequestTopics {
+        let converted = topics.iter().map(|topic| OffsetFetchRequestTopics {
             name: topic.name.clone(),
             topic_id: TopicId::ZERO,
             partition_indexes: topic.partition_indexes.clone(),
         });
-        of.collect()
+        converted.collect()
     });
     OffsetFetchRequestGroup { group_id: request.group_id.clone(), topics, ..Default::default() }
 }
 
 /// An answer for one group in its old form. Version 1 has no place for an error of the group: each partition bears it.
-fn old_form(
+fn to_legacy_response(
     version: i16,
     requested: &OffsetFetchRequestGroup,
     fetched: OffsetFetchResponseGroup,
 ) -> OffsetFetchResponse {
     let error_code = fetched.error_code;
     let mut topics: Vec<OffsetFetchResponseTopic> =
-        fetched.topics.into_iter().map(|topic| old_topic(topic.name, topic.partitions)).collect();
+        fetched.topics.into_iter().map(|topic| to_legacy_topic(topic.name, topic.partitions)).collect();
     if version < GROUP_ERROR_FROM && error_code != ErrorCode::NONE {
         let failed = |index: &i32| OffsetFetchResponsePartitions {
             partition_index: *index,
@@ -170,13 +172,15 @@ fn old_form(
             .topics
             .iter()
             .flatten()
-            .map(|topic| old_topic(topic.name.clone(), topic.partition_indexes.iter().map(failed).collect()))
+            .map(|topic| {
+                to_legacy_topic(topic.name.clone(), topic.partition_indexes.iter().map(failed).collect())
+            })
             .collect();
     }
     OffsetFetchResponse { topics, error_code, ..OffsetFetchResponse::default() }
 }
 
-fn old_topic(name: String, partitions: Vec<OffsetFetchResponsePartitions>) -> OffsetFetchResponseTopic {
+fn to_legacy_topic(name: String, partitions: Vec<OffsetFetchResponsePartitions>) -> OffsetFetchResponseTopic {
     let partitions = partitions.into_iter().map(|partition| OffsetFetchResponsePartition {
         partition_index: partition.partition_index,
         committed_offset: partition.committed_offset,

@@ -22,7 +22,7 @@ use crate::connection::CloseReason;
 use crate::errors;
 use crate::hosts::HostReply;
 use crate::limits;
-use crate::metadata::lookup::Absent;
+use crate::metadata::lookup::PartitionLookupError;
 
 pub(crate) async fn handle(
     context: Context,
@@ -50,9 +50,9 @@ pub(crate) async fn handle(
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for requested in topic.partitions {
             let result = match gates.next() {
-                Some(Ok(gate)) => settle(&context, gate, &requested).await,
-                Some(Err(Absent::Unknown(code))) => Err(code),
-                Some(Err(Absent::Unconfirmed)) => Err(ErrorCode::OFFSET_NOT_AVAILABLE),
+                Some(Ok(gate)) => read_after_gate(&context, gate, &requested).await,
+                Some(Err(PartitionLookupError::Unknown(code))) => Err(code),
+                Some(Err(PartitionLookupError::Unconfirmed)) => Err(ErrorCode::OFFSET_NOT_AVAILABLE),
                 None => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
             };
             partitions.push(match result {
@@ -63,7 +63,7 @@ pub(crate) async fn handle(
                     end_offset,
                 },
                 Err(code) => {
-                    context.broker.node.counters.count_code(code);
+                    context.broker.node.counters.count_partition_error(code);
                     EpochEndOffset {
                         partition: requested.partition,
                         error_code: errors::for_version(code, ApiKey::OffsetForLeaderEpoch, context.version),
@@ -78,41 +78,46 @@ pub(crate) async fn handle(
     Ok(Some(OffsetForLeaderEpochResponse { throttle_time_ms: 0, topics }))
 }
 
-type Gate = HostReply<oneshot::Receiver<Result<GatePass, GateError>>>;
+type PendingGate = HostReply<oneshot::Receiver<Result<GatePass, GateError>>>;
 
-async fn settle(
+async fn read_after_gate(
     context: &Context,
-    (key, gate): (PartitionKey, Gate),
+    (key, gate): (PartitionKey, PendingGate),
     requested: &OffsetForLeaderPartition,
 ) -> Result<(i32, i64), ErrorCode> {
-    let gone = ErrorCode::NOT_LEADER_OR_FOLLOWER;
-    let gate = gate.await.map_err(|_| gone)?;
-    let pass = gate.await.map_err(|_| gone)?.map_err(|error| errors::epoch_gate(error.kind))?.index;
+    let not_hosted = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+    let gate = gate.await.map_err(|_| not_hosted)?;
+    let gate_index = gate
+        .await
+        .map_err(|_| not_hosted)?
+        .map_err(|error| errors::from_leader_epoch_gate_error(error.kind))?
+        .index;
     let requested = requested.clone();
     context
         .broker
         .logs
         .read(key, move |host| {
-            find_epoch_end(host, (key, pass), requested.current_leader_epoch, requested.leader_epoch)
+            find_epoch_end(host, (key, gate_index), requested.current_leader_epoch, requested.leader_epoch)
         })
         .await
-        .map_err(|_| gone)?
+        .map_err(|_| not_hosted)?
 }
 
 fn find_epoch_end(
     host: &Host,
-    (key, pass): (PartitionKey, Index),
+    (key, gate_index): (PartitionKey, Index),
     client_epoch: i32,
     epoch: i32,
 ) -> Result<(i32, i64), ErrorCode> {
-    let view = host.view(key).map_err(|error| errors::replica(&error))?;
-    errors::check_pass(pass, &view)?;
-    errors::check_epoch(client_epoch, view.leader_epoch)?;
+    let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
+    errors::check_gate_pass(gate_index, &view)?;
+    errors::check_leader_epoch(client_epoch, view.leader_epoch)?;
     if epoch > view.leader_epoch.0 {
         return Ok((-1, -1));
     }
-    let end = host.epoch_end_offset(key, LeaderEpoch(epoch)).map_err(|error| errors::read(&error))?;
+    let end =
+        host.epoch_end_offset(key, LeaderEpoch(epoch)).map_err(|error| errors::from_read_error(&error))?;
     // What is left of the log was written after that epoch.
-    let before = if epoch == -1 { (-1, -1) } else { (epoch, view.log_start.0) };
-    Ok(end.map_or(before, |end| (end.epoch.0, end.end_offset.0)))
+    let fallback = if epoch == -1 { (-1, -1) } else { (epoch, view.log_start.0) };
+    Ok(end.map_or(fallback, |end| (end.epoch.0, end.end_offset.0)))
 }

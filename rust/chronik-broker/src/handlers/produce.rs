@@ -29,41 +29,42 @@ use chronik_wire::messages::produce::{
 use chronik_wire::types::Offset;
 
 use super::{Context, HandlerResult};
-use crate::admin::quotas::Direction;
-use crate::admin::throttling::{charge, quota_of};
+use crate::admin::quotas::QuotaType;
+use crate::admin::throttling::{charge, find_quota};
 use crate::connection::CloseReason;
-use crate::coordinators::may_be_produced_to;
+use crate::coordinators::accepts_client_produce;
 use crate::counters::{add, count};
 use crate::errors;
-use crate::fetch::leader_hint::{endpoints, hint};
+use crate::fetch::leader_hint::{current_leader_hint, leader_endpoints};
 use crate::interception::{self, Faults, Subject, intercept, topic_name};
 use crate::limits;
-use crate::metadata::lookup::{Absent, Target};
-use crate::produce::forwarded::ForwardedBatch;
-use crate::produce::pending::{Begun, Pending, begin_transactional};
-use crate::produce::record_rules::{BatchRejection, suited};
+use crate::metadata::lookup::{PartitionLookupError, ResolvedPartition};
+use crate::produce::forwarded::BatchToForward;
+use crate::produce::pending::{AppendStart, PendingBatch, start_transactional_append};
+use crate::produce::record_rules::{BatchRejection, prepare_for_storage};
 use crate::produce::transactional;
-use crate::produce::verification::ProducedTransaction;
+use crate::produce::verification::ProduceTransaction;
 
 const BY_ID_FROM: i16 = 13;
 const LEADER_HINT_FROM: i16 = 10;
 const ZSTD_FROM: i16 = 7;
 
 /// What the batches of one request have in common.
-struct Common {
+struct AppendOptions {
     acks: Acks,
     deadline_ms: u64,
-    transaction: Option<ProducedTransaction>,
+    transaction: Option<ProduceTransaction>,
     /// Injected by a test.
     faults: Faults,
 }
 
 pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> HandlerResult<ProduceResponse> {
     let version = context.version;
-    let faults =
-        intercept(&mut context, ApiKey::Produce, &|image| Subject::of(image, &request, &Named::Nothing))
-            .await;
-    let quota = quota_of(&context, Direction::Produce);
+    let faults = intercept(&mut context, ApiKey::Produce, &|image| {
+        Subject::from_request(image, &request, &Named::Nothing)
+    })
+    .await;
+    let quota = find_quota(&context, QuotaType::Produce);
     let throttle_time_ms = quota.map_or(0, |quota| charge(&context, &quota, context.frame_bytes));
     let acks = match request.acks {
         -1 => Acks::All,
@@ -75,50 +76,50 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
             return Ok(Some(ProduceResponse { throttle_time_ms, ..rejection }));
         }
     };
-    let common = Common {
+    let options = AppendOptions {
         acks,
         deadline_ms: context.deadline_ms(request.timeout_ms.max(limits::QUORUM_WAIT_MS_MIN)),
-        transaction: ProducedTransaction::of(&request, version),
+        transaction: ProduceTransaction::from_request(&request, version),
         faults,
     };
-    let (partitions, mut records) = flatten(request, version);
+    let (partitions, mut records) = flatten_partitions(request, version);
     if partitions.len() > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many partitions in Produce request"));
     }
-    let pending = start_all(&context, &partitions, &mut records, &common).await;
-    match pending.iter().find(|step| !matches!(step, Pending::Rejected(_))) {
-        Some(Pending::Forwarded(..)) => context.step("is forwarded to the leader"),
-        Some(_) if acks == Acks::All => context.step("waits for a majority of the replicas"),
+    let pending = start_appends(&context, &partitions, &mut records, &options).await;
+    match pending.iter().find(|batch_state| !matches!(batch_state, PendingBatch::Rejected(_))) {
+        Some(PendingBatch::Forwarded(..)) => context.trace_step("is forwarded to the leader"),
+        Some(_) if acks == Acks::All => context.trace_step("waits for a majority of the replicas"),
         _ => {}
     }
 
     let mut results = Vec::with_capacity(pending.len());
-    for ((topic, partition), step) in partitions.into_iter().zip(pending) {
-        results.push((topic, finish(&context, partition, step).await));
+    for ((topic, partition), batch_state) in partitions.into_iter().zip(pending) {
+        results.push((topic, finish_append(&context, partition, batch_state).await));
     }
-    if common.faults.has_errors() {
-        inject_errors(&context.broker.node.image(), &common.faults, &mut results);
+    if options.faults.has_errors() {
+        inject_errors(&context.broker.node.image(), &options.faults, &mut results);
     }
-    interception::finish(&context, &common.faults)?;
+    interception::finish(&context, &options.faults)?;
     if acks == Acks::None {
-        let failed =
+        let first_error =
             results.iter().map(|(_, result)| result.error_code).find(|code| *code != ErrorCode::NONE);
-        return failed.map_or(Ok(None), |code| Err(CloseReason::UnacknowledgedProduceFailed(code.0)));
+        return first_error.map_or(Ok(None), |code| Err(CloseReason::UnacknowledgedProduceFailed(code.0)));
     }
-    Ok(Some(respond(&context, results, throttle_time_ms)))
+    Ok(Some(build_response(&context, results, throttle_time_ms)))
 }
 
 /// Replaces the results of the partitions that a test fails, whether or not their batches were appended.
 fn inject_errors(image: &MetaImage, faults: &Faults, results: &mut [(TopicName, PartitionProduceResponse)]) {
     for (topic, result) in results {
         if let Some(code) = faults.error(topic_name(image, topic), Some(result.index)) {
-            *result = failed(result.index, code.into());
+            *result = error_result(result.index, code.into());
         }
     }
 }
 
 /// The partitions of a request, and the batch for each.
-fn flatten(request: ProduceRequest, version: i16) -> (Vec<(TopicName, i32)>, Vec<Option<Bytes>>) {
+fn flatten_partitions(request: ProduceRequest, version: i16) -> (Vec<(TopicName, i32)>, Vec<Option<Bytes>>) {
     let (mut partitions, mut records) = (Vec::new(), Vec::new());
     for topic in request.topic_data {
         let name = || TopicName::new(version >= BY_ID_FROM, &topic.name, topic.topic_id);
@@ -133,53 +134,54 @@ fn flatten(request: ProduceRequest, version: i16) -> (Vec<(TopicName, i32)>, Vec
 /// Hands every batch whose topic is known to its replica before the first suspension, the others once they are. Those
 /// of one connection take turns: a produce that waits for its topic or for its transaction's coordinator is not
 /// overtaken.
-async fn start_all(
+async fn start_appends(
     context: &Context,
     partitions: &[(TopicName, i32)],
     records: &mut [Option<Bytes>],
-    common: &Common,
-) -> Vec<Pending> {
-    let in_order = if is_injected(Mutant::ProducesOvertake) {
+    options: &AppendOptions,
+) -> Vec<PendingBatch> {
+    let order_guard = if is_injected(Mutant::ProducesOvertake) {
         None
     } else {
-        Some(context.connection.produce_turn().await)
+        Some(context.connection.lock_produce_order().await)
     };
-    let started = context.broker.lookup.find(common.deadline_ms, partitions, |index, image, target| {
+    let started = context.broker.lookup.find(options.deadline_ms, partitions, |index, image, target| {
         let records = records.get_mut(index).and_then(Option::take);
-        start(context, image, target, records, common)
+        start_append(context, image, target, records, options)
     });
-    let absent = |absent| match absent {
-        Absent::Unknown(code) => Pending::Rejected(code.into()),
-        Absent::Unconfirmed => Pending::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
+    let reject_absent = |reject_absent| match reject_absent {
+        PartitionLookupError::Unknown(code) => PendingBatch::Rejected(code.into()),
+        PartitionLookupError::Unconfirmed => PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
     };
-    let mut pending: Vec<Pending> =
-        started.await.into_iter().map(|started| started.unwrap_or_else(absent)).collect();
-    if let Some(transaction) = &common.transaction {
+    let mut pending: Vec<PendingBatch> =
+        started.await.into_iter().map(|started| started.unwrap_or_else(reject_absent)).collect();
+    if let Some(transaction) = &options.transaction {
         // Boxed, or the future of every produce would have room for it.
-        let Common { acks, deadline_ms, .. } = *common;
-        Box::pin(transactional::verify(transaction, context, &mut pending, acks, deadline_ms)).await;
+        let AppendOptions { acks, deadline_ms, .. } = *options;
+        Box::pin(transactional::verify_and_append(transaction, context, &mut pending, acks, deadline_ms))
+            .await;
     }
-    drop(in_order);
+    drop(order_guard);
     pending
 }
 
 /// Checks one batch and hands it to its replica.
-fn start(
+fn start_append(
     context: &Context,
     image: &Arc<MetaImage>,
-    target: Target,
+    target: ResolvedPartition,
     records: Option<Bytes>,
-    common: &Common,
-) -> Pending {
+    options: &AppendOptions,
+) -> PendingBatch {
     let (topic, partition) = (&*target.topic.name, Some(target.key.partition.0));
     if let Some(code) =
-        common.faults.error(topic, partition).filter(|_| common.faults.rejects(topic, partition))
+        options.faults.error(topic, partition).filter(|_| options.faults.rejects(topic, partition))
     {
-        return Pending::Rejected(code.into());
+        return PendingBatch::Rejected(code.into());
     }
-    if !may_be_produced_to(&target.topic.name) {
+    if !accepts_client_produce(&target.topic.name) {
         let message = format!("Cannot append to internal topic {}", target.topic.name);
-        return Pending::Rejected(BatchRejection {
+        return PendingBatch::Rejected(BatchRejection {
             message: Some(message),
             ..ErrorCode::INVALID_TOPIC_EXCEPTION.into()
         });
@@ -187,62 +189,62 @@ fn start(
     let config = &context.broker.node.config;
     let settings = context.broker.topic_configs.get(image, &target.topic, config);
     let wall_ms = context.broker.runtime.wall_ms();
-    let records = records.map(|records| without_frame(records, context.frame_bytes));
-    let (batch, header) = match checked(records, &settings, context.version, wall_ms) {
-        Ok(checked) => checked,
-        Err(rejection) => return Pending::Rejected(rejection),
+    let records = records.map(|records| detach_from_frame(records, context.frame_bytes));
+    let (batch, header) = match validate_batch(records, &settings, context.version, wall_ms) {
+        Ok(validated) => validated,
+        Err(rejection) => return PendingBatch::Rejected(rejection),
     };
     let transactional = header.attributes.is_transactional();
-    if transactional && common.transaction.is_none() {
+    if transactional && options.transaction.is_none() {
         // Nobody may write into a transaction without its name.
-        return Pending::Rejected(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED.into());
+        return PendingBatch::Rejected(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED.into());
     }
     let key = target.key;
     let leader = context.broker.node.view(|view| view.leader(key)).map(|(leader, _)| leader);
     if let (true, Some(leader)) = (context.connection.pinned, leader.filter(|leader| *leader != config.node))
     {
-        let forwarded = ForwardedBatch {
+        let forwarded = BatchToForward {
             key,
             topic: Arc::clone(&target.topic.name),
-            transaction: common.transaction.clone(),
+            transaction: options.transaction.clone(),
             batch: batch.freeze(),
-            acks: common.acks,
+            acks: options.acks,
         };
         let now_ms = context.broker.runtime.now_ms();
-        return match forwarded.send(&context.broker.peers, leader, now_ms, common.deadline_ms) {
-            Some(forwarded) => Pending::Forwarded(target, forwarded),
-            None => Pending::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
+        return match forwarded.send(&context.broker.peers, leader, now_ms, options.deadline_ms) {
+            Some(forwarded) => PendingBatch::Forwarded(target, forwarded),
+            None => PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
         };
     }
-    let (acks, deadline_ms) = (common.acks, common.deadline_ms);
-    let verified = common
+    let (acks, deadline_ms) = (options.acks, options.deadline_ms);
+    let needs_verification = options
         .transaction
         .as_ref()
-        .is_some_and(|transaction| transaction.adds || context.broker.transactions.is_enabled());
+        .is_some_and(|transaction| transaction.adds_partitions || context.broker.transactions.is_enabled());
     let records_and_bytes = (usize::try_from(header.record_count).unwrap_or(0), batch.len());
     let reply = context.broker.hosts.with(key, move |host| {
-        if transactional && verified {
-            begin_transactional(host, key, batch, &header, acks, deadline_ms)
+        if transactional && needs_verification {
+            start_transactional_append(host, key, batch, &header, acks, deadline_ms)
         } else {
-            Begun::Appending(host.append(key, batch, acks, deadline_ms))
+            AppendStart::Appending(host.append(key, batch, acks, deadline_ms))
         }
     });
-    let by_broker = settings.timestamp_type == TimestampType::LogAppendTime;
-    Pending::Appending {
+    let uses_append_time = settings.timestamp_type == TimestampType::LogAppendTime;
+    PendingBatch::Appending {
         target,
         reply,
         records_and_bytes,
-        append_time_ms: if by_broker { wall_ms } else { -1 },
+        append_time_ms: if uses_append_time { wall_ms } else { -1 },
     }
 }
 
 /// A batch that would keep the buffer of a much larger request, for as long as it is kept itself, is copied out of it.
-fn without_frame(records: Bytes, frame_bytes: usize) -> Bytes {
+fn detach_from_frame(records: Bytes, frame_bytes: usize) -> Bytes {
     if records.len() < frame_bytes / 2 { Bytes::copy_from_slice(&records) } else { records }
 }
 
 /// One valid batch, in a buffer that nobody else refers to, and its header.
-fn checked(
+fn validate_batch(
     records: Option<Bytes>,
     settings: &TopicConfig,
     version: i16,
@@ -256,29 +258,33 @@ fn checked(
         return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.into());
     }
     drop(records);
-    Ok((suited(view, settings, wall_ms)?, header))
+    Ok((prepare_for_storage(view, settings, wall_ms)?, header))
 }
 
-async fn finish(context: &Context, partition: i32, step: Pending) -> PartitionProduceResponse {
+async fn finish_append(
+    context: &Context,
+    partition: i32,
+    batch_state: PendingBatch,
+) -> PartitionProduceResponse {
     let counters = &context.broker.node.counters;
-    let (target, reply, (records, bytes), append_time_ms) = match step {
-        Pending::Rejected(rejection) => {
+    let (target, reply, (records, bytes), append_time_ms) = match batch_state {
+        PendingBatch::Rejected(rejection) => {
             count(&counters.batches_refused);
-            counters.count_code(rejection.code);
-            return failed(partition, rejection);
+            counters.count_partition_error(rejection.code);
+            return error_result(partition, rejection);
         }
-        Pending::Forwarded(target, forwarded) => {
+        PendingBatch::Forwarded(target, forwarded) => {
             count(&counters.produces_forwarded);
-            return forwarded.result(&context.broker.peers, target.key).await;
+            return forwarded.wait_for_result(&context.broker.peers, target.key).await;
         }
-        Pending::Appending { target, reply, records_and_bytes, append_time_ms } => {
+        PendingBatch::Appending { target, reply, records_and_bytes, append_time_ms } => {
             (target, reply, records_and_bytes, append_time_ms)
         }
     };
     // A replica or shard that is gone answers nobody any more; whether the batch commits is open.
     let outcome = match reply.await {
-        Ok(Begun::Appending(outcome)) => outcome.await.unwrap_or(Err(AppendError::TimedOut)),
-        Ok(Begun::Unverified(_, unverified)) => {
+        Ok(AppendStart::Appending(outcome)) => outcome.await.unwrap_or(Err(AppendError::TimedOut)),
+        Ok(AppendStart::Unverified(_, unverified)) => {
             Err(AppendError::Unverified { producer: unverified.producer })
         }
         Err(_) => Err(AppendError::TimedOut),
@@ -287,7 +293,7 @@ async fn finish(context: &Context, partition: i32, step: Pending) -> PartitionPr
         Ok(appended) => {
             assert!(appended.base_offset >= Offset::ZERO, "records were appended without an offset");
             if appended.duplicate {
-                context.step("is a duplicate, and gets the offset of the original");
+                context.trace_step("is a duplicate, and gets the offset of the original");
                 count(&counters.batches_deduplicated);
             } else {
                 count(&counters.batches_appended);
@@ -304,10 +310,10 @@ async fn finish(context: &Context, partition: i32, step: Pending) -> PartitionPr
         }
         Err(error) => {
             count(&counters.batches_refused);
-            let mut response = failed(partition, errors::append(&error).into());
-            counters.count_code(response.error_code);
+            let mut response = error_result(partition, errors::from_append_error(&error).into());
+            counters.count_partition_error(response.error_code);
             if response.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
-                response.current_leader = hint(&context.broker.node.view, target.key);
+                response.current_leader = current_leader_hint(&context.broker.node.view, target.key);
             }
             response.error_message = Some(error.to_string());
             response
@@ -315,25 +321,25 @@ async fn finish(context: &Context, partition: i32, step: Pending) -> PartitionPr
     }
 }
 
-fn failed(partition: i32, rejection: BatchRejection) -> PartitionProduceResponse {
+fn error_result(partition: i32, rejection: BatchRejection) -> PartitionProduceResponse {
     PartitionProduceResponse {
         index: partition,
         error_code: rejection.code,
         base_offset: -1,
-        record_errors: rejection.records,
+        record_errors: rejection.record_errors,
         error_message: rejection.message,
         ..PartitionProduceResponse::default()
     }
 }
 
-fn respond(
+fn build_response(
     context: &Context,
     results: Vec<(TopicName, PartitionProduceResponse)>,
     throttle_time_ms: i32,
 ) -> ProduceResponse {
     let mut responses: Vec<TopicProduceResponse> = Vec::new();
     let mut leaders: Vec<LeaderIdAndEpoch> = Vec::new();
-    let mut last: Option<TopicName> = None;
+    let mut last_topic: Option<TopicName> = None;
     for (topic, mut result) in results {
         let code = errors::for_version(result.error_code, ApiKey::Produce, context.version);
         result.error_code = errors::for_release(code, context.release());
@@ -344,13 +350,13 @@ fn respond(
         if context.version >= LEADER_HINT_FROM && result.error_code.is_error() {
             leaders.push(result.current_leader.clone());
         }
-        if last.as_ref() != Some(&topic) {
+        if last_topic.as_ref() != Some(&topic) {
             responses.push(TopicProduceResponse {
                 name: topic.name(),
                 topic_id: topic.id(),
                 partition_responses: Vec::new(),
             });
-            last = Some(topic);
+            last_topic = Some(topic);
         }
         if let Some(response) = responses.last_mut() {
             response.partition_responses.push(result);
@@ -360,7 +366,7 @@ fn respond(
     ProduceResponse {
         responses,
         throttle_time_ms,
-        node_endpoints: endpoints(&image, &leaders, context.connection.listener.as_deref()),
+        node_endpoints: leader_endpoints(&image, &leaders, context.connection.listener.as_deref()),
     }
 }
 
@@ -369,15 +375,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_small_batch_does_not_keep_a_large_request() {
+    fn small_batch_is_copied_out_of_a_large_request_buffer() {
         let frame = Bytes::from(vec![7; 1_000]);
-        let kept = |length: usize| {
+        let shares_frame = |length: usize| {
             let batch = frame.slice(..length);
-            let stored = without_frame(batch.clone(), frame.len());
+            let stored = detach_from_frame(batch.clone(), frame.len());
             assert_eq!(stored, batch);
             stored.as_ptr() == frame.as_ptr()
         };
-        assert!(!kept(499), "copied");
-        assert!(kept(500), "most of the request is this batch: nothing is copied");
+        assert!(!shares_frame(499), "copied");
+        assert!(shares_frame(500), "most of the request is this batch: nothing is copied");
     }
 }

@@ -14,7 +14,7 @@ pub(crate) async fn handle(
     context: Context,
     request: RenewDelegationTokenRequest,
 ) -> HandlerResult<RenewDelegationTokenResponse> {
-    let expiry = match DelegationTokens::take(&context).await {
+    let expiry = match DelegationTokens::for_request(&context).await {
         Ok(tokens) => tokens.renew(&request.hmac, request.renew_period_ms).await,
         Err(code) => Err(code),
     };

@@ -10,22 +10,22 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 
 use super::{Context, HandlerResult};
-use crate::authentication::{SaslTokenError, take_token};
+use crate::authentication::{SaslTokenError, process_token};
 
 pub(crate) async fn handle(
     context: Context,
     request: SaslAuthenticateRequest,
 ) -> HandlerResult<SaslAuthenticateResponse> {
     let broker = &context.broker;
-    let taken =
-        take_token(&broker.node.credentials, &*broker.runtime, &context.connection, &request.auth_bytes)
+    let result =
+        process_token(&broker.node.credentials, &*broker.runtime, &context.connection, &request.auth_bytes)
             .await;
     let error_response = |error_code, message: String| SaslAuthenticateResponse {
         error_code,
         error_message: Some(message),
         ..SaslAuthenticateResponse::default()
     };
-    Ok(Some(match taken {
+    Ok(Some(match result {
         Ok((auth_bytes, lifetime_ms)) => SaslAuthenticateResponse {
             auth_bytes,
             session_lifetime_ms: i64::try_from(lifetime_ms).unwrap_or(i64::MAX),
@@ -34,7 +34,7 @@ pub(crate) async fn handle(
         Err(SaslTokenError::AuthenticationFailed(error)) => {
             error_response(ErrorCode::SASL_AUTHENTICATION_FAILED, error.to_string())
         }
-        Err(SaslTokenError::State(message)) => {
+        Err(SaslTokenError::IllegalState(message)) => {
             error_response(ErrorCode::ILLEGAL_SASL_STATE, message.to_owned())
         }
     }))

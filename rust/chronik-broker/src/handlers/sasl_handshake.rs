@@ -10,14 +10,18 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
 
 use super::{Context, HandlerResult};
-use crate::authentication::nonce;
+use crate::authentication::generate_nonce;
 
 pub(crate) async fn handle(
     context: Context,
     request: SaslHandshakeRequest,
 ) -> HandlerResult<SaslHandshakeResponse> {
     let authentication = &context.connection.auth;
-    let chosen = authentication.choose(&request.mechanism, context.version, nonce(&*context.broker.runtime));
+    let chosen = authentication.start_exchange(
+        &request.mechanism,
+        context.version,
+        generate_nonce(&*context.broker.runtime),
+    );
     if chosen == Err(ErrorCode::UNSUPPORTED_SASL_MECHANISM) {
         tracing::info!(
             client = %context.connection.peer,

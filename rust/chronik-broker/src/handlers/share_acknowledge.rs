@@ -15,7 +15,7 @@ use chronik_wire::messages::share_acknowledge::{
 use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
-use crate::share_groups::partitions::share_hints;
+use crate::share_groups::partitions::leader_hints;
 use crate::share_groups::{PartitionAcknowledgements, ShareMember, ShareRules};
 
 const RENEWALS_FROM: i16 = 2;
@@ -26,7 +26,7 @@ pub(crate) async fn handle(
 ) -> HandlerResult<ShareAcknowledgeResponse> {
     let error_response =
         |code| Ok(Some(ShareAcknowledgeResponse { error_code: code, ..ShareAcknowledgeResponse::default() }));
-    let member = match ShareMember::named(request.group_id.as_ref(), request.member_id.as_ref()) {
+    let member = match ShareMember::from_ids(request.group_id.as_ref(), request.member_id.as_ref()) {
         Ok(member) => member,
         Err(code) => return error_response(code),
     };
@@ -42,12 +42,13 @@ pub(crate) async fn handle(
     let renews = context.version >= RENEWALS_FROM && request.is_renew_ack;
     let topics = request.topics.into_iter();
     let partitions =
-        topics.flat_map(|topic| topic.partitions.into_iter().map(move |one| (topic.topic_id, one)));
-    let acknowledgements: Vec<PartitionAcknowledgements> =
-        partitions.map(|(topic, one)| ((topic, one.partition_index), one.acknowledgement_batches)).collect();
-    let named: Vec<_> = acknowledgements.iter().map(|(partition, _)| *partition).collect();
-    let codes = acknowledge(&context, member.clone(), acknowledgements, renews).await;
-    if plan.closes {
+        topics.flat_map(|topic| topic.partitions.into_iter().map(move |entry| (topic.topic_id, entry)));
+    let acknowledgements: Vec<PartitionAcknowledgements> = partitions
+        .map(|(topic, entry)| ((topic, entry.partition_index), entry.acknowledgement_batches))
+        .collect();
+    let acknowledged: Vec<_> = acknowledgements.iter().map(|(partition, _)| *partition).collect();
+    let codes = submit_acknowledgements(&context, member.clone(), acknowledgements, renews).await;
+    if plan.closes_session {
         context.broker.node.share.close_session(&member, None);
     }
     let image = context.broker.node.image();
@@ -56,10 +57,10 @@ pub(crate) async fn handle(
         Some(_) => ((topic, partition), code),
         None => ((topic, partition), ErrorCode::UNKNOWN_TOPIC_ID),
     };
-    let results: Vec<_> = named.into_iter().zip(codes).map(check_topic_exists).collect();
-    let (hints, node_endpoints) = share_hints(&context, results.iter().copied());
+    let results: Vec<_> = acknowledged.into_iter().zip(codes).map(check_topic_exists).collect();
+    let (hints, node_endpoints) = leader_hints(&context, results.iter().copied());
     let node = &context.broker.node;
-    let lock_ms = ShareRules::of(&node.config, &node.image(), &member.group).delivery.lock_duration_ms;
+    let lock_ms = ShareRules::resolve(&node.config, &node.image(), &member.group).delivery.lock_duration_ms;
     let mut response = ShareAcknowledgeResponse {
         error_code: ErrorCode::NONE,
         acquisition_lock_timeout_ms: i32::try_from(lock_ms).unwrap_or(i32::MAX),
@@ -80,17 +81,22 @@ pub(crate) async fn handle(
 }
 
 /// Tells the leaders what a member says of records, as far as it may read their topics.
-pub(super) async fn acknowledge(
+pub(super) async fn submit_acknowledgements(
     context: &Context,
     member: ShareMember,
     acknowledgements: Vec<PartitionAcknowledgements>,
     renews: bool,
 ) -> Vec<ErrorCode> {
-    let may_read =
-        |((topic, _), _): &PartitionAcknowledgements| context.permissions.topic_named(&TopicName::Id(*topic));
-    let denials: Vec<Option<ErrorCode>> = acknowledgements.iter().map(|one| may_read(one).err()).collect();
-    let allowed =
-        acknowledgements.into_iter().zip(&denials).filter(|(_, denial)| denial.is_none()).map(|(one, _)| one);
+    let may_read = |((topic, _), _): &PartitionAcknowledgements| {
+        context.permissions.authorize_topic_name_or_id(&TopicName::Id(*topic))
+    };
+    let denials: Vec<Option<ErrorCode>> =
+        acknowledgements.iter().map(|entry| may_read(entry).err()).collect();
+    let allowed = acknowledgements
+        .into_iter()
+        .zip(&denials)
+        .filter(|(_, denial)| denial.is_none())
+        .map(|(entry, _)| entry);
     let codes = context.broker.share_leaders.acknowledge(member, allowed.collect(), renews).await;
     let mut codes = codes.into_iter();
     let code = |denial: Option<ErrorCode>| {

@@ -25,26 +25,26 @@ use chronik_wire::messages::share_fetch::{
 use chronik_wire::types::PartitionKey;
 use tokio::sync::{oneshot, watch};
 
-use super::share_acknowledge::acknowledge;
+use super::share_acknowledge::submit_acknowledgements;
 use super::{Context, HandlerResult};
-use crate::admin::quotas::{Direction, Quota};
-use crate::admin::throttling::{charge, quota_of};
+use crate::admin::quotas::{Quota, QuotaType};
+use crate::admin::throttling::{charge, find_quota};
 use crate::connection::CloseReason;
 use crate::counters::count;
-use crate::fetch::parked::Parked;
+use crate::fetch::parked::ParkedWaiter;
 use crate::limits;
-use crate::runtime::until;
-use crate::share_groups::partitions::{led_here, share_hints};
+use crate::runtime::timeout_at;
+use crate::share_groups::partitions::{confirm_leadership, leader_hints};
 use crate::share_groups::{
-    Acquired, PartitionAcknowledgements, SessionPlan, ShareHandle, ShareLeaderRequest, ShareMember,
+    AcquiredBatches, PartitionAcknowledgements, SessionPlan, ShareHandle, ShareLeaderRequest, ShareMember,
     ShareRules, sessions_max,
 };
 
 const RENEWALS_FROM: i16 = 2;
-const RECORD_LIMIT: i8 = 1;
+const ACQUIRE_MODE_RECORD_LIMIT: i8 = 1;
 
 /// A partition as a session names it.
-type SharedPartition = (chronik_wire::types::TopicId, i32);
+type SharePartitionId = (chronik_wire::types::TopicId, i32);
 
 pub(crate) async fn handle(
     context: Context,
@@ -52,7 +52,7 @@ pub(crate) async fn handle(
 ) -> HandlerResult<ShareFetchResponse> {
     let error_response =
         |code| Ok(Some(ShareFetchResponse { error_code: code, ..ShareFetchResponse::default() }));
-    let member = match ShareMember::named(request.group_id.as_ref(), request.member_id.as_ref()) {
+    let member = match ShareMember::from_ids(request.group_id.as_ref(), request.member_id.as_ref()) {
         Ok(member) => member,
         Err(code) => return error_response(code),
     };
@@ -66,30 +66,31 @@ pub(crate) async fn handle(
     {
         return Err(CloseReason::CannotRespond("too many partitions in ShareFetch request"));
     }
-    let plan = match begin(&context, &member, &request) {
+    let plan = match begin_session(&context, &member, &request) {
         Ok(plan) => plan,
         Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED) => {
             // A client that is refused at once asks again at once.
-            context.broker.runtime.sleep_until(park_deadline_ms(&context, &request)).await;
+            context.broker.runtime.sleep_until(wait_deadline_ms(&context, &request)).await;
             return error_response(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
         }
         Err(code) => return error_response(code),
     };
     let acknowledgements = take_acknowledgements(&mut request);
-    let fetches = !plan.closes && !renews && request.max_records > 0 && request.max_bytes > 0;
+    let fetches = !plan.closes_session && !renews && request.max_records > 0 && request.max_bytes > 0;
     let partitions = if fetches { plan.partitions } else { Vec::new() };
-    let named: Vec<SharedPartition> = acknowledgements.iter().map(|(partition, _)| *partition).collect();
-    let acknowledging = acknowledge(&context, member.clone(), acknowledgements, renews);
-    let fetching = Fetching::new(&context, &member, &request).run(partitions);
+    let acknowledged: Vec<SharePartitionId> =
+        acknowledgements.iter().map(|(partition, _)| *partition).collect();
+    let acknowledging = submit_acknowledgements(&context, member.clone(), acknowledgements, renews);
+    let fetching = ActiveShareFetch::new(&context, &member, &request).run(partitions);
     let (codes, parts) = tokio::join!(acknowledging, fetching);
-    if plan.closes {
+    if plan.closes_session {
         context.broker.node.share.close_session(&member, None);
     }
-    let acknowledgements = named.into_iter().zip(codes).collect();
-    Ok(Some(respond(&context, &member, parts, acknowledgements, plan.opened.is_some())))
+    let acknowledgements = acknowledged.into_iter().zip(codes).collect();
+    Ok(Some(build_response(&context, &member, parts, acknowledgements, plan.opened_session.is_some())))
 }
 
-fn park_deadline_ms(context: &Context, request: &ShareFetchRequest) -> u64 {
+fn wait_deadline_ms(context: &Context, request: &ShareFetchRequest) -> u64 {
     let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0).min(limits::FETCH_WAIT_MS_MAX);
     context.arrived_ms + wait_ms
 }
@@ -106,15 +107,15 @@ fn take_acknowledgements(request: &mut ShareFetchRequest) -> Vec<PartitionAcknow
 }
 
 /// One partition of the fetch.
-struct Part {
-    partition: SharedPartition,
+struct SharePartitionFetch {
+    partition: SharePartitionId,
     /// Its key and the way to its leader, once it is known to be led here.
     leader: Option<(PartitionKey, ShareHandle)>,
     error: ErrorCode,
-    acquired: Acquired,
+    acquired: AcquiredBatches,
 }
 
-struct Fetching {
+struct ActiveShareFetch {
     context: Context,
     member: ShareMember,
     mode: AcquireMode,
@@ -123,25 +124,27 @@ struct Fetching {
     bytes_max: usize,
     quota: Option<Quota>,
     gate_deadline_ms: u64,
-    park_deadline_ms: u64,
+    long_poll_deadline_ms: u64,
 }
 
 /// What a fetch came to.
-struct Fetched {
-    parts: Vec<Part>,
+struct ShareFetchResult {
+    parts: Vec<SharePartitionFetch>,
     quota: Option<Quota>,
 }
 
-impl Fetching {
-    fn new(context: &Context, member: &ShareMember, request: &ShareFetchRequest) -> Fetching {
-        let quota = quota_of(context, Direction::Fetch);
+impl ActiveShareFetch {
+    fn new(context: &Context, member: &ShareMember, request: &ShareFetchRequest) -> ActiveShareFetch {
+        let quota = find_quota(context, QuotaType::Fetch);
         let quota_bytes = quota.as_ref().map_or(limits::FETCH_RESPONSE_BYTES_MAX, Quota::burst_bytes);
         let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0);
-        let strict = context.version >= RENEWALS_FROM && request.share_acquire_mode == RECORD_LIMIT;
-        let park_deadline_ms = park_deadline_ms(context, request);
+        let strict =
+            context.version >= RENEWALS_FROM && request.share_acquire_mode == ACQUIRE_MODE_RECORD_LIMIT;
+        let long_poll_deadline_ms = wait_deadline_ms(context, request);
         let gate_cap_ms = context.broker.node.config.gate_cap_ms;
-        let gate_ms = (park_deadline_ms - context.arrived_ms).max(limits::GATE_WAIT_MS_MIN).min(gate_cap_ms);
-        Fetching {
+        let gate_ms =
+            (long_poll_deadline_ms - context.arrived_ms).max(limits::GATE_WAIT_MS_MIN).min(gate_cap_ms);
+        ActiveShareFetch {
             context: context.clone(),
             member: member.clone(),
             mode: if strict { AcquireMode::RecordLimit } else { AcquireMode::BatchOptimized },
@@ -150,34 +153,34 @@ impl Fetching {
             bytes_max: bytes_max.min(limits::FETCH_RESPONSE_BYTES_MAX).min(quota_bytes),
             quota,
             gate_deadline_ms: context.arrived_ms + gate_ms,
-            park_deadline_ms,
+            long_poll_deadline_ms,
         }
     }
 
-    async fn run(self, partitions: Vec<SharedPartition>) -> Fetched {
+    async fn run(self, partitions: Vec<SharePartitionId>) -> ShareFetchResult {
         let broker = &self.context.broker;
-        let led = led_here(&self.context, &partitions, self.gate_deadline_ms).await;
-        let part = |(partition, led): (SharedPartition, Result<_, ErrorCode>)| {
-            let allowed = self.context.permissions.topic_named(&TopicName::Id(partition.0));
-            let leader = allowed
-                .and(led)
-                .map(|(key, epoch)| (key, broker.share_leaders.leader(&self.member.group, key, epoch)));
+        let led = confirm_leadership(&self.context, &partitions, self.gate_deadline_ms).await;
+        let part = |(partition, led): (SharePartitionId, Result<_, ErrorCode>)| {
+            let allowed = self.context.permissions.authorize_topic_name_or_id(&TopicName::Id(partition.0));
+            let leader = allowed.and(led).map(|(key, epoch)| {
+                (key, broker.share_leaders.get_or_start_leader(&self.member.group, key, epoch))
+            });
             let (leader, error) = match leader {
                 Ok(leader) => (Some(leader), ErrorCode::NONE),
                 Err(code) => (None, code),
             };
-            Part { partition, leader, error, acquired: Acquired::default() }
+            SharePartitionFetch { partition, leader, error, acquired: AcquiredBatches::default() }
         };
-        let mut parts: Vec<Part> = partitions.into_iter().zip(led).map(part).collect();
+        let mut parts: Vec<SharePartitionFetch> = partitions.into_iter().zip(led).map(part).collect();
         self.acquire_records(&mut parts).await;
         if !has_result(&parts) {
-            self.park(&mut parts).await;
+            self.long_poll(&mut parts).await;
         }
-        Fetched { parts, quota: self.quota }
+        ShareFetchResult { parts, quota: self.quota }
     }
 
     /// Asks every leader for what there is, within what is left of the limits.
-    async fn acquire_records(&self, parts: &mut [Part]) {
+    async fn acquire_records(&self, parts: &mut [SharePartitionFetch]) {
         let (mut records, mut bytes) = (0, 0);
         for part in parts {
             let Some((_, handle)) = part.leader.as_mut().filter(|_| part.error == ErrorCode::NONE) else {
@@ -200,10 +203,10 @@ impl Fetching {
                 handle.inbox.send(message).await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
                 receiver.await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?
             };
-            let deadline_ms = self.gate_deadline_ms.max(self.park_deadline_ms);
-            match until(&*self.context.broker.runtime, deadline_ms, result).await {
+            let deadline_ms = self.gate_deadline_ms.max(self.long_poll_deadline_ms);
+            match timeout_at(&*self.context.broker.runtime, deadline_ms, result).await {
                 Some(Ok(acquired)) => {
-                    records += acquired.ranges.iter().map(range_records).sum::<i64>();
+                    records += acquired.ranges.iter().map(record_count).sum::<i64>();
                     bytes += acquired.batches.iter().map(|batch| batch.len()).sum::<usize>();
                     part.acquired = acquired;
                 }
@@ -215,15 +218,15 @@ impl Fetching {
     }
 
     /// Waits until there is something: in the log, or because somebody has given it back.
-    async fn park(&self, parts: &mut [Part]) {
+    async fn long_poll(&self, parts: &mut [SharePartitionFetch]) {
         let broker = &self.context.broker;
         let keys: Vec<PartitionKey> =
             parts.iter().filter_map(|part| part.leader.as_ref()).map(|(key, _)| *key).collect();
-        if broker.runtime.now_ms() >= self.park_deadline_ms {
+        if broker.runtime.now_ms() >= self.long_poll_deadline_ms {
             return;
         }
         count(&broker.node.counters.share_fetches_parked);
-        let parked = Parked::new(broker.hosts.clone(), keys).await;
+        let parked = ParkedWaiter::new(broker.hosts.clone(), keys).await;
         loop {
             // Something may have come since the last look; from here on a change wakes.
             self.acquire_records(parts).await;
@@ -231,15 +234,15 @@ impl Fetching {
                 return;
             }
             let handles = parts.iter_mut().filter_map(|part| part.leader.as_mut());
-            let given_back = any_change(handles.map(|(_, handle)| &mut handle.changes).collect());
+            let released = wait_for_any_change(handles.map(|(_, handle)| &mut handle.changes).collect());
             let change = async {
                 tokio::select! {
                     biased;
                     _ = parked.waiter.wait() => {}
-                    () = given_back => {}
+                    () = released => {}
                 }
             };
-            if until(&*broker.runtime, self.park_deadline_ms, change).await.is_none() {
+            if timeout_at(&*broker.runtime, self.long_poll_deadline_ms, change).await.is_none() {
                 return;
             }
         }
@@ -247,7 +250,7 @@ impl Fetching {
 }
 
 /// Completes when one of them changes or is gone; never without any.
-async fn any_change(receivers: Vec<&mut watch::Receiver<u64>>) {
+async fn wait_for_any_change(receivers: Vec<&mut watch::Receiver<u64>>) {
     let mut changes: Vec<_> = receivers.into_iter().map(|receiver| Box::pin(receiver.changed())).collect();
     poll_fn(|task| {
         let changed = changes.iter_mut().any(|change| Pin::as_mut(change).poll(task).is_ready());
@@ -257,38 +260,38 @@ async fn any_change(receivers: Vec<&mut watch::Receiver<u64>>) {
 }
 
 /// Whether nothing more is waited for: records, which run out of time from now on, or an error.
-fn has_result(parts: &[Part]) -> bool {
+fn has_result(parts: &[SharePartitionFetch]) -> bool {
     parts.iter().any(|part| part.error != ErrorCode::NONE || !part.acquired.ranges.is_empty())
 }
 
-fn range_records(range: &AcquiredRange) -> i64 {
+fn record_count(range: &AcquiredRange) -> i64 {
     range.last.0 - range.first.0 + 1
 }
 
 /// The answer; the first of a session names every partition, later ones only those that something is said of.
-fn respond(
+fn build_response(
     context: &Context,
     member: &ShareMember,
-    fetched: Fetched,
-    acknowledgements: Vec<(SharedPartition, ErrorCode)>,
+    fetched: ShareFetchResult,
+    acknowledgements: Vec<(SharePartitionId, ErrorCode)>,
     is_first: bool,
 ) -> ShareFetchResponse {
-    let mut results: Vec<(SharedPartition, PartitionData)> = Vec::new();
+    let mut results: Vec<(SharePartitionId, PartitionData)> = Vec::new();
     let mut bytes = 0;
     for part in fetched.parts {
-        context.broker.node.counters.count_code(part.error);
+        context.broker.node.counters.count_partition_error(part.error);
         if !is_first && part.error == ErrorCode::NONE && part.acquired.ranges.is_empty() {
             continue;
         }
         bytes += part.acquired.batches.iter().map(|batch| batch.len()).sum::<usize>();
-        results.push((part.partition, of_part(part)));
+        results.push((part.partition, to_partition_data(part)));
     }
     for (partition, code) in acknowledgements {
         let index = results.iter().position(|(known, _)| *known == partition);
         let data = match index.and_then(|index| results.get_mut(index)) {
             Some((_, data)) => data,
             None => {
-                results.push((partition, of_index(partition)));
+                results.push((partition, empty_partition_data(partition)));
                 let Some((_, data)) = results.last_mut() else { continue };
                 data
             }
@@ -296,10 +299,10 @@ fn respond(
         data.acknowledge_error_code = code;
     }
     results.sort_by_key(|(partition, _)| *partition);
-    let codes = results.iter().map(|(partition, data)| (*partition, worst(data)));
-    let (hints, node_endpoints) = share_hints(context, codes);
+    let codes = results.iter().map(|(partition, data)| (*partition, effective_error(data)));
+    let (hints, node_endpoints) = leader_hints(context, codes);
     let node = &context.broker.node;
-    let lock_ms = ShareRules::of(&node.config, &node.image(), &member.group).delivery.lock_duration_ms;
+    let lock_ms = ShareRules::resolve(&node.config, &node.image(), &member.group).delivery.lock_duration_ms;
     let mut responses: Vec<ShareFetchableTopicResponse> = Vec::new();
     for (((topic_id, _), mut data), current_leader) in results.into_iter().zip(hints) {
         data.current_leader = current_leader;
@@ -317,11 +320,11 @@ fn respond(
     }
 }
 
-fn of_index((_, partition_index): SharedPartition) -> PartitionData {
+fn empty_partition_data((_, partition_index): SharePartitionId) -> PartitionData {
     PartitionData { partition_index, ..PartitionData::default() }
 }
 
-fn of_part(part: Part) -> PartitionData {
+fn to_partition_data(part: SharePartitionFetch) -> PartitionData {
     let acquired = |range: &AcquiredRange| AcquiredRecords {
         first_offset: range.first.0,
         last_offset: range.last.0,
@@ -331,25 +334,25 @@ fn of_part(part: Part) -> PartitionData {
         error_code: part.error,
         acquired_records: part.acquired.ranges.iter().map(acquired).collect(),
         records: part.acquired.batches.into_iter().collect::<Records>(),
-        ..of_index(part.partition)
+        ..empty_partition_data(part.partition)
     }
 }
 
 /// The code that says whether the leader is another one.
-fn worst(data: &PartitionData) -> ErrorCode {
+fn effective_error(data: &PartitionData) -> ErrorCode {
     if data.error_code == ErrorCode::NONE { data.acknowledge_error_code } else { data.error_code }
 }
 
-fn begin(
+fn begin_session(
     context: &Context,
     member: &ShareMember,
     request: &ShareFetchRequest,
 ) -> Result<SessionPlan, ErrorCode> {
     let node = &context.broker.node;
     let plan = node.share.begin_fetch(member, request, sessions_max(&node.config, &node.image()))?;
-    if let Some(number) = plan.opened {
+    if let Some(session_number) = plan.opened_session {
         count(&node.counters.share_sessions_opened);
-        context.connection.share_sessions.tie(&node.share, member, number);
+        context.connection.share_sessions.register(&node.share, member, session_number);
     }
     Ok(plan)
 }

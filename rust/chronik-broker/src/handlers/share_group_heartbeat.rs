@@ -10,20 +10,20 @@ use chronik_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResp
 
 use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
-use crate::share_groups::initialize::begin_shares;
+use crate::share_groups::initialize::initialize_share_states;
 
 pub(crate) async fn handle(
     context: Context,
     request: ShareGroupHeartbeatRequest,
 ) -> HandlerResult<ShareGroupHeartbeatResponse> {
     let group = request.group_id.clone();
-    if let Some(response) = context.carry::<Groups, _>(&group, &request).await {
+    if let Some(response) = context.forward_if_pinned::<Groups, _>(&group, &request).await {
         return Ok(Some(response));
     }
     let member = request.member_id.clone();
     match context.call_group_coordinator(&group, GroupCall::ShareHeartbeat(request)).await {
-        GroupReply::ShareHeartbeat { begin: Some(begin), .. } => {
-            Ok(Some(begin_shares(&context, &group, member, begin).await))
+        GroupReply::ShareHeartbeat { begin: Some(initialization), .. } => {
+            Ok(Some(initialize_share_states(&context, &group, member, initialization).await))
         }
         GroupReply::ShareHeartbeat { response, begin: None } => Ok(Some(response)),
         _ => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),

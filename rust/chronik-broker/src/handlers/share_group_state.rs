@@ -22,7 +22,7 @@ use chronik_wire::types::{PartitionIndex, TopicId};
 use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
-use crate::metadata::lookup::Absent;
+use crate::metadata::lookup::PartitionLookupError;
 use crate::share_groups::StateRequest;
 
 pub(crate) async fn handle<Q: StateRequest>(context: Context, request: Q) -> HandlerResult<Q::Response> {
@@ -39,7 +39,7 @@ pub(crate) async fn handle<Q: StateRequest>(context: Context, request: Q) -> Han
         .collect();
     let replies = call_share_coordinators(&context, &group, requested).await;
     let result = |(topic, partition, reply)| (topic, Q::result(partition, reply));
-    Ok(Some(Q::respond(replies.into_iter().map(result).collect())))
+    Ok(Some(Q::build_response(replies.into_iter().map(result).collect())))
 }
 
 /// Has the coordinators that this node is answer, one question per partition, in order.
@@ -61,8 +61,8 @@ async fn call_share_coordinators(
                 let name = key.name();
                 context.call_coordinator::<ShareCoordinator>(&name, ShareRequest { key, call }).await
             }
-            Err(Absent::Unknown(_)) => Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
-            Err(Absent::Unconfirmed) => Err(ErrorCode::COORDINATOR_NOT_AVAILABLE),
+            Err(PartitionLookupError::Unknown(_)) => Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+            Err(PartitionLookupError::Unconfirmed) => Err(ErrorCode::COORDINATOR_NOT_AVAILABLE),
         };
         replies.push((topic, partition, reply));
     }

@@ -24,20 +24,21 @@ pub(crate) async fn handle(
     context: Context,
     request: StreamsGroupHeartbeatRequest,
 ) -> HandlerResult<StreamsGroupHeartbeatResponse> {
-    if let Some(response) = context.carry::<Groups, _>(&request.group_id, &request).await {
+    if let Some(response) = context.forward_if_pinned::<Groups, _>(&request.group_id, &request).await {
         return Ok(Some(response));
     }
-    let (response, create) = submit_heartbeat(&context, request.clone(), None).await?;
-    let Some(create) = create else { return Ok(Some(response)) };
-    let creation = match context.broker.controller.pass_metadata_gate(context.gate_deadline_ms()).await {
-        Ok(()) => create_internal(&context, create).await,
+    let (response, topics_to_create) = submit_heartbeat(&context, request.clone(), None).await?;
+    let Some(topics_to_create) = topics_to_create else { return Ok(Some(response)) };
+    let creation_errors = match context.broker.controller.pass_metadata_gate(context.gate_deadline_ms()).await
+    {
+        Ok(()) => create_internal_topics(&context, topics_to_create).await,
         // Nobody is told that topics are missing who may only be early.
         Err(_) => {
             let error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
             return Ok(Some(StreamsGroupHeartbeatResponse { error_code, ..Default::default() }));
         }
     };
-    let (response, _) = submit_heartbeat(&context, request, Some(creation)).await?;
+    let (response, _) = submit_heartbeat(&context, request, Some(creation_errors)).await?;
     Ok(Some(response))
 }
 
@@ -55,37 +56,38 @@ async fn submit_heartbeat(
 
 /// Creates internal topics of an application. Says what went wrong, topic by topic. Members ask again and again, so
 /// that nothing is proposed that the controller would refuse.
-async fn create_internal(context: &Context, topics: Vec<TopicInfo>) -> String {
+async fn create_internal_topics(context: &Context, topics: Vec<TopicInfo>) -> String {
     let deadline_ms = context.arrived_ms + limits::INTERNAL_CALL_TIMEOUT_MS;
     let broker = &context.broker;
     let image = broker.node.image();
     let missing: Vec<NewTopic> =
-        topics.into_iter().map(new_topic).filter(|topic| image.topic(&topic.name).is_none()).collect();
+        topics.into_iter().map(to_new_topic).filter(|topic| image.topic(&topic.name).is_none()).collect();
     let names = missing.iter().map(|topic| topic.name.as_str());
-    let denied: Vec<&str> = names.filter(|name| context.permissions.create_topic(name).is_err()).collect();
+    let denied: Vec<&str> =
+        names.filter(|name| context.permissions.authorize_create_topic(name).is_err()).collect();
     if !denied.is_empty() {
         return format!("Unauthorized to CREATE on topics {}.", denied.join(", "));
     }
-    let (mut problems, mut possible) = (Vec::new(), Vec::new());
+    let (mut failures, mut candidates) = (Vec::new(), Vec::new());
     for topic in missing {
         match check_new_topic(&image, &topic) {
-            Ok(()) => possible.push(topic),
-            Err(error) => problems.push((topic.name, error)),
+            Ok(()) => candidates.push(topic),
+            Err(error) => failures.push((topic.name, error)),
         }
     }
     let mut creatable = Vec::new();
-    let checked = broker.topics.create(possible.clone(), true, deadline_ms).await;
-    for (topic, (name, outcome)) in possible.into_iter().zip(checked) {
+    let checked = broker.topics.create(candidates.clone(), true, deadline_ms).await;
+    for (topic, (name, outcome)) in candidates.into_iter().zip(checked) {
         match outcome {
             Ok(_) => creatable.push(topic),
-            Err(error) => problems.push((name, error)),
+            Err(error) => failures.push((name, error)),
         }
     }
     for (name, outcome) in broker.topics.create(creatable, false, deadline_ms).await {
-        problems.extend(outcome.err().map(|error| (name, error)));
+        failures.extend(outcome.err().map(|error| (name, error)));
     }
     let mut messages = Vec::new();
-    for (name, error) in problems {
+    for (name, error) in failures {
         if error.code == ErrorCode::TOPIC_ALREADY_EXISTS {
             // Another member was quicker, and this node is about to hear of it.
             let exists = |image: &MetaImage| image.topic(&name).is_some();
@@ -97,7 +99,7 @@ async fn create_internal(context: &Context, topics: Vec<TopicInfo>) -> String {
     messages.join("; ")
 }
 
-fn new_topic(topic: TopicInfo) -> NewTopic {
+fn to_new_topic(topic: TopicInfo) -> NewTopic {
     NewTopic {
         name: topic.name,
         id: TopicId::ZERO,

@@ -11,9 +11,9 @@ use super::{Context, HandlerResult};
 
 pub(crate) async fn handle(context: Context, request: SyncGroupRequest) -> HandlerResult<SyncGroupResponse> {
     let group = request.group_id.clone();
-    let pick = |reply| match reply {
+    let extract = |reply| match reply {
         GroupReply::Sync(response) => Some(response),
         _ => None,
     };
-    context.handle_group_request(group, request, GroupCall::Sync, pick).await
+    context.handle_group_request(group, request, GroupCall::Sync, extract).await
 }

@@ -21,18 +21,18 @@ use chronik_wire::types::PartitionKey;
 
 use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
-use crate::coordinators::{InternalTopic, Verified};
+use crate::coordinators::{InternalTopic, VerifiedTransaction};
 use crate::errors;
 use crate::limits;
 use crate::produce::verification::TransactionCheck;
 
-const ADDS_FROM: i16 = 5;
+const ADDS_PARTITION_FROM: i16 = 5;
 
 pub(crate) async fn handle(
     context: Context,
     request: TxnOffsetCommitRequest,
 ) -> HandlerResult<TxnOffsetCommitResponse> {
-    let mut response = commit(&context, request).await?;
+    let mut response = commit_offsets(&context, request).await?;
     for partition in
         response.iter_mut().flat_map(|response| &mut response.topics).flat_map(|topic| &mut topic.partitions)
     {
@@ -42,7 +42,7 @@ pub(crate) async fn handle(
     Ok(response)
 }
 
-async fn commit(
+async fn commit_offsets(
     context: &Context,
     mut request: TxnOffsetCommitRequest,
 ) -> HandlerResult<TxnOffsetCommitResponse> {
@@ -51,36 +51,39 @@ async fn commit(
         return Err(CloseReason::CannotRespond("too many partitions in offset commit request"));
     }
     let group = request.group_id.clone();
-    if let Some(response) = context.carry::<Groups, _>(&group, &request).await {
+    if let Some(response) = context.forward_if_pinned::<Groups, _>(&group, &request).await {
         return Ok(Some(response));
     }
     if group.is_empty() {
         return Ok(Some(txn_commit_error_response(&request, ErrorCode::INVALID_GROUP_ID)));
     }
     let topics = std::mem::take(&mut request.topics);
-    let (known, mut response) = sort_out(context, topics).await;
+    let (known, mut response) = resolve_partitions(context, topics).await;
     request.topics = known;
     if request.topics.is_empty() {
         return Ok(Some(response));
     }
-    let verified = verify(context, &request).await;
+    let verified = verify_transaction(context, &request).await;
     let code = verified.err().unwrap_or(ErrorCode::NONE);
-    let mut taken = Vec::new();
+    let mut results = Vec::new();
     if let Ok(verified) = verified {
         let call = GroupCall::TxnOffsetCommit(request);
         match context.call_group_coordinator_verified(&group, call, verified).await {
             GroupReply::TxnOffsetCommit(coordinator_response) => {
-                taken.extend(coordinator_response.topics.into_iter().flat_map(|topic| topic.partitions));
+                results.extend(coordinator_response.topics.into_iter().flat_map(|topic| topic.partitions));
             }
             _ => return Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
         }
     }
-    let mut taken = taken.into_iter().map(|partition| partition.error_code);
+    let mut results = results.into_iter().map(|partition| partition.error_code);
     for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
         if partition.error_code == ErrorCode::NONE {
             // The coordinator answers what it was given, in that order.
-            partition.error_code =
-                if code.is_error() { code } else { taken.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR) };
+            partition.error_code = if code.is_error() {
+                code
+            } else {
+                results.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR)
+            };
         }
     }
     Ok(Some(response))
@@ -90,17 +93,23 @@ async fn commit(
 ///
 /// # Errors
 /// It is not, or nobody could tell.
-async fn verify(context: &Context, request: &TxnOffsetCommitRequest) -> Result<Option<Verified>, ErrorCode> {
+async fn verify_transaction(
+    context: &Context,
+    request: &TxnOffsetCommitRequest,
+) -> Result<Option<VerifiedTransaction>, ErrorCode> {
     let broker = &context.broker;
-    let key = context.coordinator_here::<Groups>(&request.group_id).await.map_err(|error| error.code())?;
-    let adds = context.version >= ADDS_FROM;
-    if !adds && !broker.transactions.is_enabled() {
+    let key = context
+        .await_local_coordinator::<Groups>(&request.group_id)
+        .await
+        .map_err(|error| error.error_code())?;
+    let adds_partitions = context.version >= ADDS_PARTITION_FROM;
+    if !adds_partitions && !broker.transactions.is_enabled() {
         return Ok(None);
     }
     let (producer, epoch) = (request.producer_id, request.producer_epoch);
     let guard = broker.hosts.with(key, move |host| host.begin_verification(key, producer, epoch)).await;
     let guard = guard.map_err(|_| ErrorCode::NOT_COORDINATOR)?;
-    let verified = Some(Verified { producer, epoch, guard });
+    let verified = Some(VerifiedTransaction { producer, epoch, guard });
     if guard.is_none() {
         return Ok(verified);
     }
@@ -109,7 +118,7 @@ async fn verify(context: &Context, request: &TxnOffsetCommitRequest) -> Result<O
         producer_id: producer,
         producer_epoch: epoch,
         partitions: vec![offsets_partition(key)],
-        adds,
+        adds_partitions,
     };
     let deadline_ms = context.gate_deadline_ms();
     let codes = broker.transactions.verify(&check, deadline_ms).await;
@@ -126,7 +135,7 @@ fn offsets_partition(key: PartitionKey) -> (PartitionKey, Arc<str>) {
 }
 
 /// What the coordinator gets; and the answer, in which it has still to be filled in what became of that.
-async fn sort_out(
+async fn resolve_partitions(
     context: &Context,
     topics: Vec<TxnOffsetCommitRequestTopic>,
 ) -> (Vec<TxnOffsetCommitRequestTopic>, TxnOffsetCommitResponse) {
@@ -137,7 +146,7 @@ async fn sort_out(
             topic.partitions.iter().map(move |partition| (name.clone(), partition.partition_index))
         })
         .collect();
-    let mut found = context.topics_of(&requested).await.into_iter();
+    let mut found = context.resolve_topics(&requested).await.into_iter();
     let mut response = TxnOffsetCommitResponse::default();
     let mut known = Vec::with_capacity(topics.len());
     for mut topic in topics {

@@ -19,7 +19,7 @@ pub(crate) async fn handle(
     request: UnregisterBrokerRequest,
 ) -> HandlerResult<UnregisterBrokerResponse> {
     let (id, deadline_ms) = (NodeId(request.broker_id), context.admin_deadline_ms());
-    let reply = match context.broker.removal.check(id, deadline_ms).await {
+    let reply = match context.broker.removal.check_removal(id, deadline_ms).await {
         Ok(_) => context.broker.controller.call(Action::UnregisterBroker { id }, deadline_ms).await,
         Err(error) => Err(error),
     };

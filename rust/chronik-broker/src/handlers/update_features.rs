@@ -18,7 +18,7 @@ use crate::cluster::levels::RaiseError;
 use crate::release::Release;
 
 /// The first version that says what kind of update is meant.
-const KINDS_FROM: i16 = 1;
+const UPGRADE_TYPE_FROM: i16 = 1;
 /// The last version with a result per feature.
 const RESULTS_UNTIL: i16 = 1;
 /// The kind of update that only raises a level.
@@ -28,22 +28,22 @@ pub(crate) async fn handle(
     context: Context,
     request: UpdateFeaturesRequest,
 ) -> HandlerResult<UpdateFeaturesResponse> {
-    let kinds = if context.version >= KINDS_FROM { 1..=3 } else { i8::MIN..=i8::MAX };
+    let valid_types = if context.version >= UPGRADE_TYPE_FROM { 1..=3 } else { i8::MIN..=i8::MAX };
     let rejection = |update: &FeatureUpdateKey| {
         kafka_feature_error(update, context.release()).or_else(|| {
-            let kind = update.upgrade_type;
-            (!kinds.contains(&kind)).then(|| {
+            let upgrade_type = update.upgrade_type;
+            (!valid_types.contains(&upgrade_type)).then(|| {
                 format!(
-                    "The controller does not support the given upgrade type. Expected 1, 2 or 3, not {kind}."
+                    "The controller does not support the given upgrade type. Expected 1, 2 or 3, not {upgrade_type}."
                 )
             })
         })
     };
     if let Some(rejection) = request.feature_updates.iter().find_map(rejection) {
-        return Ok(Some(failure(ErrorCode::INVALID_UPDATE_VERSION, &rejection)));
+        return Ok(Some(error_response(ErrorCode::INVALID_UPDATE_VERSION, &rejection)));
     }
     if let Err((code, reason)) = update_cluster_level(&context, &request).await {
-        return Ok(Some(failure(code, &reason)));
+        return Ok(Some(error_response(code, &reason)));
     }
     let updated = request.feature_updates.into_iter().filter(|_| context.version <= RESULTS_UNTIL);
     let updated =
@@ -51,7 +51,7 @@ pub(crate) async fn handle(
     Ok(Some(UpdateFeaturesResponse { results: updated.collect(), ..UpdateFeaturesResponse::default() }))
 }
 
-fn failure(error_code: ErrorCode, reason: &str) -> UpdateFeaturesResponse {
+fn error_response(error_code: ErrorCode, reason: &str) -> UpdateFeaturesResponse {
     let message =
         format!("The update failed for all features since the following feature had an error: {reason}");
     UpdateFeaturesResponse { error_code, error_message: Some(message), ..UpdateFeaturesResponse::default() }
@@ -68,12 +68,13 @@ async fn update_cluster_level(
         let reason = format!("Feature {CLUSTER_LEVEL_FEATURE} is listed more than once.");
         return Err((ErrorCode::INVALID_REQUEST, reason));
     }
-    let number = update.max_version_level;
+    let requested_level = update.max_version_level;
     let invalid = |reason: &dyn std::fmt::Display| {
-        let reason = format!("Invalid update version {number} for feature {CLUSTER_LEVEL_FEATURE}. {reason}");
+        let reason =
+            format!("Invalid update version {requested_level} for feature {CLUSTER_LEVEL_FEATURE}. {reason}");
         (ErrorCode::INVALID_UPDATE_VERSION, reason)
     };
-    let level = Level(u16::try_from(number).unwrap_or(0));
+    let level = Level(u16::try_from(requested_level).unwrap_or(0));
     if update.upgrade_type != UPGRADE && level > context.broker.node.membership.level() {
         return Err(invalid(&"Can't downgrade to a newer version."));
     }

@@ -18,14 +18,14 @@ use chronik_wire::messages::write_txn_markers::{
 use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
-use crate::metadata::lookup::Absent;
+use crate::metadata::lookup::PartitionLookupError;
 use crate::produce::markers::{bumps_epoch, write_marker};
 
 pub(crate) async fn handle(
     context: Context,
     request: WriteTxnMarkersRequest,
 ) -> HandlerResult<WriteTxnMarkersResponse> {
-    let (partitions, markers) = flatten(&context, &request);
+    let (partitions, markers) = flatten_markers(&context, &request);
     if partitions.len() > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many partitions in WriteTxnMarkers request"));
     }
@@ -41,19 +41,22 @@ pub(crate) async fn handle(
         codes.push(match started {
             Ok(Some(writing)) => writing.await,
             Ok(None) => ErrorCode::UNKNOWN_SERVER_ERROR,
-            Err(Absent::Unknown(code)) => code,
-            Err(Absent::Unconfirmed) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+            Err(PartitionLookupError::Unknown(code)) => code,
+            Err(PartitionLookupError::Unconfirmed) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         });
     }
-    Ok(Some(respond(request, codes.into_iter())))
+    Ok(Some(build_response(request, codes.into_iter())))
 }
 
 /// Every partition of every marker, and the marker for it.
-fn flatten(context: &Context, request: &WriteTxnMarkersRequest) -> (Vec<(TopicName, i32)>, Vec<EndMarker>) {
+fn flatten_markers(
+    context: &Context,
+    request: &WriteTxnMarkersRequest,
+) -> (Vec<(TopicName, i32)>, Vec<EndMarker>) {
     let timestamp_ms = context.broker.runtime.wall_ms();
     let (mut partitions, mut markers) = (Vec::new(), Vec::new());
     for marker in &request.markers {
-        let end = end_marker(marker, timestamp_ms);
+        let end = to_end_marker(marker, timestamp_ms);
         for topic in &marker.topics {
             for partition in &topic.partition_indexes {
                 partitions.push((TopicName::Name(topic.name.clone()), *partition));
@@ -64,7 +67,7 @@ fn flatten(context: &Context, request: &WriteTxnMarkersRequest) -> (Vec<(TopicNa
     (partitions, markers)
 }
 
-fn end_marker(marker: &WritableTxnMarker, timestamp_ms: i64) -> EndMarker {
+fn to_end_marker(marker: &WritableTxnMarker, timestamp_ms: i64) -> EndMarker {
     EndMarker {
         producer: marker.producer_id,
         epoch: marker.producer_epoch,
@@ -75,7 +78,7 @@ fn end_marker(marker: &WritableTxnMarker, timestamp_ms: i64) -> EndMarker {
     }
 }
 
-fn respond(
+fn build_response(
     request: WriteTxnMarkersRequest,
     mut codes: impl Iterator<Item = ErrorCode>,
 ) -> WriteTxnMarkersResponse {

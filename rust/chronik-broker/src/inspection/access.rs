@@ -17,7 +17,7 @@ use crate::node_state::NodeState;
 ///
 /// # Errors
 /// It proves nothing.
-pub fn log_in(
+pub fn authenticate(
     node: &NodeState,
     settings: &Arc<SaslSettings>,
     (mechanism, token): (Mechanism, &[u8]),
@@ -35,8 +35,8 @@ pub fn log_in(
 
 /// The principal under which to serve the HTTP requests of a client whose certificate maps to `principal`.
 pub fn certificate_principal(node: &NodeState, principal: &str) -> String {
-    let auth = AuthenticationState::known(principal, true);
-    node.access.warn_of_legacy_name(&auth);
+    let auth = AuthenticationState::authenticated(principal, true);
+    node.access.warn_if_legacy_name_is_configured(&auth);
     node.access.forwarded_principal(&auth).to_owned()
 }
 
@@ -45,29 +45,32 @@ pub struct Visibility(Permissions);
 
 impl Visibility {
     /// `None` while the node does not know the rights of the time of its start.
-    pub fn of(node: &NodeState, client: &ForwardedClient) -> Option<Visibility> {
-        let permissions =
-            Permissions::of(&node.access, &Connection::between_nodes(Some(client.clone())), ApiKey::Metadata);
-        (permissions.are_full() || node.membership.has_caught_up()).then_some(Visibility(permissions))
+    pub fn for_client(node: &NodeState, client: &ForwardedClient) -> Option<Visibility> {
+        let permissions = Permissions::for_connection(
+            &node.access,
+            &Connection::for_forwarded_request(Some(client.clone())),
+            ApiKey::Metadata,
+        );
+        (permissions.is_unrestricted() || node.membership.has_caught_up()).then_some(Visibility(permissions))
     }
 
     /// Whether it may describe a topic.
-    pub fn of_topic(&self, name: &str) -> bool {
-        self.0.include(Operation::Describe, ResourceType::Topic, name)
+    pub fn may_describe_topic(&self, name: &str) -> bool {
+        self.0.allows(Operation::Describe, ResourceType::Topic, name)
     }
 
     /// Whether it may describe the cluster.
-    pub fn of_cluster(&self) -> bool {
-        self.0.include(Operation::Describe, ResourceType::Cluster, CLUSTER_NAME)
+    pub fn may_describe_cluster(&self) -> bool {
+        self.0.allows(Operation::Describe, ResourceType::Cluster, CLUSTER_NAME)
     }
 
-    /// Like `of_topic`, for a request that fails otherwise: a denial is logged.
+    /// Like `may_describe_topic`, for a request that fails otherwise: a denial is logged.
     pub fn authorize_topic(&self, name: &str) -> bool {
-        self.0.describe_topic(name).is_ok()
+        self.0.authorize_describe_topic(name).is_ok()
     }
 
-    /// Like `of_cluster`, for a request that fails otherwise: a denial is logged.
+    /// Like `may_describe_cluster`, for a request that fails otherwise: a denial is logged.
     pub fn authorize_cluster(&self) -> bool {
-        self.0.demand(Operation::Describe, ResourceType::Cluster, CLUSTER_NAME).is_ok()
+        self.0.authorize(Operation::Describe, ResourceType::Cluster, CLUSTER_NAME).is_ok()
     }
 }

@@ -6,7 +6,7 @@ mod access;
 mod progress;
 mod replicas;
 
-pub use self::access::{Visibility, certificate_principal, log_in};
+pub use self::access::{Visibility, authenticate, certificate_principal};
 pub(crate) use self::progress::all_progress;
 pub(crate) use self::replicas::inventory;
-pub use self::replicas::{Inventory, ReplicaFacts};
+pub use self::replicas::{Inventory, ReplicaStatus};

@@ -7,21 +7,21 @@ use chronik_replica::Host;
 use chronik_wire::messages::describe_log_dirs::WorkProgress;
 use chronik_wire::types::NodeId;
 
-use crate::background_tasks::WorkKind;
+use crate::background_tasks::BackgroundTaskKind;
 use crate::hosts::Hosts;
 use crate::node_state::NodeState;
 
 /// The long work that a node does, and that which it sees to as a leader.
 pub(crate) async fn all_progress(node: &NodeState, hosts: &Hosts) -> Vec<WorkProgress> {
-    let (image, live) = (node.image(), Arc::new(node.view(|view| view.live())));
+    let (image, live) = (node.image(), Arc::new(node.view(|view| view.live_nodes())));
     let mut all = node.background_tasks.progress(node.config.node, &image);
-    for of_shard in hosts.query_each(move |host| of_followers(host, &image, &live)) {
-        all.extend(of_shard.await.unwrap_or_default());
+    for shard_reply in hosts.query_each(move |host| follower_progress(host, &image, &live)) {
+        all.extend(shard_reply.await.unwrap_or_default());
     }
     all
 }
 
-fn of_followers(host: &Host, image: &MetaImage, live: &[NodeId]) -> Vec<WorkProgress> {
+fn follower_progress(host: &Host, image: &MetaImage, live: &[NodeId]) -> Vec<WorkProgress> {
     let mut found = Vec::new();
     for key in host.keys() {
         let Some(replica) = host.replica(key).filter(|replica| replica.is_leader()) else { continue };
@@ -34,9 +34,9 @@ fn of_followers(host: &Host, image: &MetaImage, live: &[NodeId]) -> Vec<WorkProg
             let follower = view.followers.iter().find(|follower| follower.node == *node);
             let done = follower.map_or(0, |follower| follower.matched.0.saturating_sub(dropped));
             let kind = if assignment.adding.contains(node) {
-                WorkKind::Moving
+                BackgroundTaskKind::Moving
             } else if done < total && live.contains(node) && !view.in_sync.contains(node) {
-                WorkKind::CatchingUp
+                BackgroundTaskKind::CatchingUp
             } else {
                 continue;
             };

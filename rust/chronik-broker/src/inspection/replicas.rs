@@ -7,7 +7,7 @@ use crate::hosts::Hosts;
 
 /// One replica, by its own word.
 #[derive(Debug, Clone, Copy)]
-pub struct ReplicaFacts {
+pub struct ReplicaStatus {
     /// Its partition.
     pub key: PartitionKey,
     /// The size of its log.
@@ -30,7 +30,7 @@ pub struct ReplicaFacts {
 #[derive(Debug, Default)]
 pub struct Inventory {
     /// The replicas of topics.
-    pub replicas: Vec<ReplicaFacts>,
+    pub replicas: Vec<ReplicaStatus>,
     /// The size of its volume and what is free of it, in bytes; `None` in memory.
     pub volume: Option<(u64, u64)>,
     /// Whether the node avoids leadership because its disk is full.
@@ -40,17 +40,17 @@ pub struct Inventory {
 /// Asks every shard. One that is gone holds nothing any more: the node is stopping.
 pub(crate) async fn inventory(hosts: &Hosts) -> Inventory {
     let mut replicas = Vec::new();
-    for of_shard in hosts.query_each(facts) {
-        replicas.extend(of_shard.await.unwrap_or_default());
+    for shard_reply in hosts.query_each(replica_statuses) {
+        replicas.extend(shard_reply.await.unwrap_or_default());
     }
     let disk = hosts.with(PartitionKey::META, |host| (host.volume_bytes(), host.is_disk_full())).await;
     let (volume, is_disk_full) = disk.unwrap_or_default();
     Inventory { replicas, volume, is_disk_full }
 }
 
-fn facts(host: &mut Host) -> Vec<ReplicaFacts> {
+fn replica_statuses(host: &mut Host) -> Vec<ReplicaStatus> {
     let replicas = host.keys().filter(|key| *key != PartitionKey::META).filter_map(|key| host.replica(key));
-    let facts = replicas.map(|replica| ReplicaFacts {
+    let statuses = replicas.map(|replica| ReplicaStatus {
         key: replica.key(),
         bytes: replica.log().size_bytes(),
         log_start: replica.log().log_start(),
@@ -60,5 +60,5 @@ fn facts(host: &mut Host) -> Vec<ReplicaFacts> {
         is_hibernating: replica.is_hibernating(),
         is_stopped: replica.stop_reason().is_some(),
     });
-    facts.collect()
+    statuses.collect()
 }

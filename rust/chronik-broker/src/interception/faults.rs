@@ -12,14 +12,14 @@ pub(crate) struct Faults {
     /// In the order in which their rules were added.
     errors: Vec<InjectedError>,
     /// The connection closes instead of a response.
-    pub(super) closes: bool,
+    pub(super) closes_connection: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 struct InjectedError {
     code: ErrorCode,
     /// The request is served before it fails.
-    is_late: bool,
+    is_after_serving: bool,
     topic: Option<String>,
     partition: Option<i32>,
 }
@@ -27,17 +27,17 @@ struct InjectedError {
 impl Faults {
     pub(super) fn add(&mut self, rule: &InterceptionRule) {
         self.delay_ms = self.delay_ms.saturating_add(rule.delay_ms);
-        let (code, is_late) = match rule.action {
+        let (code, is_after_serving) = match rule.action {
             InterceptionAction::Serve => return,
             InterceptionAction::DropResponse | InterceptionAction::Close => {
-                self.closes = true;
+                self.closes_connection = true;
                 return;
             }
             InterceptionAction::Reject(code) => (code, false),
             InterceptionAction::FailAfterServing(code) => (code, true),
         };
         let (topic, partition) = (rule.topic.clone(), rule.partition);
-        self.errors.push(InjectedError { code, is_late, topic, partition });
+        self.errors.push(InjectedError { code, is_after_serving, topic, partition });
     }
 
     /// True if any part of the request gets an error.
@@ -47,25 +47,25 @@ impl Faults {
 
     /// True if a topic, or one partition of it, must not be served.
     pub(crate) fn rejects(&self, topic: &str, partition: Option<i32>) -> bool {
-        self.errors_of(topic, partition).any(|error| !error.is_late)
+        self.errors_of(topic, partition).any(|error| !error.is_after_serving)
     }
 
     /// The error that the response carries for a topic, or for one partition of it.
     pub(crate) fn error(&self, topic: &str, partition: Option<i32>) -> Option<ErrorCode> {
-        prevailing(self.errors_of(topic, partition))
+        prevailing_error(self.errors_of(topic, partition))
     }
 
     /// The error of a request that can only fail as a whole.
     pub(super) fn request_error(&self) -> Option<ErrorCode> {
-        prevailing(self.errors.iter())
+        prevailing_error(self.errors.iter())
     }
 
     pub(super) fn has_rejection(&self) -> bool {
-        self.errors.iter().any(|error| !error.is_late)
+        self.errors.iter().any(|error| !error.is_after_serving)
     }
 
-    pub(super) fn has_late_error(&self) -> bool {
-        self.errors.iter().any(|error| error.is_late)
+    pub(super) fn has_error_after_serving(&self) -> bool {
+        self.errors.iter().any(|error| error.is_after_serving)
     }
 
     fn errors_of(&self, topic: &str, partition: Option<i32>) -> impl Iterator<Item = &InjectedError> {
@@ -77,6 +77,6 @@ impl Faults {
 }
 
 /// The oldest rejection, or else the oldest late error: a rejected request is never served.
-fn prevailing<'a>(errors: impl Iterator<Item = &'a InjectedError>) -> Option<ErrorCode> {
-    errors.min_by_key(|error| error.is_late).map(|error| error.code)
+fn prevailing_error<'a>(errors: impl Iterator<Item = &'a InjectedError>) -> Option<ErrorCode> {
+    errors.min_by_key(|error| error.is_after_serving).map(|error| error.code)
 }

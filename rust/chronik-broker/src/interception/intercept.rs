@@ -19,7 +19,7 @@ use crate::share_groups::{ShareMember, ShareTable};
 
 /// Fails if the test has made the cluster unreachable for the client of this request.
 pub(crate) fn check_reachable(context: &Context, api: ApiKey) -> Result<(), CloseReason> {
-    if has_rules(context) && context.broker.node.config.interceptions.closes(&envelope(context, api)) {
+    if has_rules(context) && context.broker.node.config.interceptions.should_close(&envelope(context, api)) {
         return Err(CloseReason::Unreachable);
     }
     Ok(())
@@ -39,24 +39,24 @@ pub(crate) async fn intercept(
     let node = &context.broker.node;
     let faults = node.config.interceptions.faults(&envelope(context, api), &subject(&node.image()));
     if faults.delay_ms > 0 {
-        context.step("is delayed by the test");
+        context.trace_step("is delayed by the test");
         let runtime = Rc::clone(&context.broker.runtime);
         context.connection.mute_until(runtime.now_ms() + faults.delay_ms);
-        context.connection.unmuted(&*runtime).await;
+        context.connection.wait_until_unmuted(&*runtime).await;
         context.arrived_ms = runtime.now_ms();
     }
     if faults.has_rejection() {
-        context.step("is rejected by the test");
+        context.trace_step("is rejected by the test");
     }
     faults
 }
 
 /// To be called when the response is ready. Fails if the response must be dropped.
 pub(crate) fn finish(context: &Context, faults: &Faults) -> Result<(), CloseReason> {
-    if faults.has_late_error() {
-        context.step("gets an error from the test after it was served");
+    if faults.has_error_after_serving() {
+        context.trace_step("gets an error from the test after it was served");
     }
-    if faults.closes { Err(CloseReason::ResponseDropped) } else { Ok(()) }
+    if faults.closes_connection { Err(CloseReason::ResponseDropped) } else { Ok(()) }
 }
 
 /// Intercepts a request that can only fail as a whole. It exists only while there are rules.
@@ -81,10 +81,11 @@ impl Interceptor {
         context: &mut Context,
         api: ApiKey,
         request: &dyn Any,
-        named: Named,
+        requested_topics: Named,
     ) -> bool {
         let share = &self.context.broker.node.share;
-        self.faults = intercept(context, api, &|image| subject_of(image, share, request, &named)).await;
+        self.faults =
+            intercept(context, api, &|image| subject_of(image, share, request, &requested_topics)).await;
         self.faults.has_rejection()
     }
 
@@ -110,10 +111,10 @@ fn envelope(context: &Context, api: ApiKey) -> Envelope<'_> {
 }
 
 /// The subject of a request. An incremental share fetch lists only what has changed, so its session supplies the rest.
-fn subject_of(image: &MetaImage, share: &ShareTable, request: &dyn Any, named: &Named) -> Subject {
-    let mut subject = Subject::of(image, request, named);
+fn subject_of(image: &MetaImage, share: &ShareTable, request: &dyn Any, requested_topics: &Named) -> Subject {
+    let mut subject = Subject::from_request(image, request, requested_topics);
     if let Some(ShareFetchRequest { group_id, member_id, .. }) = request.downcast_ref()
-        && let Ok(member) = ShareMember::named(group_id.as_ref(), member_id.as_ref())
+        && let Ok(member) = ShareMember::from_ids(group_id.as_ref(), member_id.as_ref())
     {
         for (topic, partition) in share.session_partitions(&member) {
             subject.add_partitions(image, &TopicName::Id(topic), vec![partition]);

@@ -43,13 +43,13 @@ struct ActiveRule {
 }
 
 impl ActiveRule {
-    fn is_spent(&self) -> bool {
+    fn is_exhausted(&self) -> bool {
         self.rule.times.is_some_and(|times| self.count.load(Ordering::Relaxed) >= times)
     }
 
     /// Decides whether to intercept a request, and records it if so.
     fn select(&self, envelope: &Envelope<'_>, subject: &Subject) -> bool {
-        if self.is_spent() || !self.rule.matches(envelope, subject) {
+        if self.is_exhausted() || !self.rule.matches(envelope, subject) {
             return false;
         }
         let index = self.candidates.fetch_add(1, Ordering::Relaxed).checked_sub(self.rule.skip);
@@ -78,7 +78,7 @@ impl ActiveRule {
 #[derive(Debug, Clone)]
 pub struct Interception {
     active: Arc<ActiveRule>,
-    all: Arc<Interceptions>,
+    registry: Arc<Interceptions>,
 }
 
 impl Interception {
@@ -99,13 +99,13 @@ impl Interception {
 
     /// True until it is removed or has intercepted `times` requests.
     pub fn is_active(&self) -> bool {
-        !self.active.removed.load(Ordering::Relaxed) && !self.active.is_spent()
+        !self.active.removed.load(Ordering::Relaxed) && !self.active.is_exhausted()
     }
 
     /// Removes the rule; idempotent. Requests that it has already intercepted keep their faults.
     pub fn remove(&self) {
         self.active.removed.store(true, Ordering::Relaxed);
-        self.all.sweep();
+        self.registry.drop_removed_rules();
     }
 }
 
@@ -113,7 +113,7 @@ impl Interception {
 #[derive(Debug, Default)]
 pub struct Interceptions {
     /// Whether there is any rule. Without one, requests read nothing else.
-    any: AtomicBool,
+    has_rules: AtomicBool,
     rules: Mutex<Vec<Arc<ActiveRule>>>,
     /// Client ids in the order of their first connection, to detect a misspelt one.
     client_ids: Mutex<IndexSet<String>>,
@@ -127,9 +127,9 @@ impl Interceptions {
     pub fn add(self: &Arc<Self>, rule: InterceptionRule) -> Result<Interception, InterceptionError> {
         rule.validate()?;
         let mut rules = self.rules.lock();
-        rules.retain(|active| !active.is_spent());
+        rules.retain(|active| !active.is_exhausted());
         if rules.len() >= limits::INTERCEPTIONS_MAX {
-            return Err(InterceptionError::TooMany);
+            return Err(InterceptionError::TooManyRules);
         }
         let active = Arc::new(ActiveRule {
             rule,
@@ -139,8 +139,8 @@ impl Interceptions {
             requests: Mutex::default(),
         });
         rules.push(Arc::clone(&active));
-        self.any.store(true, Ordering::Release);
-        Ok(Interception { active, all: Arc::clone(self) })
+        self.has_rules.store(true, Ordering::Release);
+        Ok(Interception { active, registry: Arc::clone(self) })
     }
 
     /// Removes every rule and forgets the client ids.
@@ -148,7 +148,7 @@ impl Interceptions {
         for active in self.rules.lock().iter() {
             active.removed.store(true, Ordering::Relaxed);
         }
-        self.sweep();
+        self.drop_removed_rules();
         self.client_ids.lock().clear();
     }
 
@@ -170,12 +170,13 @@ impl Interceptions {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        !self.any.load(Ordering::Acquire)
+        !self.has_rules.load(Ordering::Acquire)
     }
 
     /// True if a rule closes the connection of this request before it is decoded.
-    pub(super) fn closes(&self, envelope: &Envelope<'_>) -> bool {
-        self.apply(envelope, &Subject::default(), |action| action == InterceptionAction::Close).closes
+    pub(super) fn should_close(&self, envelope: &Envelope<'_>) -> bool {
+        self.apply(envelope, &Subject::default(), |action| action == InterceptionAction::Close)
+            .closes_connection
     }
 
     /// The faults of a decoded request.
@@ -187,12 +188,12 @@ impl Interceptions {
         &self,
         envelope: &Envelope<'_>,
         subject: &Subject,
-        is_due: fn(InterceptionAction) -> bool,
+        includes_action: fn(InterceptionAction) -> bool,
     ) -> Faults {
         let mut faults = Faults::default();
         // Under the lock, so that two shards cannot both take the last of `times`.
         for active in self.rules.lock().iter() {
-            if is_due(active.rule.action) && active.select(envelope, subject) {
+            if includes_action(active.rule.action) && active.select(envelope, subject) {
                 faults.add(&active.rule);
             }
         }
@@ -200,10 +201,10 @@ impl Interceptions {
     }
 
     /// Drops the rules that were removed.
-    fn sweep(&self) {
+    fn drop_removed_rules(&self) {
         let mut rules = self.rules.lock();
         rules.retain(|active| !active.removed.load(Ordering::Relaxed));
-        self.any.store(!rules.is_empty(), Ordering::Release);
+        self.has_rules.store(!rules.is_empty(), Ordering::Release);
     }
 }
 
@@ -235,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_intercepts_matching_requests_until_it_is_spent() {
+    fn rule_intercepts_matching_requests_until_it_is_exhausted() {
         let rules = Arc::new(Interceptions::default());
         assert!(rules.is_empty());
         let orders = InterceptionRule {
@@ -279,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn the_probability_is_met_and_the_request_log_is_bounded() {
+    fn sampling_follows_the_probability_and_the_request_log_is_bounded() {
         let rules = Arc::new(Interceptions::default());
         let chance = Some(Chance { probability: 0.25, seed: 1 });
         let sampled = rules.add(InterceptionRule { chance, ..rule(ApiKey::Fetch) }).expect("valid");
@@ -295,7 +296,7 @@ mod tests {
         let rules = Arc::new(Interceptions::default());
         let counted = rules.add(rule(ApiKey::Fetch)).expect("valid");
         let closing = rules.add(InterceptionRule { action: Close, ..rule(ApiKey::Fetch) }).expect("valid");
-        assert!(rules.closes(&envelope(1, ApiKey::Fetch)));
+        assert!(rules.should_close(&envelope(1, ApiKey::Fetch)));
         assert_eq!((counted.count(), closing.count()), (0, 1));
     }
 
@@ -317,11 +318,14 @@ mod tests {
             InterceptionError::NoSuchField { api: ApiKey::Heartbeat, field: "topic" }
         );
         let slow = InterceptionRule { delay_ms: u64::MAX, ..rule(ApiKey::Fetch) };
-        assert_eq!(rules.add(slow).expect_err("invalid"), InterceptionError::TooSlow { delay_ms: u64::MAX });
+        assert_eq!(
+            rules.add(slow).expect_err("invalid"),
+            InterceptionError::DelayTooLong { delay_ms: u64::MAX }
+        );
         for _ in 0..limits::INTERCEPTIONS_MAX {
             rules.add(InterceptionRule { times: Some(1), ..rule(ApiKey::Fetch) }).expect("valid");
         }
-        assert_eq!(rules.add(rule(ApiKey::Fetch)).expect_err("invalid"), InterceptionError::TooMany);
+        assert_eq!(rules.add(rule(ApiKey::Fetch)).expect_err("invalid"), InterceptionError::TooManyRules);
         send(&rules, 1, ApiKey::Fetch, &[]);
         rules.add(rule(ApiKey::Fetch)).expect("spent rules free their slots");
     }

@@ -87,13 +87,13 @@ pub enum InterceptionError {
         "a delay of {delay_ms} ms exceeds the limit of {} ms; pass a shorter delay",
         limits::INTERCEPTION_DELAY_MS_MAX
     )]
-    TooSlow {
+    DelayTooLong {
         /// The requested delay.
         delay_ms: u64,
     },
     /// Too many active rules.
     #[error("{} interceptions are active; remove one first", limits::INTERCEPTIONS_MAX)]
-    TooMany,
+    TooManyRules,
 }
 
 /// The part of a request that is known from its header and its connection.
@@ -115,7 +115,7 @@ impl InterceptionRule {
             return Err(InterceptionError::NoSuchField { api, field: field.name() });
         }
         if self.delay_ms > limits::INTERCEPTION_DELAY_MS_MAX {
-            return Err(InterceptionError::TooSlow { delay_ms: self.delay_ms });
+            return Err(InterceptionError::DelayTooLong { delay_ms: self.delay_ms });
         }
         Ok(())
     }

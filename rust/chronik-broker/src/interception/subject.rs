@@ -60,10 +60,10 @@ pub(crate) struct Subject {
 }
 
 impl Subject {
-    /// The subject of a request whose topics are `named`.
-    pub(crate) fn of(image: &MetaImage, request: &dyn Any, named: &Named) -> Subject {
+    /// The subject of a request whose topics are `requested_topics`.
+    pub(crate) fn from_request(image: &MetaImage, request: &dyn Any, requested_topics: &Named) -> Subject {
         let mut subject = Subject {
-            is_for_all_topics: *named == Named::AllTopics,
+            is_for_all_topics: *requested_topics == Named::AllTopics,
             topics: Vec::new(),
             groups: groups(request).unwrap_or_default(),
             transactional_ids: transactional_ids(request).unwrap_or_default(),
@@ -72,7 +72,7 @@ impl Subject {
             for (topic, partitions) in listed {
                 subject.add_partitions(image, &topic, partitions);
             }
-        } else if let Named::Topics(topics) = named {
+        } else if let Named::Topics(topics) = requested_topics {
             topics.iter().for_each(|topic| subject.add_partitions(image, topic, Vec::new()));
         }
         subject

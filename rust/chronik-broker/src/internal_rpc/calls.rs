@@ -21,43 +21,43 @@ pub(crate) enum CallResponse {
 }
 
 /// The open calls of one node, over all its shards.
-pub(crate) struct Calls {
+pub(crate) struct PendingCalls {
     pending: Mutex<HashMap<u64, oneshot::Sender<CallResponse>>>,
-    next: AtomicU64,
+    next_id: AtomicU64,
 }
 
-impl Calls {
-    /// No calls yet. Each incarnation numbers its own from a random place, `first`: an answer to an earlier one must
+impl PendingCalls {
+    /// No calls yet. Each incarnation numbers its own from a random place, `first_id`: an answer to an earlier one must
     /// find nobody here.
-    pub(crate) fn new(first: u64) -> Calls {
-        Calls { pending: Mutex::default(), next: AtomicU64::new(first) }
+    pub(crate) fn new(first_id: u64) -> PendingCalls {
+        PendingCalls { pending: Mutex::default(), next_id: AtomicU64::new(first_id) }
     }
 
     /// Opens a call: its number and where its answer arrives. `None` when too many are open.
-    pub(crate) fn open(&self) -> Option<(u64, oneshot::Receiver<CallResponse>)> {
-        let call = self.next.fetch_add(1, Ordering::Relaxed);
+    pub(crate) fn register(&self) -> Option<(u64, oneshot::Receiver<CallResponse>)> {
+        let call_id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
-        let mut open = self.pending.lock();
-        if open.len() >= limits::PENDING_CALLS_MAX {
+        let mut pending = self.pending.lock();
+        if pending.len() >= limits::PENDING_CALLS_MAX {
             // Callers that gave up leave their entry behind until somebody needs the room.
-            open.retain(|_, waiting| !waiting.is_closed());
+            pending.retain(|_, caller| !caller.is_closed());
         }
-        if open.len() >= limits::PENDING_CALLS_MAX {
+        if pending.len() >= limits::PENDING_CALLS_MAX {
             return None;
         }
-        assert!(open.insert(call, sender).is_none(), "two calls have the number {call}");
-        Some((call, receiver))
+        assert!(pending.insert(call_id, sender).is_none(), "two calls have the number {call_id}");
+        Some((call_id, receiver))
     }
 
     /// Ends a call; an unknown number is ignored, since its caller has gone or was answered already.
-    pub(crate) fn complete(&self, call: u64, response: CallResponse) {
-        if let Some(waiting) = self.pending.lock().remove(&call) {
-            let _ = waiting.send(response);
+    pub(crate) fn complete(&self, call_id: u64, response: CallResponse) {
+        if let Some(sender) = self.pending.lock().remove(&call_id) {
+            let _ = sender.send(response);
         }
     }
 
     /// Forgets a call that its caller has given up.
-    pub(crate) fn close(&self, call: u64) {
-        self.pending.lock().remove(&call);
+    pub(crate) fn remove(&self, call_id: u64) {
+        self.pending.lock().remove(&call_id);
     }
 }

@@ -26,7 +26,7 @@ use crate::internal_rpc::message::NodeMessage;
 use crate::limits;
 use crate::metadata::state::MetadataState;
 use crate::partitions::local_replicas::LocalReplicas;
-use crate::runtime::{Runtime, until};
+use crate::runtime::{Runtime, timeout_at};
 use crate::shard_context::ShardContext;
 
 /// Why the controller gave no reply.
@@ -114,42 +114,42 @@ impl ControllerClient {
                 break;
             }
             view_changes.borrow_and_update();
-            let target = self.leader().await.or_else(|| self.relay_node(attempt));
+            let target = self.leader().await.or_else(|| self.choose_relay_node(attempt));
             match target {
                 Some(node) if node == self.config.node => {
-                    if let Some(reply) = self.apply_here(id, bytes.clone(), deadline_ms).await {
+                    if let Some(reply) = self.apply_locally(id, bytes.clone(), deadline_ms).await {
                         return Ok(reply);
                     }
                 }
                 Some(node) => {
-                    if let Some(reply) = self.apply_at(node, bytes.clone(), deadline_ms).await? {
+                    if let Some(reply) = self.apply_remotely(node, bytes.clone(), deadline_ms).await? {
                         return Ok(reply);
                     }
                 }
                 None => {}
             }
             // A reply that is too large for a message reaches this node with the metadata log.
-            if let Some(reply) = self.metadata.reply(id) {
+            if let Some(reply) = self.metadata.cached_reply(id) {
                 return Ok(reply);
             }
             // Whoever was asked could not do it. Try again as soon as the view changes, or after a pause.
             let pause_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
-            until(&*self.runtime, pause_ms, view_changes.changed()).await;
+            timeout_at(&*self.runtime, pause_ms, view_changes.changed()).await;
         }
         Err(ControllerError::TimedOut { waited_ms: self.runtime.now_ms() - started_ms })
     }
 
     /// Whoever may pass a command on. A node that is still to register hears of no leader but those it was told of at
     /// its start, and the controller need not be one of them.
-    fn relay_node(&self, attempt: usize) -> Option<NodeId> {
-        let own = self.config.node;
+    fn choose_relay_node(&self, attempt: usize) -> Option<NodeId> {
+        let own_id = self.config.node;
         let live = self.view.with(|view| view.live_peers());
-        let turn = attempt.checked_rem(live.len())?;
-        live.get(turn).copied().filter(|_| !self.metadata.image().brokers.contains_key(&own))
+        let index = attempt.checked_rem(live.len())?;
+        live.get(index).copied().filter(|_| !self.metadata.image().brokers.contains_key(&own_id))
     }
 
     /// What the controller would reply to `action` now, by its state at this node behind the gate. Changes nothing.
-    pub(crate) async fn check(
+    pub(crate) async fn dry_run(
         &self,
         action: Action,
         deadline_ms: u64,
@@ -159,13 +159,14 @@ impl ControllerClient {
         if self.pass_metadata_gate(gate_ms).await.is_err() {
             return Err(ControllerError::TimedOut { waited_ms: self.runtime.now_ms() - started_ms });
         }
-        Ok(self.metadata.check(&Command { id: self.rpc.next_command_id(), action }))
+        Ok(self.metadata.dry_run(&Command { id: self.rpc.next_command_id(), action }))
     }
 
     /// The leader of the metadata group as this node knows it.
     pub(crate) async fn leader(&self) -> Option<NodeId> {
-        let own = self.hosts.with(PartitionKey::META, |host| host.view(PartitionKey::META)).await.ok()?.ok();
-        let raft_leader = own.and_then(|view| match view.role {
+        let local_view =
+            self.hosts.with(PartitionKey::META, |host| host.view(PartitionKey::META)).await.ok()?.ok();
+        let raft_leader = local_view.and_then(|view| match view.role {
             Role::Leader => Some(self.config.node),
             Role::Follower => view.leader,
         });
@@ -173,14 +174,14 @@ impl ControllerClient {
     }
 
     /// Appends a command to the metadata log at this node, its leader. `None` if it is not, or no longer.
-    async fn apply_here(&self, id: CommandId, command: Bytes, deadline_ms: u64) -> Option<CommandReply> {
-        if let Some(reply) = self.metadata.reply(id) {
+    async fn apply_locally(&self, id: CommandId, command: Bytes, deadline_ms: u64) -> Option<CommandReply> {
+        if let Some(reply) = self.metadata.cached_reply(id) {
             return Some(reply);
         }
         if let Some(rejection) = self.reject_if_full(&command) {
             return Some(rejection);
         }
-        let batch = command_batch(&command, self.runtime.wall_ms())?;
+        let batch = build_command_batch(&command, self.runtime.wall_ms())?;
         let appended = self
             .hosts
             .with(PartitionKey::META, move |host| {
@@ -191,30 +192,33 @@ impl ControllerClient {
             .await
             .ok()?;
         match appended {
-            Ok(_) => self.metadata.reply(id),
-            Err(AppendError::TimedOut | AppendError::NotEnoughReplicasAfterAppend) => self.metadata.reply(id),
+            Ok(_) => self.metadata.cached_reply(id),
+            Err(AppendError::TimedOut | AppendError::NotEnoughReplicasAfterAppend) => {
+                self.metadata.cached_reply(id)
+            }
             Err(_) => None,
         }
     }
 
     /// The reply to a command that must not be appended, because the metadata would exceed its size limit.
     fn reject_if_full(&self, command: &Bytes) -> Option<CommandReply> {
-        let error = self.metadata.admit(&Command::decode(command).ok()?.action).err()?;
+        let error = self.metadata.check_size_limit(&Command::decode(command).ok()?.action).err()?;
         count(&self.counters.state_limit_rejections);
         tracing::warn!(node = self.config.node.0, reason = error.message, "rejecting a metadata change");
         Some(CommandReply { at: self.metadata.image().offset, body: ReplyBody::Rejected(error) })
     }
 
     /// Sends a command to another node. `None` when that node cannot do it or does not answer for a while.
-    async fn apply_at(
+    async fn apply_remotely(
         &self,
         node: NodeId,
         command: Bytes,
         deadline_ms: u64,
     ) -> Result<Option<CommandReply>, ControllerError> {
         let resend_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
-        let response =
-            self.call_node(node, resend_ms, |call| NodeMessage::ControllerCall { call, command }).await?;
+        let response = self
+            .call_node(node, resend_ms, |call_id| NodeMessage::ControllerCall { call_id, command })
+            .await?;
         Ok(match response {
             Some(CallResponse::Bytes(reply)) => CommandReply::decode(&reply).ok(),
             _ => None,
@@ -228,20 +232,22 @@ impl ControllerClient {
         until_ms: u64,
         message: impl FnOnce(u64) -> NodeMessage,
     ) -> Result<Option<CallResponse>, ControllerError> {
-        let (call, response) =
-            self.rpc.calls.open().ok_or(ControllerError::Overloaded(limits::PENDING_CALLS_MAX))?;
-        self.rpc.send(node, message(call));
-        let response = until(&*self.runtime, until_ms, response).await;
-        self.rpc.calls.close(call);
+        let (call_id, response) =
+            self.rpc.calls.register().ok_or(ControllerError::Overloaded(limits::PENDING_CALLS_MAX))?;
+        self.rpc.send(node, message(call_id));
+        let response = timeout_at(&*self.runtime, until_ms, response).await;
+        self.rpc.calls.remove(call_id);
         Ok(response.and_then(Result::ok))
     }
 
     /// Another node asks this one, as leader of the metadata group, to apply a command.
-    pub(crate) async fn serve(self: Rc<Self>, from: NodeId, call: u64, command: Bytes) {
+    pub(crate) async fn handle_call(self: Rc<Self>, from: NodeId, call_id: u64, command: Bytes) {
         let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
         let reply = match Command::decode(&command) {
-            Ok(decoded) => match self.apply_here(decoded.id, command.clone(), deadline_ms).await {
-                None if !self.cluster.knows(from) => self.pass_on(command, deadline_ms).await,
+            Ok(decoded) => match self.apply_locally(decoded.id, command.clone(), deadline_ms).await {
+                None if !self.cluster.is_known_node(from) => {
+                    self.relay_to_controller(command, deadline_ms).await
+                }
                 reply => reply,
             },
             Err(error) => {
@@ -254,22 +260,22 @@ impl ControllerClient {
                 None
             }
         };
-        let too_large = |error: &EncodeError| {
+        let log_too_large = |error: &EncodeError| {
             tracing::warn!(from = from.0, %error, "controller reply is too large to send; the caller reads it from its log");
         };
-        let reply = reply.and_then(|reply| reply.encode().inspect_err(too_large).ok());
-        self.rpc.send(from, NodeMessage::ControllerReply { call, reply });
+        let reply = reply.and_then(|reply| reply.encode().inspect_err(log_too_large).ok());
+        self.rpc.send(from, NodeMessage::ControllerReply { call_id, reply });
     }
 
     /// Carries the command of a node that is still to register to the controller.
-    async fn pass_on(&self, command: Bytes, deadline_ms: u64) -> Option<CommandReply> {
-        let own = self.config.node;
-        let controller = self.leader().await.filter(|node| *node != own)?;
-        self.apply_at(controller, command, deadline_ms).await.ok().flatten()
+    async fn relay_to_controller(&self, command: Bytes, deadline_ms: u64) -> Option<CommandReply> {
+        let own_id = self.config.node;
+        let controller = self.leader().await.filter(|node| *node != own_id)?;
+        self.apply_remotely(controller, command, deadline_ms).await.ok().flatten()
     }
 }
 
 /// One command as a record batch; `None` if it cannot be built, which the size check of the command rules out.
-fn command_batch(command: &[u8], wall_ms: i64) -> Option<BytesMut> {
+fn build_command_batch(command: &[u8], wall_ms: i64) -> Option<BytesMut> {
     BatchBuilder::new().record(wall_ms, None, Some(command)).build_mut().ok()
 }

@@ -10,7 +10,7 @@ use crate::limits;
 use crate::parts::BrokerParts;
 
 /// Takes a message from another node.
-pub(crate) fn receive(broker: &Rc<BrokerParts>, from: NodeId, message: NodeMessage) {
+pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, message: NodeMessage) {
     let BrokerParts { node, runtime, cluster, controller, peers, removal, .. } = &**broker;
     match message {
         NodeMessage::Heartbeat { incarnation, leadership_version, levels } => {
@@ -31,30 +31,34 @@ pub(crate) fn receive(broker: &Rc<BrokerParts>, from: NodeId, message: NodeMessa
         NodeMessage::Leadership { from_version, to_version, changes } => {
             cluster.on_announcement(from, from_version, to_version, &changes);
         }
-        NodeMessage::ControllerCall { call, command } => {
-            runtime.spawn(Box::pin(Rc::clone(controller).serve(from, call, command)));
+        NodeMessage::ControllerCall { call_id, command } => {
+            runtime.spawn(Box::pin(Rc::clone(controller).handle_call(from, call_id, command)));
         }
-        NodeMessage::AwaitTopics { call, applied, topics } => {
+        NodeMessage::AwaitTopics { call_id, applied, topics } => {
             let broker = Rc::clone(broker);
             runtime.spawn(Box::pin(async move {
                 let deadline_ms = broker.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
-                if broker.controller.await_topics_here(applied, &topics, deadline_ms).await {
-                    broker.node.rpc.send(from, NodeMessage::AwaitTopicsReply { call });
+                if broker.controller.await_topics_locally(applied, &topics, deadline_ms).await {
+                    broker.node.rpc.send(from, NodeMessage::AwaitTopicsReply { call_id });
                 }
             }));
         }
-        NodeMessage::QuorumStatusRequest { call, applied } => {
+        NodeMessage::QuorumStatusRequest { call_id, applied } => {
             let settled = removal.is_quorum_settled(applied);
-            node.rpc.send(from, NodeMessage::QuorumStatusReply { call, settled });
+            node.rpc.send(from, NodeMessage::QuorumStatusReply { call_id, settled });
         }
-        NodeMessage::ForwardRequest { call, client, frame } => peers.on_request(from, call, client, frame),
-        NodeMessage::AwaitTopicsReply { call } => node.rpc.calls.complete(call, CallResponse::Done),
-        NodeMessage::QuorumStatusReply { call, settled } => {
-            node.rpc.calls.complete(call, if settled { CallResponse::Done } else { CallResponse::Rejected });
+        NodeMessage::ForwardRequest { call_id, client, frame } => {
+            peers.on_request(from, call_id, client, frame)
         }
-        NodeMessage::ControllerReply { call, reply: bytes }
-        | NodeMessage::ForwardReply { call, frame: bytes } => {
-            node.rpc.calls.complete(call, bytes.map_or(CallResponse::Rejected, CallResponse::Bytes));
+        NodeMessage::AwaitTopicsReply { call_id } => node.rpc.calls.complete(call_id, CallResponse::Done),
+        NodeMessage::QuorumStatusReply { call_id, settled } => {
+            node.rpc
+                .calls
+                .complete(call_id, if settled { CallResponse::Done } else { CallResponse::Rejected });
+        }
+        NodeMessage::ControllerReply { call_id, reply: bytes }
+        | NodeMessage::ForwardReply { call_id, frame: bytes } => {
+            node.rpc.calls.complete(call_id, bytes.map_or(CallResponse::Rejected, CallResponse::Bytes));
         }
     }
 }

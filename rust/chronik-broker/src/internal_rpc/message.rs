@@ -52,21 +52,21 @@ pub enum NodeMessage {
     /// A command for the controller, sent to the leader of the metadata group.
     ControllerCall {
         /// The caller's number for the call.
-        call: u64,
+        call_id: u64,
         /// An encoded command.
         command: Bytes,
     },
     /// The answer to a call: an encoded reply, or none when the receiver does not lead the group.
     ControllerReply {
         /// The call answered.
-        call: u64,
+        call_id: u64,
         /// The encoded reply.
         reply: Option<Bytes>,
     },
     /// "Tell me when you know these topics and all their leaders."
     AwaitTopics {
         /// The caller's number for the call.
-        call: u64,
+        call_id: u64,
         /// The metadata offset that the receiver must have applied.
         applied: Offset,
         /// Topics whose leaders must be known; deleted ones count as known.
@@ -75,26 +75,26 @@ pub enum NodeMessage {
     /// The receiver of `AwaitTopics` has got there.
     AwaitTopicsReply {
         /// The call answered.
-        call: u64,
+        call_id: u64,
     },
     /// "Does the metadata group consist of the members that the metadata wants?", to its leader.
     QuorumStatusRequest {
         /// The caller's number for the call.
-        call: u64,
+        call_id: u64,
         /// The metadata offset that the receiver must have acted on.
         applied: Offset,
     },
     /// The answer to `QuorumStatusRequest`; no, too, when the sender does not lead the group.
     QuorumStatusReply {
         /// The call answered.
-        call: u64,
+        call_id: u64,
         /// Whether it does.
         settled: bool,
     },
     /// A Kafka request carried to the leader on behalf of a client of the sender's pinned address.
     ForwardRequest {
         /// The caller's number for the call.
-        call: u64,
+        call_id: u64,
         /// Whose rights count; `None` if there is nothing left to look at.
         client: Option<ForwardedClient>,
         /// The whole request frame.
@@ -137,7 +137,7 @@ pub enum NodeMessage {
     /// The response to a forwarded request, without its length prefix; none when it must be closed instead.
     ForwardReply {
         /// The call answered.
-        call: u64,
+        call_id: u64,
         /// The response frame.
         frame: Option<Bytes>,
     },
@@ -190,7 +190,7 @@ const KIND_VOTER_STATUS_REQUEST: u8 = 10;
 const KIND_VOTER_STATUS_REPLY: u8 = 11;
 const KIND_QUORUM_STATUS_REQUEST: u8 = 12;
 const KIND_QUORUM_STATUS_REPLY: u8 = 13;
-const KIND_FORWARD_REQUEST_OF_CLIENT: u8 = 14;
+const KIND_FORWARD_REQUEST_WITH_CLIENT: u8 = 14;
 const KIND_DISK_HISTORY: u8 = 17;
 const KIND_DISK_HISTORY_REPLY: u8 = 18;
 
@@ -255,7 +255,7 @@ impl PeerMessage {
         let kind = reader.read_u8()?;
         if kind == KIND_REPLICA {
             let key = read_key(&mut reader)?;
-            let message = ReplicaMessage::decode(rest(&mut reader)?)
+            let message = ReplicaMessage::decode(read_remaining(&mut reader)?)
                 .map_err(|error| PeerDecodeError::Replica(error.to_string()))?;
             return Ok(PeerMessage::Replica(key, message));
         }
@@ -306,51 +306,51 @@ impl NodeMessage {
                     put_leader_change(&mut out, change);
                 }
             }
-            NodeMessage::ControllerCall { call, command } => {
+            NodeMessage::ControllerCall { call_id, command } => {
                 out.put_u8(KIND_CONTROLLER_CALL);
-                out.put_u64(*call);
+                out.put_u64(*call_id);
                 payload = Some(command.clone());
             }
-            NodeMessage::ControllerReply { call, reply } => {
+            NodeMessage::ControllerReply { call_id, reply } => {
                 out.put_u8(KIND_CONTROLLER_REPLY);
-                put_optional(&mut out, *call, reply, &mut payload);
+                put_reply_header(&mut out, *call_id, reply, &mut payload);
             }
-            NodeMessage::AwaitTopics { call, applied, topics } => {
+            NodeMessage::AwaitTopics { call_id, applied, topics } => {
                 out.put_u8(KIND_AWAIT_TOPICS);
-                out.put_u64(*call);
+                out.put_u64(*call_id);
                 out.put_i64(applied.0);
                 out.put_u32(topics.len() as u32);
                 for topic in topics {
                     out.put_u128(topic.0);
                 }
             }
-            NodeMessage::AwaitTopicsReply { call } => {
+            NodeMessage::AwaitTopicsReply { call_id } => {
                 out.put_u8(KIND_AWAIT_TOPICS_REPLY);
-                out.put_u64(*call);
+                out.put_u64(*call_id);
             }
-            NodeMessage::QuorumStatusRequest { call, applied } => {
+            NodeMessage::QuorumStatusRequest { call_id, applied } => {
                 out.put_u8(KIND_QUORUM_STATUS_REQUEST);
-                out.put_u64(*call);
+                out.put_u64(*call_id);
                 out.put_i64(applied.0);
             }
-            NodeMessage::QuorumStatusReply { call, settled } => {
+            NodeMessage::QuorumStatusReply { call_id, settled } => {
                 out.put_u8(KIND_QUORUM_STATUS_REPLY);
-                out.put_u64(*call);
+                out.put_u64(*call_id);
                 out.put_u8(u8::from(*settled));
             }
-            NodeMessage::ForwardRequest { call, client, frame } => {
+            NodeMessage::ForwardRequest { call_id, client, frame } => {
                 out.put_u8(if client.is_some() {
-                    KIND_FORWARD_REQUEST_OF_CLIENT
+                    KIND_FORWARD_REQUEST_WITH_CLIENT
                 } else {
                     KIND_FORWARD_REQUEST
                 });
-                out.put_u64(*call);
+                out.put_u64(*call_id);
                 client.iter().for_each(|client| put_client(&mut out, client));
                 payload = Some(frame.clone());
             }
-            NodeMessage::ForwardReply { call, frame } => {
+            NodeMessage::ForwardReply { call_id, frame } => {
                 out.put_u8(KIND_FORWARD_REPLY);
-                put_optional(&mut out, *call, frame, &mut payload);
+                put_reply_header(&mut out, *call_id, frame, &mut payload);
             }
             NodeMessage::DiskHistory { incarnation, directory, lineage } => {
                 out.put_u8(KIND_DISK_HISTORY);
@@ -400,38 +400,41 @@ impl NodeMessage {
                 changes: read_list(reader, "leaderships", LEADER_CHANGE_BYTES_MIN, read_leader_change)?,
             },
             KIND_CONTROLLER_CALL => {
-                NodeMessage::ControllerCall { call: reader.read_u64()?, command: read_payload(reader)? }
+                NodeMessage::ControllerCall { call_id: reader.read_u64()?, command: read_payload(reader)? }
             }
             KIND_CONTROLLER_REPLY => {
-                let (call, is_present) = (reader.read_u64()?, reader.read_u8()? != 0);
+                let (call_id, is_present) = (reader.read_u64()?, reader.read_u8()? != 0);
                 let reply = read_payload(reader)?;
-                NodeMessage::ControllerReply { call, reply: is_present.then_some(reply) }
+                NodeMessage::ControllerReply { call_id, reply: is_present.then_some(reply) }
             }
             KIND_AWAIT_TOPICS => NodeMessage::AwaitTopics {
-                call: reader.read_u64()?,
+                call_id: reader.read_u64()?,
                 applied: Offset(reader.read_i64()?),
                 topics: read_list(reader, "topics", 16, |reader| reader.read_u128().map(TopicId))?,
             },
-            KIND_AWAIT_TOPICS_REPLY => NodeMessage::AwaitTopicsReply { call: reader.read_u64()? },
+            KIND_AWAIT_TOPICS_REPLY => NodeMessage::AwaitTopicsReply { call_id: reader.read_u64()? },
             KIND_QUORUM_STATUS_REQUEST => NodeMessage::QuorumStatusRequest {
-                call: reader.read_u64()?,
+                call_id: reader.read_u64()?,
                 applied: Offset(reader.read_i64()?),
             },
-            KIND_QUORUM_STATUS_REPLY => {
-                NodeMessage::QuorumStatusReply { call: reader.read_u64()?, settled: reader.read_u8()? != 0 }
-            }
-            KIND_FORWARD_REQUEST => {
-                NodeMessage::ForwardRequest { call: reader.read_u64()?, client: None, frame: rest(reader)? }
-            }
-            KIND_FORWARD_REQUEST_OF_CLIENT => NodeMessage::ForwardRequest {
-                call: reader.read_u64()?,
+            KIND_QUORUM_STATUS_REPLY => NodeMessage::QuorumStatusReply {
+                call_id: reader.read_u64()?,
+                settled: reader.read_u8()? != 0,
+            },
+            KIND_FORWARD_REQUEST => NodeMessage::ForwardRequest {
+                call_id: reader.read_u64()?,
+                client: None,
+                frame: read_remaining(reader)?,
+            },
+            KIND_FORWARD_REQUEST_WITH_CLIENT => NodeMessage::ForwardRequest {
+                call_id: reader.read_u64()?,
                 client: Some(read_client(reader)?),
-                frame: rest(reader)?,
+                frame: read_remaining(reader)?,
             },
             KIND_FORWARD_REPLY => {
-                let (call, is_present) = (reader.read_u64()?, reader.read_u8()? != 0);
-                let frame = rest(reader)?;
-                NodeMessage::ForwardReply { call, frame: is_present.then_some(frame) }
+                let (call_id, is_present) = (reader.read_u64()?, reader.read_u8()? != 0);
+                let frame = read_remaining(reader)?;
+                NodeMessage::ForwardReply { call_id, frame: is_present.then_some(frame) }
             }
             KIND_VOTER_STATUS_REQUEST => NodeMessage::VoterStatusRequest { incarnation: reader.read_u64()? },
             KIND_VOTER_STATUS_REPLY => NodeMessage::VoterStatusReply {
@@ -455,8 +458,8 @@ impl NodeMessage {
     }
 }
 
-fn put_optional(out: &mut impl BufMut, call: u64, value: &Option<Bytes>, payload: &mut Option<Bytes>) {
-    out.put_u64(call);
+fn put_reply_header(out: &mut impl BufMut, call_id: u64, value: &Option<Bytes>, payload: &mut Option<Bytes>) {
+    out.put_u64(call_id);
     out.put_u8(u8::from(value.is_some()));
     payload.clone_from(value);
 }
@@ -500,12 +503,12 @@ fn read_key(reader: &mut Reader) -> Result<PartitionKey, DecodeError> {
 fn read_list<T>(
     reader: &mut Reader,
     what: &'static str,
-    smallest: usize,
+    element_bytes_min: usize,
     mut read: impl FnMut(&mut Reader) -> Result<T, DecodeError>,
 ) -> Result<Vec<T>, DecodeError> {
     reader.at(what);
     let count = reader.read_u32()? as usize;
-    let mut list = reader.array(count, smallest)?;
+    let mut list = reader.array(count, element_bytes_min)?;
     for _ in 0..count {
         list.push(read(reader)?);
     }
@@ -523,7 +526,7 @@ fn read_members(reader: &mut Reader) -> Result<InitialMembers, PeerDecodeError> 
     Ok(members.into_iter().collect())
 }
 
-fn rest(reader: &mut Reader) -> Result<Bytes, DecodeError> {
+fn read_remaining(reader: &mut Reader) -> Result<Bytes, DecodeError> {
     reader.take(reader.remaining())
 }
 
@@ -532,7 +535,7 @@ fn read_payload(reader: &mut Reader) -> Result<Bytes, PeerDecodeError> {
     if count > max {
         return Err(PeerDecodeError::TooMany { what: "payload", count, max });
     }
-    Ok(rest(reader)?)
+    Ok(read_remaining(reader)?)
 }
 
 fn read_leader_change(reader: &mut Reader) -> Result<LeaderChange, DecodeError> {
@@ -553,7 +556,7 @@ mod tests {
 
     use super::*;
 
-    fn flatten(message: &NodeMessage) -> Bytes {
+    fn encode_to_bytes(message: &NodeMessage) -> Bytes {
         Bytes::from(PeerMessage::Node(message.clone()).encode().concat())
     }
 
@@ -595,16 +598,16 @@ mod tests {
                 }
             ),
             (any::<u64>(), any_payload())
-                .prop_map(|(call, command)| NodeMessage::ControllerCall { call, command }),
+                .prop_map(|(call_id, command)| NodeMessage::ControllerCall { call_id, command }),
             (any::<u64>(), prop::option::of(any_payload()))
-                .prop_map(|(call, reply)| NodeMessage::ControllerReply { call, reply }),
+                .prop_map(|(call_id, reply)| NodeMessage::ControllerReply { call_id, reply }),
             (any::<u64>(), any::<i64>(), prop::collection::vec(any::<u128>().prop_map(TopicId), 0..5))
-                .prop_map(|(call, applied, topics)| NodeMessage::AwaitTopics {
-                    call,
+                .prop_map(|(call_id, applied, topics)| NodeMessage::AwaitTopics {
+                    call_id,
                     applied: Offset(applied),
                     topics
                 }),
-            any::<u64>().prop_map(|call| NodeMessage::AwaitTopicsReply { call }),
+            any::<u64>().prop_map(|call_id| NodeMessage::AwaitTopicsReply { call_id }),
             (any::<u64>(), any::<u128>(), any::<bool>(), any::<bool>()).prop_map(
                 |(incarnation, directory, is_reply, is_missing)| {
                     let mut lineage = Lineage::default();
@@ -622,27 +625,27 @@ mod tests {
                 }
             ),
             (any::<u64>(), any::<i64>().prop_map(Offset))
-                .prop_map(|(call, applied)| NodeMessage::QuorumStatusRequest { call, applied }),
+                .prop_map(|(call_id, applied)| NodeMessage::QuorumStatusRequest { call_id, applied }),
             (any::<u64>(), any::<bool>())
-                .prop_map(|(call, settled)| NodeMessage::QuorumStatusReply { call, settled }),
+                .prop_map(|(call_id, settled)| NodeMessage::QuorumStatusReply { call_id, settled }),
             (any::<u64>(), any::<Option<(String, IpAddr)>>(), any_payload()).prop_map(
-                |(call, client, frame)| {
+                |(call_id, client, frame)| {
                     let client = client.map(|(principal, address)| ForwardedClient {
                         principal,
                         address: address.to_canonical(),
                     });
-                    NodeMessage::ForwardRequest { call, client, frame }
+                    NodeMessage::ForwardRequest { call_id, client, frame }
                 }
             ),
             (any::<u64>(), prop::option::of(any_payload()))
-                .prop_map(|(call, frame)| NodeMessage::ForwardReply { call, frame }),
+                .prop_map(|(call_id, frame)| NodeMessage::ForwardReply { call_id, frame }),
         ]
     }
 
     proptest! {
         #[test]
-        fn every_node_message_survives_the_wire(message in any_message()) {
-            match PeerMessage::decode(flatten(&message)) {
+        fn node_messages_round_trip(message in any_message()) {
+            match PeerMessage::decode(encode_to_bytes(&message)) {
                 Ok(PeerMessage::Node(decoded)) => prop_assert_eq!(decoded, message),
                 other => prop_assert!(false, "{:?}", other),
             }
@@ -655,17 +658,18 @@ mod tests {
     }
 
     #[test]
-    fn a_heartbeat_with_levels_keeps_its_bytes() {
+    fn heartbeat_with_levels_encoding_is_stable() {
         let stored = chronik_log::StoredLevels { required: Level::V2, active: Level::V1 };
         let levels = Some(LevelReport { stored, origin: DirectoryId(9), ..LevelReport::RELEASE_0_1 });
-        let bytes = flatten(&NodeMessage::Heartbeat { incarnation: 3, leadership_version: 4, levels });
+        let bytes =
+            encode_to_bytes(&NodeMessage::Heartbeat { incarnation: 3, leadership_version: 4, levels });
         assert_eq!(bytes[..17], [1, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 4]);
         assert_eq!(bytes[17..31], [0, 1, 0, 1, 0, 0, 0, 1, 0, 0, 0, 2, 0, 1], "supported and stored levels");
         assert_eq!(bytes[31..], 9_u128.to_be_bytes());
     }
 
     #[test]
-    fn an_absurd_count_is_refused_before_anything_is_allocated() {
+    fn oversized_count_is_rejected_before_allocation() {
         let mut bytes = BytesMut::new();
         bytes.put_u8(KIND_LEADERSHIP);
         bytes.put_u64(1);

@@ -11,19 +11,19 @@ use super::controller::ControllerClient;
 use super::message::NodeMessage;
 use crate::hosts::ShardGone;
 use crate::limits;
-use crate::runtime::until;
+use crate::runtime::timeout_at;
 
 impl ControllerClient {
     /// Passes the read gate of the metadata group: afterwards the image holds everything acknowledged before the call.
-    pub(crate) async fn pass_metadata_gate(&self, deadline_ms: u64) -> Result<(), MetaGateError> {
+    pub(crate) async fn pass_metadata_gate(&self, deadline_ms: u64) -> Result<(), MetadataGateError> {
         if is_injected(Mutant::MetadataUngated) {
             return Ok(());
         }
-        let pass = self
+        let gate = self
             .hosts
             .with(PartitionKey::META, move |host| host.enter_gate(PartitionKey::META, deadline_ms))
             .await?;
-        pass.await.map_err(|_| MetaGateError::Gone)??;
+        gate.await.map_err(|_| MetadataGateError::ShuttingDown)??;
         Ok(())
     }
 
@@ -33,13 +33,13 @@ impl ControllerClient {
         let mut view_changes = self.view.subscribe();
         let mut pending = Vec::new();
         for node in self.view.with(|view| view.live_peers()) {
-            let Some((call, response)) = self.rpc.calls.open() else { return false };
-            self.send_await_topics(node, call, applied, topics);
-            pending.push((node, call, response));
+            let Some((call_id, response)) = self.rpc.calls.register() else { return false };
+            self.send_await_topics(node, call_id, applied, topics);
+            pending.push((node, call_id, response));
         }
         let mut resend_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
-        let mut all = self.await_topics_here(applied, topics, deadline_ms).await;
-        for (node, call, mut response) in pending {
+        let mut are_all_ready = self.await_topics_locally(applied, topics, deadline_ms).await;
+        for (node, call_id, mut response) in pending {
             let is_ready = loop {
                 let received = async {
                     tokio::select! {
@@ -48,7 +48,7 @@ impl ControllerClient {
                         _ = view_changes.changed() => None,
                     }
                 };
-                match until(&*self.runtime, deadline_ms.min(resend_ms), received).await {
+                match timeout_at(&*self.runtime, deadline_ms.min(resend_ms), received).await {
                     Some(Some(is_ready)) => break is_ready,
                     // A node that dies meanwhile is not waited for: it will learn everything when it comes back.
                     Some(None) if !self.view.with(|view| view.is_alive(node)) => break true,
@@ -57,22 +57,22 @@ impl ControllerClient {
                     // The question or the answer was lost, or the node has given up waiting.
                     None => {
                         resend_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
-                        self.send_await_topics(node, call, applied, topics);
+                        self.send_await_topics(node, call_id, applied, topics);
                     }
                 }
             };
-            self.rpc.calls.close(call);
-            all &= is_ready;
+            self.rpc.calls.remove(call_id);
+            are_all_ready &= is_ready;
         }
-        all
+        are_all_ready
     }
 
-    fn send_await_topics(&self, node: NodeId, call: u64, applied: Offset, topics: &[TopicId]) {
-        self.rpc.send(node, NodeMessage::AwaitTopics { call, applied, topics: topics.to_vec() });
+    fn send_await_topics(&self, node: NodeId, call_id: u64, applied: Offset, topics: &[TopicId]) {
+        self.rpc.send(node, NodeMessage::AwaitTopics { call_id, applied, topics: topics.to_vec() });
     }
 
     /// The part of [`ControllerClient::await_topics`] that concerns this node.
-    pub(crate) async fn await_topics_here(
+    pub(crate) async fn await_topics_locally(
         &self,
         applied: Offset,
         topics: &[TopicId],
@@ -83,7 +83,7 @@ impl ControllerClient {
         loop {
             images.borrow_and_update();
             view_changes.borrow_and_update();
-            if self.knows_topics(applied, topics) {
+            if self.are_topics_ready(applied, topics) {
                 return true;
             }
             let changed = async {
@@ -92,7 +92,7 @@ impl ControllerClient {
                     changed = view_changes.changed() => changed.is_ok(),
                 }
             };
-            match until(&*self.runtime, deadline_ms, changed).await {
+            match timeout_at(&*self.runtime, deadline_ms, changed).await {
                 Some(true) => {}
                 Some(false) | None => return false,
             }
@@ -106,11 +106,12 @@ impl ControllerClient {
         mut condition: impl FnMut(&chronik_metadata::MetaImage) -> bool,
     ) -> bool {
         let mut images: watch::Receiver<Arc<_>> = self.metadata.subscribe();
-        let reached = until(&*self.runtime, deadline_ms, images.wait_for(|image| condition(image))).await;
+        let reached =
+            timeout_at(&*self.runtime, deadline_ms, images.wait_for(|image| condition(image))).await;
         matches!(reached, Some(Ok(_)))
     }
 
-    fn knows_topics(&self, applied: Offset, topics: &[TopicId]) -> bool {
+    fn are_topics_ready(&self, applied: Offset, topics: &[TopicId]) -> bool {
         let image = self.metadata.image();
         if image.offset < applied || !self.replicas.has_reconciled(applied) {
             return false;
@@ -129,23 +130,23 @@ impl ControllerClient {
 
 /// The gate of the metadata group could not be passed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum MetaGateError {
+pub(crate) enum MetadataGateError {
     /// The replica refused.
     #[error("the metadata of the cluster cannot be confirmed: {:?}", .0.kind)]
     Rejected(GateError),
     /// The node is stopping.
     #[error("the node is stopping")]
-    Gone,
+    ShuttingDown,
 }
 
-impl From<GateError> for MetaGateError {
+impl From<GateError> for MetadataGateError {
     fn from(error: GateError) -> Self {
-        MetaGateError::Rejected(error)
+        MetadataGateError::Rejected(error)
     }
 }
 
-impl From<ShardGone> for MetaGateError {
+impl From<ShardGone> for MetadataGateError {
     fn from(_: ShardGone) -> Self {
-        MetaGateError::Gone
+        MetadataGateError::ShuttingDown
     }
 }

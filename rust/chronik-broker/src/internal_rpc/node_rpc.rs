@@ -9,7 +9,7 @@ use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::calls::Calls;
+use super::calls::PendingCalls;
 use super::message::NodeMessage;
 use crate::config::BrokerConfig;
 use crate::limits;
@@ -21,7 +21,7 @@ pub struct NodeRpc {
     levels: watch::Receiver<StoredLevels>,
     outbox: Mutex<Vec<(NodeId, NodeMessage)>>,
     wake: Arc<dyn Fn() + Send + Sync>,
-    pub(super) calls: Calls,
+    pub(super) calls: PendingCalls,
     next_command: AtomicU64,
 }
 
@@ -38,7 +38,7 @@ impl NodeRpc {
             levels,
             outbox: Mutex::default(),
             wake,
-            calls: Calls::new(config.incarnation),
+            calls: PendingCalls::new(config.incarnation),
             next_command: AtomicU64::new(1),
         }
     }

@@ -21,17 +21,18 @@ use crate::cluster::shared_view::SharedView;
 use crate::internal_rpc::calls::CallResponse;
 use crate::internal_rpc::message::{ForwardedClient, NodeMessage};
 use crate::limits;
-use crate::runtime::{LocalFuture, Runtime, until};
+use crate::runtime::{LocalFuture, Runtime, timeout_at};
 
 /// How much longer than the request's own time-out its answer is waited for.
 const GRACE_MS: u64 = 500;
 
 /// Has this node's own handlers serve a request frame; `None` where there is no answer.
-pub(crate) type ServeHere = Box<dyn Fn(Option<ForwardedClient>, Bytes) -> LocalFuture<Option<Bytes>>>;
+pub(crate) type LocalRequestHandler =
+    Box<dyn Fn(Option<ForwardedClient>, Bytes) -> LocalFuture<Option<Bytes>>>;
 
 /// For whom a request is sent; by default for this node itself.
 #[derive(Default)]
-pub(crate) struct Origin {
+pub(crate) struct RequestOrigin {
     /// The client's name for itself.
     pub(crate) client_id: Option<String>,
     /// The client, if it may not do everything.
@@ -40,7 +41,7 @@ pub(crate) struct Origin {
 
 /// A request under way to another node.
 pub(crate) struct PeerRequest<Q> {
-    call: u64,
+    call_id: u64,
     version: i16,
     response: oneshot::Receiver<CallResponse>,
     request: PhantomData<Q>,
@@ -52,8 +53,8 @@ pub(crate) struct PeerRequests {
     view: Arc<SharedView>,
     rpc: Arc<NodeRpc>,
     runtime: Rc<dyn Runtime>,
-    serve_here: ServeHere,
-    taken: RefCell<TakenRequests>,
+    local_handler: LocalRequestHandler,
+    seen: RefCell<SeenRequests>,
 }
 
 impl PeerRequests {
@@ -62,38 +63,38 @@ impl PeerRequests {
         view: Arc<SharedView>,
         rpc: Arc<NodeRpc>,
         runtime: Rc<dyn Runtime>,
-        serve_here: ServeHere,
+        local_handler: LocalRequestHandler,
     ) -> PeerRequests {
-        PeerRequests { node_id, view, rpc, runtime, serve_here, taken: RefCell::default() }
+        PeerRequests { node_id, view, rpc, runtime, local_handler, seen: RefCell::default() }
     }
 
     /// Sends a request to another node, in order with those sent before. `None` when nothing was sent.
     pub(crate) fn send<Q: Request>(&self, to: NodeId, version: i16, request: &Q) -> Option<PeerRequest<Q>> {
-        self.send_for(Origin::default(), to, version, request)
+        self.send_on_behalf_of(RequestOrigin::default(), to, version, request)
     }
 
     /// The same for a client.
-    pub(crate) fn send_for<Q: Request>(
+    pub(crate) fn send_on_behalf_of<Q: Request>(
         &self,
-        Origin { client_id, client }: Origin,
+        RequestOrigin { client_id, client }: RequestOrigin,
         to: NodeId,
         version: i16,
         request: &Q,
     ) -> Option<PeerRequest<Q>> {
-        let frame = request_frame(version, client_id, request)?;
-        let (call, response) = self.rpc.calls.open()?;
-        self.rpc.send(to, NodeMessage::ForwardRequest { call, client, frame });
-        Some(PeerRequest { call, version, response, request: PhantomData })
+        let frame = encode_request_frame(version, client_id, request)?;
+        let (call_id, response) = self.rpc.calls.register()?;
+        self.rpc.send(to, NodeMessage::ForwardRequest { call_id, client, frame });
+        Some(PeerRequest { call_id, version, response, request: PhantomData })
     }
 
     /// The response of the other node. `None` when it refused or did not answer soon after `deadline_ms`.
-    pub(crate) async fn response<Q: Request>(
+    pub(crate) async fn await_response<Q: Request>(
         &self,
         sent: PeerRequest<Q>,
         deadline_ms: u64,
     ) -> Option<Q::Response> {
         let version = sent.version;
-        response::<Q>(self.await_call_response(sent, deadline_ms).await?, version)
+        decode_call_response::<Q>(self.await_call_response(sent, deadline_ms).await?, version)
     }
 
     /// What came of a request, be it a response or a refusal. `None` if there was nothing soon after `deadline_ms`.
@@ -102,33 +103,33 @@ impl PeerRequests {
         sent: PeerRequest<Q>,
         deadline_ms: u64,
     ) -> Option<CallResponse> {
-        self.await_call(sent.call, sent.response, deadline_ms).await
+        self.await_call(sent.call_id, sent.response, deadline_ms).await
     }
 
     /// Apart from the type of the request, so that there is one copy.
     async fn await_call(
         &self,
-        call: u64,
+        call_id: u64,
         response: oneshot::Receiver<CallResponse>,
         deadline_ms: u64,
     ) -> Option<CallResponse> {
-        let response = until(&*self.runtime, deadline_ms + GRACE_MS, response).await;
-        self.rpc.calls.close(call);
+        let response = timeout_at(&*self.runtime, deadline_ms + GRACE_MS, response).await;
+        self.rpc.calls.remove(call_id);
         response?.ok()
     }
 
     /// The response of a node that is waited for as long as the cluster's view says that it is the one to ask.
-    pub(crate) async fn response_while<Q: Request>(
+    pub(crate) async fn await_response_while<Q: Request>(
         &self,
         sent: PeerRequest<Q>,
-        is_the_one: impl Fn() -> bool,
+        is_still_target: impl Fn() -> bool,
     ) -> Option<Q::Response> {
         let version = sent.version;
         let mut view_changes = self.view.subscribe();
         let mut response = sent.response;
         let response = loop {
             view_changes.borrow_and_update();
-            if !is_the_one() {
+            if !is_still_target() {
                 break None;
             }
             tokio::select! {
@@ -137,25 +138,26 @@ impl PeerRequests {
                 _ = view_changes.changed() => {}
             }
         };
-        self.rpc.calls.close(sent.call);
-        response::<Q>(response?, version)
+        self.rpc.calls.remove(sent.call_id);
+        decode_call_response::<Q>(response?, version)
     }
 
     /// Has a node, which may be this one, serve a request. `None` when it refused or did not answer in time.
-    pub(crate) async fn served_by<Q: Request>(
+    pub(crate) async fn call_node<Q: Request>(
         &self,
         node: NodeId,
         version: i16,
         request: &Q,
         deadline_ms: u64,
     ) -> Option<Q::Response> {
-        let response =
-            self.frame_served_by(node, None, request_frame(version, None, request)?, deadline_ms).await?;
-        response::<Q>(CallResponse::Bytes(response), version)
+        let response = self
+            .call_node_with_frame(node, None, encode_request_frame(version, None, request)?, deadline_ms)
+            .await?;
+        decode_call_response::<Q>(CallResponse::Bytes(response), version)
     }
 
     /// The same for a request that is encoded already, and for a client if it may not do everything.
-    pub(crate) async fn frame_served_by(
+    pub(crate) async fn call_node_with_frame(
         &self,
         node: NodeId,
         client: Option<ForwardedClient>,
@@ -163,11 +165,11 @@ impl PeerRequests {
         deadline_ms: u64,
     ) -> Option<Bytes> {
         if node == self.node_id {
-            return until(&*self.runtime, deadline_ms, (self.serve_here)(client, frame)).await?;
+            return timeout_at(&*self.runtime, deadline_ms, (self.local_handler)(client, frame)).await?;
         }
-        let (call, response) = self.rpc.calls.open()?;
-        self.rpc.send(node, NodeMessage::ForwardRequest { call, client, frame });
-        let CallResponse::Bytes(frame) = self.await_call(call, response, deadline_ms).await? else {
+        let (call_id, response) = self.rpc.calls.register()?;
+        self.rpc.send(node, NodeMessage::ForwardRequest { call_id, client, frame });
+        let CallResponse::Bytes(frame) = self.await_call(call_id, response, deadline_ms).await? else {
             return None;
         };
         Some(frame)
@@ -175,32 +177,38 @@ impl PeerRequests {
 
     /// Serves a request that another node has sent, for itself or for one of its clients. One that comes twice is
     /// served once: the batch in it may carry no sequence number that would show that it is known.
-    pub(crate) fn on_request(&self, from: NodeId, call: u64, client: Option<ForwardedClient>, frame: Bytes) {
-        if !self.taken.borrow_mut().take(from, call) {
+    pub(crate) fn on_request(
+        &self,
+        from: NodeId,
+        call_id: u64,
+        client: Option<ForwardedClient>,
+        frame: Bytes,
+    ) {
+        if !self.seen.borrow_mut().insert(from, call_id) {
             return;
         }
-        let (rpc, served) = (Arc::clone(&self.rpc), (self.serve_here)(client, frame));
+        let (rpc, served) = (Arc::clone(&self.rpc), (self.local_handler)(client, frame));
         self.runtime.spawn(Box::pin(async move {
             let frame = served.await;
-            rpc.send(from, NodeMessage::ForwardReply { call, frame });
+            rpc.send(from, NodeMessage::ForwardReply { call_id, frame });
         }));
     }
 }
 
 /// The newest requests of other nodes, by sender and call.
 #[derive(Default)]
-struct TakenRequests {
+struct SeenRequests {
     known: BTreeSet<(NodeId, u64)>,
     order: VecDeque<(NodeId, u64)>,
 }
 
-impl TakenRequests {
+impl SeenRequests {
     /// True the first time.
-    fn take(&mut self, from: NodeId, call: u64) -> bool {
-        if !self.known.insert((from, call)) {
+    fn insert(&mut self, from: NodeId, call_id: u64) -> bool {
+        if !self.known.insert((from, call_id)) {
             return false;
         }
-        self.order.push_back((from, call));
+        self.order.push_back((from, call_id));
         if self.order.len() > limits::FORWARDS_REMEMBERED_MAX
             && let Some(oldest) = self.order.pop_front()
         {
@@ -211,7 +219,7 @@ impl TakenRequests {
 }
 
 /// The frame in which a request travels between nodes.
-fn request_frame<Q: Request>(version: i16, client_id: Option<String>, request: &Q) -> Option<Bytes> {
+fn encode_request_frame<Q: Request>(version: i16, client_id: Option<String>, request: &Q) -> Option<Bytes> {
     let header = RequestHeader { api: Q::KEY, version, correlation_id: 0, client_id };
     let mut writer = Writer::new();
     header.write(&mut writer).ok()?;
@@ -220,7 +228,7 @@ fn request_frame<Q: Request>(version: i16, client_id: Option<String>, request: &
 }
 
 /// The response in an answer, if it is one.
-pub(crate) fn response<Q: Request>(response: CallResponse, version: i16) -> Option<Q::Response> {
+pub(crate) fn decode_call_response<Q: Request>(response: CallResponse, version: i16) -> Option<Q::Response> {
     let CallResponse::Bytes(frame) = response else { return None };
     decode_response::<Q>(frame, version).ok().map(|(_, response)| response)
 }
@@ -230,13 +238,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_of_a_peer_is_taken_once_and_memory_is_bounded() {
-        let mut taken = TakenRequests::default();
-        assert!(taken.take(NodeId(1), 7) && taken.take(NodeId(2), 7));
-        assert!(!taken.take(NodeId(1), 7), "the same call of the same node");
-        for call in 0..2 * limits::FORWARDS_REMEMBERED_MAX as u64 {
-            taken.take(NodeId(3), call);
+    fn seen_requests_detect_duplicates_in_bounded_memory() {
+        let mut seen = SeenRequests::default();
+        assert!(seen.insert(NodeId(1), 7) && seen.insert(NodeId(2), 7));
+        assert!(!seen.insert(NodeId(1), 7), "the same call of the same node");
+        for call_id in 0..2 * limits::FORWARDS_REMEMBERED_MAX as u64 {
+            seen.insert(NodeId(3), call_id);
         }
-        assert_eq!(taken.known.len(), limits::FORWARDS_REMEMBERED_MAX);
+        assert_eq!(seen.known.len(), limits::FORWARDS_REMEMBERED_MAX);
     }
 }

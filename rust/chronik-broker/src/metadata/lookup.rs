@@ -15,7 +15,7 @@ use crate::metadata::topics::find_topic;
 
 /// A partition that exists.
 #[derive(Debug, Clone)]
-pub(crate) struct Target {
+pub(crate) struct ResolvedPartition {
     /// Its key.
     pub(crate) key: PartitionKey,
     /// Its topic.
@@ -23,16 +23,23 @@ pub(crate) struct Target {
 }
 
 /// Looks a partition up in an image.
-pub(crate) fn find_partition(image: &MetaImage, topic: &TopicName, partition: i32) -> Option<Target> {
+pub(crate) fn find_partition(
+    image: &MetaImage,
+    topic: &TopicName,
+    partition: i32,
+) -> Option<ResolvedPartition> {
     let topic = find_topic(image, topic)?;
     let index = usize::try_from(partition).ok()?;
     topic.partitions.get(index)?;
-    Some(Target { key: PartitionKey::new(topic.id, PartitionIndex(partition)), topic: Arc::clone(topic) })
+    Some(ResolvedPartition {
+        key: PartitionKey::new(topic.id, PartitionIndex(partition)),
+        topic: Arc::clone(topic),
+    })
 }
 
 /// Why a partition was not found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Absent {
+pub(crate) enum PartitionLookupError {
     /// It does not exist; the code says whether a name or an id is unknown.
     Unknown(ErrorCode),
     /// This node does not know it, and could not find out whether it exists.
@@ -50,24 +57,24 @@ impl TopicLookup {
         TopicLookup { metadata, controller }
     }
 
-    /// Finds each partition and hands it to `found` with its place in `requested`. Those that are known already are
+    /// Finds each partition and hands it to `on_found` with its place in `requested`. Those that are known already are
     /// handed over before the first suspension, in order; the others after the metadata gate, if they turn out to
     /// exist. So a name that nobody knows neither holds back nor spoils the partitions beside it.
     pub(crate) async fn find<T>(
         &self,
         deadline_ms: u64,
         requested: &[(TopicName, i32)],
-        mut found: impl FnMut(usize, &Arc<MetaImage>, Target) -> T,
-    ) -> Vec<Result<T, Absent>> {
+        mut on_found: impl FnMut(usize, &Arc<MetaImage>, ResolvedPartition) -> T,
+    ) -> Vec<Result<T, PartitionLookupError>> {
         let image = self.metadata.image();
         let mut missing = Vec::new();
         let mut results = Vec::with_capacity(requested.len());
         for (position, (topic, partition)) in requested.iter().enumerate() {
             results.push(match find_partition(&image, topic, *partition) {
-                Some(target) => Ok(found(position, &image, target)),
+                Some(resolved) => Ok(on_found(position, &image, resolved)),
                 None => {
                     missing.push(position);
-                    Err(Absent::Unconfirmed)
+                    Err(PartitionLookupError::Unconfirmed)
                 }
             });
         }
@@ -83,8 +90,8 @@ impl TopicLookup {
                 continue;
             };
             *result = match find_partition(&image, topic, *partition) {
-                Some(target) => Ok(found(position, &image, target)),
-                None => Err(Absent::Unknown(topic.unknown())),
+                Some(resolved) => Ok(on_found(position, &image, resolved)),
+                None => Err(PartitionLookupError::Unknown(topic.unknown())),
             };
         }
         results

@@ -9,8 +9,8 @@ use chronik_wire::types::{DirectoryId, PartitionKey};
 
 use crate::cluster::node_membership::NodeMembership;
 use crate::config::BrokerConfig;
-use crate::metadata::state::{MetadataMachine, MetadataState};
-use crate::partitions::reconcile::directory_of;
+use crate::metadata::state::{MetadataState, MetadataStateMachine};
+use crate::partitions::reconcile::directory_name;
 use crate::undecodable::Undecodable;
 
 /// Opens it with what the disk holds.
@@ -27,7 +27,7 @@ pub(crate) fn open(
     let is_initial_member = config.voters.contains(&config.node);
     let directory = membership.directory();
     let generation = metadata_generation(directory.unwrap_or(DirectoryId(0)));
-    let machine = MetadataMachine { state: Arc::clone(metadata), max_level: config.max_level };
+    let state_machine = MetadataStateMachine { state: Arc::clone(metadata), max_level: config.max_level };
     let spec = ReplicaSpec {
         key: PartitionKey::META,
         voters: config.voters.clone(),
@@ -37,16 +37,16 @@ pub(crate) fn open(
         successor: Some(generation),
         voter_status: if is_initial_member { None } else { Some(VoterStatus::Voter) },
         designated: config.designated,
-        dir: directory_of(PartitionKey::META, 0),
+        dir: directory_name(PartitionKey::META, 0),
         log: Arc::new(LogConfig::default()),
         settings: TopicSettings { min_insync_replicas: 1, retention_ms: None, ..TopicSettings::default() },
-        state_machine: Some(undecodable.watch(Box::new(machine))),
+        state_machine: Some(undecodable.watch(Box::new(state_machine))),
     };
     let log = host.log_recovery(spec.key, &spec.dir, &spec.log).existing().run();
     host.create_replica_with_log(spec, log)?;
     let log_is_empty = |replica: &Replica| replica.log().last_index() == Index::ZERO;
     if !host.replica(PartitionKey::META).is_none_or(log_is_empty) {
-        membership.start.set_had_metadata();
+        membership.startup.set_had_metadata();
     }
     Ok(())
 }

@@ -43,35 +43,35 @@ impl MetadataState {
     }
 
     /// The reply of a command that has been applied here, while it is remembered.
-    pub fn reply(&self, id: CommandId) -> Option<CommandReply> {
+    pub fn cached_reply(&self, id: CommandId) -> Option<CommandReply> {
         self.controller.lock().reply(id).cloned()
     }
 
     /// What a command would answer if it were applied now; changes nothing.
-    pub fn check(&self, command: &Command) -> CommandReply {
-        self.controller.lock().check(&command.action)
+    pub fn dry_run(&self, command: &Command) -> CommandReply {
+        self.controller.lock().dry_run(&command.action)
     }
 
     /// Checks that the metadata has room for what an action adds.
-    pub(crate) fn admit(&self, action: &Action) -> Result<(), ItemError> {
-        self.controller.lock().admit(action, chronik_metadata::limits::SETTINGS_BYTES_MAX)
+    pub(crate) fn check_size_limit(&self, action: &Action) -> Result<(), ItemError> {
+        self.controller.lock().check_size_limit(action, chronik_metadata::limits::SETTINGS_BYTES_MAX)
     }
 }
 
 /// What the replica of the metadata partition drives.
 #[derive(Debug)]
-pub(crate) struct MetadataMachine {
+pub(crate) struct MetadataStateMachine {
     pub(crate) state: Arc<MetadataState>,
     /// The highest cluster level that this node supports.
     pub(crate) max_level: Level,
 }
 
 /// A command and its offset. `None` stands for an oversized command of release 0.1.
-type Decoded = (Option<Command>, Offset);
+type DecodedCommand = (Option<Command>, Offset);
 
-impl MetadataMachine {
+impl MetadataStateMachine {
     /// The commands of a batch, provided that this node can apply all of them.
-    fn decode(&self, batch: &Bytes) -> Result<Vec<Decoded>, Box<dyn Error>> {
+    fn decode(&self, batch: &Bytes) -> Result<Vec<DecodedCommand>, Box<dyn Error>> {
         let view = BatchView::parse(batch.clone())?;
         let mut commands = Vec::new();
         for record in view.records()? {
@@ -97,7 +97,7 @@ impl MetadataMachine {
     }
 }
 
-impl StateMachine for MetadataMachine {
+impl StateMachine for MetadataStateMachine {
     fn apply(&mut self, batch: &Bytes, base_offset: Offset, _index: Index) -> Result<(), StateMachineError> {
         let commands = match self.decode(batch) {
             Ok(commands) => commands,
@@ -131,11 +131,11 @@ impl StateMachine for MetadataMachine {
     }
 
     fn restore(&mut self, snapshot: &Bytes) -> Result<(), StateMachineError> {
-        let failed =
+        let to_error =
             |error: String| StateMachineError(format!("cannot decode the metadata snapshot: {error}"));
-        let restored = Controller::restore(snapshot).map_err(|error| failed(error.to_string()))?;
+        let restored = Controller::restore(snapshot).map_err(|error| to_error(error.to_string()))?;
         let image = restored.image();
-        self.check_level(image.level).map_err(failed)?;
+        self.check_level(image.level).map_err(to_error)?;
         *self.state.controller.lock() = restored;
         self.state.image.send_replace(image);
         Ok(())

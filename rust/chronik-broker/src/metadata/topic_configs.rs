@@ -13,21 +13,21 @@ use crate::config::BrokerConfig;
 /// The resolved configurations under one image. Bounded by the number of topics, which the controller bounds.
 #[derive(Default)]
 pub(crate) struct TopicConfigs {
-    cached: RefCell<Cached>,
+    cached: RefCell<ConfigCache>,
 }
 
 #[derive(Default)]
-struct Cached {
+struct ConfigCache {
     image: Option<Arc<MetaImage>>,
     configs: HashMap<TopicId, Rc<TopicConfig>>,
     broker: Option<Rc<BrokerSettings>>,
 }
 
-impl Cached {
+impl ConfigCache {
     /// Forgets what another image said.
-    fn follow(&mut self, image: &Arc<MetaImage>) {
+    fn reset_if_image_changed(&mut self, image: &Arc<MetaImage>) {
         if !self.image.as_ref().is_some_and(|known| Arc::ptr_eq(known, image)) {
-            *self = Cached { image: Some(Arc::clone(image)), ..Cached::default() };
+            *self = ConfigCache { image: Some(Arc::clone(image)), ..ConfigCache::default() };
         }
     }
 }
@@ -41,7 +41,7 @@ impl TopicConfigs {
         config: &BrokerConfig,
     ) -> Rc<TopicConfig> {
         let mut cached = self.cached.borrow_mut();
-        cached.follow(image);
+        cached.reset_if_image_changed(image);
         let resolve = || Rc::new(image.effective_topic_config(topic, config.node, &config.broker_config));
         Rc::clone(cached.configs.entry(topic.id).or_insert_with(resolve))
     }
@@ -49,7 +49,7 @@ impl TopicConfigs {
     /// The configuration of this broker in `image`.
     pub(crate) fn broker(&self, image: &Arc<MetaImage>, config: &BrokerConfig) -> Rc<BrokerSettings> {
         let mut cached = self.cached.borrow_mut();
-        cached.follow(image);
+        cached.reset_if_image_changed(image);
         let resolve = || Rc::new(image.broker_settings(config.node, &config.broker_config));
         Rc::clone(cached.broker.get_or_insert_with(resolve))
     }

@@ -13,7 +13,7 @@ pub(crate) fn is_internal(name: &str) -> bool {
 
 /// The code for asking about a topic that is not there: INVALID_TOPIC_EXCEPTION for a name that no topic can have, else
 /// UNKNOWN_TOPIC_OR_PARTITION.
-pub(crate) fn unknown_name(name: &str) -> ErrorCode {
+pub(crate) fn missing_topic_error(name: &str) -> ErrorCode {
     chronik_metadata::check_legal_topic_name(name)
         .map_or_else(|error| error.code, |()| ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
 }

@@ -51,29 +51,36 @@ const UNKNOWN: i32 = -1;
 
 impl MetadataView {
     /// The view for a request, taken after the gate.
-    pub(crate) async fn take(context: &Context) -> MetadataView {
-        let passed = context.broker.controller.pass_metadata_gate(context.metadata_deadline_ms()).await;
-        if let Err(error) = &passed {
+    pub(crate) async fn for_request(context: &Context) -> MetadataView {
+        let gate_result = context.broker.controller.pass_metadata_gate(context.metadata_deadline_ms()).await;
+        if let Err(error) = &gate_result {
             tracing::debug!(node = context.broker.node.config.node.0, %error, "answering without confirmed metadata");
         }
         MetadataView {
             image: context.broker.node.image(),
-            confirmed: passed.is_ok(),
+            confirmed: gate_result.is_ok(),
             node: context.broker.node.config.node,
             pinned: context.connection.pinned,
             listener: context.connection.listener.clone(),
         }
     }
 
-    /// The live brokers, by id. With `with_dead` the others as well.
-    pub(crate) fn brokers(&self, view: &SharedView, with_dead: bool) -> Vec<ListedBroker> {
+    /// The live brokers, by id. With `include_down` the others as well.
+    pub(crate) fn brokers(&self, view: &SharedView, include_down: bool) -> Vec<ListedBroker> {
         let own = self.node;
         if self.pinned {
-            let named = self.listener.as_deref().and_then(|name| self.image.endpoint_of(own, Some(name)));
-            return self.image.brokers.get(&own).map(|own| pinned(own, named)).into_iter().collect();
+            let listener_endpoint =
+                self.listener.as_deref().and_then(|name| self.image.endpoint_of(own, Some(name)));
+            return self
+                .image
+                .brokers
+                .get(&own)
+                .map(|own| pinned_broker(own, listener_endpoint))
+                .into_iter()
+                .collect();
         }
-        let live = view.with(|view| view.live());
-        let list = |registration: &Registration, is_live| ListedBroker {
+        let live = view.with(|view| view.live_nodes());
+        let to_listed = |registration: &Registration, is_live| ListedBroker {
             id: registration.id,
             endpoint: self
                 .image
@@ -86,14 +93,14 @@ impl MetadataView {
         let registered = self.image.brokers.values();
         if self.confirmed {
             return registered
-                .map(|registration| list(registration, live.contains(&registration.id)))
-                .filter(|listed| listed.is_live || with_dead)
+                .map(|registration| to_listed(registration, live.contains(&registration.id)))
+                .filter(|listed| listed.is_live || include_down)
                 .collect();
         }
-        let alone = self.image.brokers.len() <= 1;
+        let is_only_broker = self.image.brokers.len() <= 1;
         registered
-            .filter(|registration| registration.id != own || alone)
-            .map(|registration| list(registration, true))
+            .filter(|registration| registration.id != own || is_only_broker)
+            .map(|registration| to_listed(registration, true))
             .collect()
     }
 
@@ -134,15 +141,15 @@ impl MetadataView {
             let leader_epoch = known.map_or(UNKNOWN, |known| known.epoch.0);
             let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
             if self.pinned {
-                let here: Vec<i32> = ids(&[own]);
+                let only_this_node: Vec<i32> = ids(&[own]);
                 let hosted = assignment.replicas.contains(&own);
                 return ListedPartition {
                     error_code: if hosted { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE },
                     index,
                     leader_id: if hosted { own.0 } else { UNKNOWN },
                     leader_epoch,
-                    replicas: if hosted { here.clone() } else { Vec::new() },
-                    isr: if hosted { here } else { Vec::new() },
+                    replicas: if hosted { only_this_node.clone() } else { Vec::new() },
+                    isr: if hosted { only_this_node } else { Vec::new() },
                     offline: Vec::new(),
                 };
             }
@@ -172,10 +179,10 @@ impl MetadataView {
 }
 
 /// This node under the address at which a client sees it alone.
-fn pinned(own: &Registration, named: Option<&Endpoint>) -> ListedBroker {
+fn pinned_broker(own: &Registration, listener_endpoint: Option<&Endpoint>) -> ListedBroker {
     ListedBroker {
         id: own.id,
-        endpoint: named.or(own.pinned.as_ref()).unwrap_or(&own.endpoint).clone(),
+        endpoint: listener_endpoint.or(own.pinned.as_ref()).unwrap_or(&own.endpoint).clone(),
         rack: own.rack.clone(),
         is_live: true,
     }

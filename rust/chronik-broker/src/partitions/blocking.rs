@@ -12,34 +12,34 @@ pub(crate) fn run<T: Send + 'static>(
     runtime: &dyn Runtime,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> LocalFuture<Option<T>> {
-    let progress = Arc::new(Mutex::new(Progress { should_run: true, done: None }));
-    let owner = Owner(Arc::clone(&progress));
+    let state = Arc::new(Mutex::new(BlockingTaskState { should_run: true, result: None }));
+    let guard = CancelGuard(Arc::clone(&state));
     let has_run = runtime.run_blocking(Box::new(move || {
-        let mut progress = progress.lock();
-        progress.done = progress.should_run.then(work);
+        let mut state = state.lock();
+        state.result = state.should_run.then(work);
     }));
     Box::pin(async move {
         has_run.await;
-        owner.finish()
+        guard.take_result()
     })
 }
 
 /// Locked for as long as the work takes.
-struct Progress<T> {
+struct BlockingTaskState<T> {
     should_run: bool,
-    done: Option<T>,
+    result: Option<T>,
 }
 
-struct Owner<T>(Arc<Mutex<Progress<T>>>);
+struct CancelGuard<T>(Arc<Mutex<BlockingTaskState<T>>>);
 
-impl<T> Owner<T> {
-    fn finish(self) -> Option<T> {
-        self.0.lock().done.take()
+impl<T> CancelGuard<T> {
+    fn take_result(self) -> Option<T> {
+        self.0.lock().result.take()
     }
 }
 
-impl<T> Drop for Owner<T> {
+impl<T> Drop for CancelGuard<T> {
     fn drop(&mut self) {
-        *self.0.lock() = Progress { should_run: false, done: None };
+        *self.0.lock() = BlockingTaskState { should_run: false, result: None };
     }
 }

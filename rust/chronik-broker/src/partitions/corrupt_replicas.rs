@@ -23,7 +23,7 @@ use crate::hosts::Hosts;
 use crate::internal_rpc::controller::ControllerClient;
 use crate::limits;
 use crate::metadata::state::MetadataState;
-use crate::runtime::{Runtime, until};
+use crate::runtime::{Runtime, timeout_at};
 use crate::shard_context::ShardContext;
 use crate::single_task::SingleTask;
 
@@ -36,7 +36,7 @@ struct PendingReplacement {
     /// Which member it was.
     generation: u32,
     /// The leadership that was seen last, and since when.
-    led: Option<(LeaderEpoch, u64)>,
+    leader_since: Option<(LeaderEpoch, u64)>,
 }
 
 /// Damaged replicas of one shard, and whether somebody sees to them.
@@ -49,14 +49,14 @@ pub(crate) struct CorruptReplicas {
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     controller: Rc<ControllerClient>,
-    due: RefCell<BTreeMap<PartitionKey, PendingReplacement>>,
+    pending: RefCell<BTreeMap<PartitionKey, PendingReplacement>>,
     task: SingleTask,
 }
 
 impl CorruptReplicas {
     pub(crate) fn new(context: ShardContext, controller: Rc<ControllerClient>) -> Rc<CorruptReplicas> {
         let ShardContext { node, hosts, runtime } = context;
-        let (due, task) = (RefCell::default(), SingleTask::default());
+        let (pending, task) = (RefCell::default(), SingleTask::default());
         Rc::new(CorruptReplicas {
             config: Arc::clone(&node.config),
             counters: Arc::clone(&node.counters),
@@ -66,14 +66,15 @@ impl CorruptReplicas {
             hosts,
             runtime,
             controller,
-            due,
+            pending,
             task,
         })
     }
 
     /// A replica could not be opened because its data is damaged.
     pub(crate) fn record(&self, key: PartitionKey, generation: u32) {
-        let known = self.due.borrow_mut().insert(key, PendingReplacement { generation, led: None });
+        let known =
+            self.pending.borrow_mut().insert(key, PendingReplacement { generation, leader_since: None });
         if known.is_none() {
             self.report_if_irreplaceable(key);
         }
@@ -101,11 +102,11 @@ impl CorruptReplicas {
     /// A task on a log of this shard ended. If it found damage, the replica has stopped and is to be replaced.
     pub(crate) fn on_log_task_done(self: &Rc<Self>, report: LogTaskReport) {
         self.hosts.own().borrow_mut().on_log_task_done(report);
-        self.collect();
+        self.replace_newly_corrupt();
     }
 
     /// Has the replicas replaced that have stopped because of corruption since the last call.
-    pub(crate) fn collect(self: &Rc<Self>) {
+    pub(crate) fn replace_newly_corrupt(self: &Rc<Self>) {
         let mut host = self.hosts.own().borrow_mut();
         for key in host.take_corrupt_replicas() {
             if let Some(replica) = host.replica(key) {
@@ -113,12 +114,12 @@ impl CorruptReplicas {
             }
         }
         drop(host);
-        self.replace();
+        self.start_replacement_task();
     }
 
     /// Has damaged replicas replaced, beside everything else.
-    pub(crate) fn replace(self: &Rc<Self>) {
-        if !self.due.borrow().is_empty() {
+    pub(crate) fn start_replacement_task(self: &Rc<Self>) {
+        if !self.pending.borrow().is_empty() {
             self.task.spawn_if_idle(&*self.runtime, Rc::clone(self).replace_until_done());
         }
     }
@@ -128,14 +129,14 @@ impl CorruptReplicas {
         loop {
             view_changes.borrow_and_update();
             let image = self.metadata.image();
-            let is_member = |key: &PartitionKey, replacement: &mut PendingReplacement| {
-                self.is_member(&image, *key, replacement.generation)
+            let is_still_assigned = |key: &PartitionKey, replacement: &mut PendingReplacement| {
+                self.is_still_assigned(&image, *key, replacement.generation)
             };
-            self.due.borrow_mut().retain(is_member);
-            if self.due.borrow().is_empty() {
+            self.pending.borrow_mut().retain(is_still_assigned);
+            if self.pending.borrow().is_empty() {
                 return;
             }
-            let replicas = self.replaceable(&image);
+            let replicas = self.find_replaceable(&image);
             if !replicas.is_empty() {
                 let replaced = replicas.len();
                 let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
@@ -150,40 +151,42 @@ impl CorruptReplicas {
                     count(&self.counters.replicas_replaced);
                 }
             }
-            let pause_ms = self.runtime.now_ms() + limits::REPAIR_PAUSE_MS;
-            until(&*self.runtime, pause_ms, view_changes.changed()).await;
+            let pause_ms = self.runtime.now_ms() + limits::REPAIR_POLL_MS;
+            timeout_at(&*self.runtime, pause_ms, view_changes.changed()).await;
         }
     }
 
     /// Whether the partition still counts on this very member, on this disk.
-    fn is_member(&self, image: &MetaImage, key: PartitionKey, generation: u32) -> bool {
+    fn is_still_assigned(&self, image: &MetaImage, key: PartitionKey, generation: u32) -> bool {
         let member = image.assignment(key).and_then(|assignment| assignment.member(self.config.node));
-        let own = self.membership.directory();
-        member.is_some_and(|member| member.generation == generation && Some(member.directory) == own)
+        let own_directory = self.membership.directory();
+        member
+            .is_some_and(|member| member.generation == generation && Some(member.directory) == own_directory)
     }
 
     /// The damaged replicas whose peers do without them, within the bound of a command.
-    fn replaceable(&self, image: &MetaImage) -> Vec<DamagedReplica> {
-        let own = self.config.node;
-        if !self.membership.start.registered_by(image.offset) {
+    fn find_replaceable(&self, image: &MetaImage) -> Vec<DamagedReplica> {
+        let own_id = self.config.node;
+        if !self.membership.startup.is_registered_by(image.offset) {
             return Vec::new();
         }
         let now_ms = self.runtime.now_ms();
         let stable_leader_ms = limits::REPAIR_DELAY_PEER_TIMEOUTS * self.config.peer_timeout_ms;
-        let mut due = self.due.borrow_mut();
-        for (key, replacement) in due.iter_mut() {
-            let leader = self.view.with(|view| view.leader(*key)).filter(|(leader, _)| *leader != own);
-            replacement.led = leader.map(|(_, epoch)| match replacement.led {
+        let mut pending = self.pending.borrow_mut();
+        for (key, replacement) in pending.iter_mut() {
+            let leader = self.view.with(|view| view.leader(*key)).filter(|(leader, _)| *leader != own_id);
+            replacement.leader_since = leader.map(|(_, epoch)| match replacement.leader_since {
                 Some((known, since_ms)) if known == epoch => (epoch, since_ms),
                 _ => (epoch, now_ms),
             });
         }
         let ready = |(key, replacement): &(&PartitionKey, &PendingReplacement)| {
-            let several =
+            let has_enough_replicas =
                 image.assignment(**key).is_some_and(|known| known.target_members().count() >= REPLICAS_MIN);
-            several && replacement.led.is_some_and(|(_, since_ms)| now_ms >= since_ms + stable_leader_ms)
+            has_enough_replicas
+                && replacement.leader_since.is_some_and(|(_, since_ms)| now_ms >= since_ms + stable_leader_ms)
         };
-        let ready = due.iter().filter(ready).take(limits::REPAIRS_PER_COMMAND_MAX);
+        let ready = pending.iter().filter(ready).take(limits::REPAIRS_PER_COMMAND_MAX);
         ready
             .map(|(key, replacement)| DamagedReplica {
                 topic: key.topic,

@@ -14,7 +14,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::background_tasks::LongWork;
+use crate::background_tasks::BackgroundTasks;
 use crate::cluster::node_membership::NodeMembership;
 use crate::cluster::shared_view::SharedView;
 use crate::config::BrokerConfig;
@@ -30,7 +30,7 @@ use corrupt_replicas::CorruptReplicas;
 /// What one shard does about its partitions.
 pub(crate) struct Partitions {
     config: Arc<BrokerConfig>,
-    background_tasks: Arc<LongWork>,
+    background_tasks: Arc<BackgroundTasks>,
     undecodable: Undecodable,
     metadata: Arc<MetadataState>,
     view: Arc<SharedView>,

@@ -25,7 +25,7 @@ pub(super) struct NewReplica {
 
 impl NewReplica {
     /// Whether the metadata still has it, after the time that its log took.
-    pub(super) fn is_in(&self, image: &MetaImage, node: NodeId) -> bool {
+    pub(super) fn is_assigned_in(&self, image: &MetaImage, node: NodeId) -> bool {
         let member = image.assignment(self.spec.key).and_then(|assignment| assignment.member(node));
         member.is_some_and(|member| member.generation == self.spec.generation)
     }
@@ -33,30 +33,30 @@ impl NewReplica {
 
 /// Replicas that wait for their logs, by directory.
 #[derive(Default)]
-pub(super) struct Openings {
+pub(super) struct LogOpenQueue {
     replicas: BTreeMap<String, NewReplica>,
     /// By partition index first, so that no topic waits for all partitions of a larger one.
     waiting: BTreeMap<(PartitionIndex, String), LogRecovery>,
     running: FuturesUnordered<LocalFuture<(String, Option<RecoveredLog>)>>,
 }
 
-impl Openings {
+impl LogOpenQueue {
     pub(super) fn is_empty(&self) -> bool {
         self.replicas.is_empty()
     }
 
     /// Whether another thread may be in this directory.
-    pub(super) fn uses(&self, dir: &str) -> bool {
+    pub(super) fn contains_directory(&self, dir: &str) -> bool {
         self.replicas.contains_key(dir)
     }
 
     /// Takes a replica in, or newer settings for one that waits.
-    pub(super) fn add(&mut self, new: NewReplica, host: &Host) {
-        let ReplicaSpec { key, dir, log, .. } = &new.spec;
-        if !self.uses(dir) {
+    pub(super) fn add(&mut self, replica: NewReplica, host: &Host) {
+        let ReplicaSpec { key, dir, log, .. } = &replica.spec;
+        if !self.contains_directory(dir) {
             self.waiting.insert((key.partition, dir.clone()), host.log_recovery(*key, dir, log).existing());
         }
-        self.replicas.insert(dir.clone(), new);
+        self.replicas.insert(dir.clone(), replica);
     }
 
     /// The next replica whose log has been read; `None` if none waits. Nothing is lost if the call is given up.
@@ -76,13 +76,15 @@ impl Partitions {
     /// Creates a registered replica; without `log` it is opened here and now.
     pub(super) fn create_replica(
         &self,
-        new: NewReplica,
+        replica: NewReplica,
         log: Option<RecoveredLog>,
     ) -> Result<(), ReplicaError> {
-        let NewReplica { topic, mut spec, target } = new;
+        let NewReplica { topic, mut spec, target } = replica;
         let (key, generation) = (spec.key, spec.generation);
-        spec.state_machine =
-            self.coordinators.machine_for(&topic, key).map(|machine| self.undecodable.watch(machine));
+        spec.state_machine = self
+            .coordinators
+            .create_state_machine(&topic, key)
+            .map(|machine| self.undecodable.watch(machine));
         let mut host = self.hosts.own().borrow_mut();
         let log = log.unwrap_or_else(|| host.log_recovery(key, &spec.dir, &spec.log).existing().run());
         let created = host.create_replica_with_log(spec, log);

@@ -11,8 +11,8 @@ use chronik_log::{DiskError, is_marked_diverged};
 use chronik_metadata::MetaImage;
 use chronik_wire::types::PartitionKey;
 
-use super::opening::Openings;
-use super::reconcile::partition_of;
+use super::opening::LogOpenQueue;
+use super::reconcile::parse_directory_name;
 use super::{Partitions, blocking};
 use crate::hosts::Hosts;
 
@@ -21,7 +21,7 @@ impl Partitions {
     pub(super) async fn remove_queued_directories(&self) {
         let directories = self.directories_to_remove.take();
         let Some(first) = directories.first().cloned() else { return };
-        let replicas = directories.iter().filter_map(|directory| partition_of(directory)).collect();
+        let replicas = directories.iter().filter_map(|directory| parse_directory_name(directory)).collect();
         if let Some(Err(error)) = self.remove_directories(directories).await {
             tracing::warn!(node = self.config.node.0, first, %error,
                 "cannot delete the data of a partition that this node no longer hosts");
@@ -53,7 +53,7 @@ impl Partitions {
 
     /// Removes what this shard is responsible for. The image must be of this start. A log that is being read is judged
     /// when that is done.
-    pub(super) async fn remove_orphaned_data(&self, image: &MetaImage, openings: &Openings) {
+    pub(super) async fn remove_orphaned_data(&self, image: &MetaImage, open_queue: &LogOpenQueue) {
         let node = self.config.node;
         let unused = self.hosts.own().borrow().unused_directories();
         let mut directories = match unused {
@@ -66,14 +66,16 @@ impl Partitions {
         let is_orphaned = |(key, generation): &(PartitionKey, u32)| {
             // A partition that has moved away leaves its data behind on a node that was down, and one that came back
             // since is another member.
-            let here = image.assignment(*key).and_then(|assignment| assignment.member(node));
+            let local_member = image.assignment(*key).and_then(|assignment| assignment.member(node));
             *key != PartitionKey::META
                 && Hosts::shard_of(*key, self.config.shards) == self.shard
-                && here.is_none_or(|member| member.generation != *generation)
+                && local_member.is_none_or(|member| member.generation != *generation)
         };
-        directories.retain(|name| partition_of(name).filter(is_orphaned).is_some() && !openings.uses(name));
+        directories.retain(|name| {
+            parse_directory_name(name).filter(is_orphaned).is_some() && !open_queue.contains_directory(name)
+        });
         let (Some(first), count) = (directories.first().cloned(), directories.len()) else { return };
-        if !self.membership.start.had_metadata() {
+        if !self.membership.startup.had_metadata() {
             // Its metadata was lost or never there: then a missing topic is no proof that it was deleted.
             tracing::warn!(
                 node = node.0,

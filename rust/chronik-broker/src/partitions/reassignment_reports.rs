@@ -26,43 +26,43 @@ pub(crate) struct ReassignmentReports {
     runtime: Rc<dyn Runtime>,
     controller: Rc<ControllerClient>,
     /// Partitions to report.
-    due: RefCell<BTreeSet<PartitionKey>>,
+    pending: RefCell<BTreeSet<PartitionKey>>,
     task: SingleTask,
 }
 
 impl ReassignmentReports {
     pub(crate) fn new(context: ShardContext, controller: Rc<ControllerClient>) -> Rc<ReassignmentReports> {
         let ShardContext { node, hosts, runtime } = context;
-        let (due, task) = (RefCell::default(), SingleTask::default());
+        let (pending, task) = (RefCell::default(), SingleTask::default());
         Rc::new(ReassignmentReports {
             metadata: Arc::clone(&node.metadata),
             hosts,
             runtime,
             controller,
-            due,
+            pending,
             task,
         })
     }
 
     /// After a turn: takes in which groups have arrived, and reports them beside everything else.
-    pub(crate) fn report(self: &Rc<Self>) {
+    pub(crate) fn report_completed(self: &Rc<Self>) {
         let completed = self.hosts.own().borrow_mut().take_completed_reassignments();
         if completed.is_empty() {
             return;
         }
         let image = self.metadata.image();
-        let moves =
+        let is_reassigning =
             |key: &PartitionKey| image.assignment(*key).is_some_and(|assignment| assignment.is_moving());
-        let mut due = self.due.borrow_mut();
-        due.extend(completed.into_iter().filter(moves));
-        if !due.is_empty() {
+        let mut pending = self.pending.borrow_mut();
+        pending.extend(completed.into_iter().filter(is_reassigning));
+        if !pending.is_empty() {
             self.task.spawn_if_idle(&*self.runtime, Rc::clone(self).report_until_done());
         }
     }
 
     async fn report_until_done(self: Rc<Self>) {
         loop {
-            let completed = self.next_report();
+            let completed = self.take_next_report();
             if completed.is_empty() {
                 return;
             }
@@ -73,7 +73,7 @@ impl ReassignmentReports {
             let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
             let action = Action::CompleteReassignments { arrived: completed };
             if self.controller.call(action, deadline_ms).await.is_err() {
-                self.due.borrow_mut().extend(keys);
+                self.pending.borrow_mut().extend(keys);
             }
         }
     }
@@ -81,15 +81,15 @@ impl ReassignmentReports {
     /// Takes what can be reported now, within the bound of a command. What is not true any more is forgotten. A group
     /// that arrives while it is reported is due again: it may have been sent elsewhere meanwhile, and the report be out
     /// of date.
-    fn next_report(&self) -> Vec<ArrivedPartition> {
+    fn take_next_report(&self) -> Vec<ArrivedPartition> {
         let image = self.metadata.image();
         let host = self.hosts.own().borrow();
-        let mut due = self.due.borrow_mut();
-        due.retain(|key| {
-            let moves = image.assignment(*key).is_some_and(|assignment| assignment.is_moving());
-            moves && host.replica(*key).is_some_and(|replica| replica.has_reached_target())
+        let mut pending = self.pending.borrow_mut();
+        pending.retain(|key| {
+            let is_reassigning = image.assignment(*key).is_some_and(|assignment| assignment.is_moving());
+            is_reassigning && host.replica(*key).is_some_and(|replica| replica.has_reached_target())
         });
-        let next = due.iter().take(limits::COMPLETIONS_PER_REPORT_MAX);
+        let next = pending.iter().take(limits::COMPLETIONS_PER_REPORT_MAX);
         let report = next.filter_map(|key| {
             let members = host.replica(*key)?.membership().voters;
             let members = members.iter().map(|member| (member.node, member.generation)).collect();
@@ -97,7 +97,7 @@ impl ReassignmentReports {
         });
         let report: Vec<ArrivedPartition> = report.collect();
         for completed in &report {
-            due.remove(&PartitionKey::new(completed.topic, completed.partition));
+            pending.remove(&PartitionKey::new(completed.topic, completed.partition));
         }
         report
     }

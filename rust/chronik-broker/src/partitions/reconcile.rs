@@ -18,14 +18,14 @@ use chronik_replica::{Host, LeaderChange, MemberId, RecoveredLog, ReplicaSpec, T
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 
 use super::Partitions;
-use super::opening::{NewReplica, Openings};
+use super::opening::{LogOpenQueue, NewReplica};
 use super::settings::{log_config, topic_settings};
 use crate::hosts::Hosts;
 use crate::limits;
 
 /// What was done for each topic last time, to notice what has changed.
 #[derive(Default)]
-pub(crate) struct Reconciled {
+pub(crate) struct ReconcileState {
     topics: BTreeMap<TopicId, Arc<Topic>>,
     /// The image of the last pass. The next pass visits only the topics that differ from it.
     image: Arc<MetaImage>,
@@ -34,100 +34,103 @@ pub(crate) struct Reconciled {
     /// What brokers were told at run time, for all and for this one: topics take their defaults from it.
     overrides: [BTreeMap<String, String>; 2],
     /// Topics with a replica here whose opening is worth another try.
-    unopened: BTreeSet<TopicId>,
+    failed_to_open: BTreeSet<TopicId>,
     /// The directories that the disk had at the start.
-    found: BTreeSet<String>,
+    startup_directories: BTreeSet<String>,
     /// Whether the image is known to be of this start.
     is_current: bool,
     /// Topics with a replica here that is not created before that.
-    held_back: BTreeSet<TopicId>,
-    openings: Openings,
+    deferred: BTreeSet<TopicId>,
+    open_queue: LogOpenQueue,
 }
 
 impl Partitions {
     /// Follows the image until the node stops.
     pub(crate) async fn reconcile_forever(self: Rc<Self>) {
         let mut images = self.metadata.subscribe();
-        let found = self.found_directories();
-        let keys = found.iter().filter_map(|directory| partition_of(directory)).map(|(key, _)| key);
+        let startup_directories = self.list_directories();
+        let keys = startup_directories
+            .iter()
+            .filter_map(|directory| parse_directory_name(directory))
+            .map(|(key, _)| key);
         let is_own = |key: &PartitionKey| {
             *key != PartitionKey::META && Hosts::shard_of(*key, self.config.shards) == self.shard
         };
         self.background_tasks.begin_opening(self.shard, keys.filter(is_own).count() as u64);
-        let mut done = Reconciled { found, ..Reconciled::default() };
+        let mut state = ReconcileState { startup_directories, ..ReconcileState::default() };
         loop {
             let image = Arc::clone(&images.borrow_and_update());
-            if !done.is_current && self.membership.start.registered_by(image.offset) {
+            if !state.is_current && self.membership.startup.is_registered_by(image.offset) {
                 // From now on the image decides, also about what was opened by an older one.
-                done.is_current = true;
-                done.topics.clear();
-                done.image = Arc::default();
-                self.remove_unplaced(&image);
+                state.is_current = true;
+                state.topics.clear();
+                state.image = Arc::default();
+                self.remove_unassigned_replicas(&image);
                 self.remove_queued_directories().await;
-                self.remove_orphaned_data(&image, &done.openings).await;
+                self.remove_orphaned_data(&image, &state.open_queue).await;
                 self.unregister_unassigned(&image).await;
             }
-            let missing = self.reconcile(&image, &mut done);
-            self.start_replicas(missing, &mut done).await;
+            let missing = self.reconcile(&image, &mut state);
+            self.start_replicas(missing, &mut state).await;
             self.remove_queued_directories().await;
-            if done.held_back.is_empty() {
+            if state.deferred.is_empty() {
                 self.replicas.set_reconciled(self.shard, image.offset);
             }
-            self.report_progress(&done);
-            let again_at_ms = self.runtime.now_ms() + limits::REOPEN_MS;
+            self.report_progress(&state);
+            let retry_at_ms = self.runtime.now_ms() + limits::REOPEN_MS;
             loop {
-                let (new, log) = tokio::select! {
+                let (new_replica, log) = tokio::select! {
                     biased;
                     changed = images.changed() => if changed.is_ok() { break } else { return },
                     // Another thread may have registered the node since it was asked above.
-                    registered = self.membership.start.registers_by(image.offset), if !done.is_current => {
+                    registered = self.membership.startup.await_registered_by(image.offset), if !state.is_current => {
                         if registered { break } else { return }
                     }
-                    Some(opened) = done.openings.next(&*self.runtime) => opened,
-                    () = self.runtime.sleep_until(again_at_ms), if !done.unopened.is_empty() => break,
+                    Some(opened) = state.open_queue.next(&*self.runtime) => opened,
+                    () = self.runtime.sleep_until(retry_at_ms), if !state.failed_to_open.is_empty() => break,
                 };
-                self.on_log_read(&image, new, log, &mut done);
+                self.on_log_recovered(&image, new_replica, log, &mut state);
                 self.remove_queued_directories().await;
             }
-            done.retries.append(&mut done.unopened);
-            done.retries.append(&mut done.held_back);
+            state.retries.append(&mut state.failed_to_open);
+            state.retries.append(&mut state.deferred);
         }
     }
 
-    fn on_log_read(
+    fn on_log_recovered(
         &self,
         image: &MetaImage,
-        new: NewReplica,
+        new_replica: NewReplica,
         log: Option<RecoveredLog>,
-        done: &mut Reconciled,
+        state: &mut ReconcileState,
     ) {
-        let topic = new.topic.id;
-        if !new.is_in(image, self.config.node) {
+        let topic = new_replica.topic.id;
+        if !new_replica.is_assigned_in(image, self.config.node) {
             drop(log);
-            if done.is_current {
-                self.directories_to_remove.borrow_mut().push(new.spec.dir);
+            if state.is_current {
+                self.directories_to_remove.borrow_mut().push(new_replica.spec.dir);
             }
-        } else if self.create_replica(new, log).is_err_and(|error| error.is_transient()) {
-            done.unopened.insert(topic);
+        } else if self.create_replica(new_replica, log).is_err_and(|error| error.is_transient()) {
+            state.failed_to_open.insert(topic);
         }
         self.background_tasks.note_opened(self.shard, 1);
-        if done.openings.is_empty() {
-            self.report_progress(done);
+        if state.open_queue.is_empty() {
+            self.report_progress(state);
         }
     }
 
     /// To whoever waits for the start, and to the repair of what was found damaged.
-    fn report_progress(&self, done: &Reconciled) {
-        self.background_tasks.set_reading(self.shard, !done.openings.is_empty());
-        if done.is_current && done.openings.is_empty() {
+    fn report_progress(&self, state: &ReconcileState) {
+        self.background_tasks.set_reading(self.shard, !state.open_queue.is_empty());
+        if state.is_current && state.open_queue.is_empty() {
             // What is not open by now belongs to no topic any more.
             self.background_tasks.note_opened(self.shard, u64::MAX);
         }
-        self.corrupt_replicas.replace();
+        self.corrupt_replicas.start_replacement_task();
         self.replicas.wake_io_layer();
     }
 
-    fn found_directories(&self) -> BTreeSet<String> {
+    fn list_directories(&self) -> BTreeSet<String> {
         let directories = self.hosts.own().borrow().directories().inspect_err(|error| {
             tracing::warn!(node = self.config.node.0, %error, "cannot list the partition directories");
         });
@@ -135,68 +138,68 @@ impl Partitions {
     }
 
     /// Registers replicas, and then creates them or queues their logs to be read.
-    async fn start_replicas(&self, replicas: Vec<NewReplica>, done: &mut Reconciled) {
-        let (registered, failed) = self.register(replicas, &done.found).await;
-        done.unopened.extend(failed.iter().map(|new| new.topic.id));
+    async fn start_replicas(&self, replicas: Vec<NewReplica>, state: &mut ReconcileState) {
+        let (registered, failed) = self.register(replicas, &state.startup_directories).await;
+        state.failed_to_open.extend(failed.iter().map(|new_replica| new_replica.topic.id));
         // Registration waits for the disk, and a topic may have been deleted meanwhile.
         let image = self.metadata.image();
-        for new in registered {
-            let topic = new.topic.id;
-            if done.found.contains(&new.spec.dir) {
-                done.openings.add(new, &self.hosts.own().borrow());
-            } else if !new.is_in(&image, self.config.node) {
-                self.directories_to_remove.borrow_mut().push(new.spec.dir);
-            } else if self.create_replica(new, None).is_err_and(|error| error.is_transient()) {
-                done.unopened.insert(topic);
+        for new_replica in registered {
+            let topic = new_replica.topic.id;
+            if state.startup_directories.contains(&new_replica.spec.dir) {
+                state.open_queue.add(new_replica, &self.hosts.own().borrow());
+            } else if !new_replica.is_assigned_in(&image, self.config.node) {
+                self.directories_to_remove.borrow_mut().push(new_replica.spec.dir);
+            } else if self.create_replica(new_replica, None).is_err_and(|error| error.is_transient()) {
+                state.failed_to_open.insert(topic);
             }
         }
     }
 
     /// Removes and reconfigures replicas as `image` says, and returns those that are to be started.
-    fn reconcile(&self, image: &Arc<MetaImage>, done: &mut Reconciled) -> Vec<NewReplica> {
-        let mut changed = std::mem::take(&mut done.retries);
-        changed.extend(image.topics_changed_since(&done.image));
-        done.image = Arc::clone(image);
+    fn reconcile(&self, image: &Arc<MetaImage>, state: &mut ReconcileState) -> Vec<NewReplica> {
+        let mut changed = std::mem::take(&mut state.retries);
+        changed.extend(image.topics_changed_since(&state.image));
+        state.image = Arc::clone(image);
         for id in changed.iter().filter(|id| image.topic_by_id(**id).is_none()) {
-            if let Some(topic) = done.topics.remove(id) {
+            if let Some(topic) = state.topics.remove(id) {
                 self.remove_topic(&topic);
             }
         }
-        if self.shard == 0 && done.is_current {
+        if self.shard == 0 && state.is_current {
             self.set_metadata_group_target(image);
         }
         let node = self.config.node;
         let overrides = [None, Some(node)].map(|scope| image.broker_overrides(scope).clone());
-        if done.overrides != overrides {
-            changed.extend(done.topics.keys());
+        if state.overrides != overrides {
+            changed.extend(state.topics.keys());
         }
         let mut topics: Vec<&Arc<Topic>> = changed.iter().filter_map(|id| image.topic_by_id(*id)).collect();
-        topics.sort_unstable_by(|one, other| one.name.cmp(&other.name));
-        done.overrides = overrides;
+        topics.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        state.overrides = overrides;
         let mut missing = Vec::new();
         for topic in topics {
-            if let Some(known) = done.topics.get(&topic.id).filter(|_| done.is_current) {
-                self.leave_partitions(known, topic);
+            if let Some(previous) = state.topics.get(&topic.id).filter(|_| state.is_current) {
+                self.remove_departed_replicas(previous, topic);
             }
-            missing.extend(self.reconcile_topic(image, topic, done));
-            done.topics.insert(topic.id, Arc::clone(topic));
+            missing.extend(self.reconcile_topic(image, topic, state));
+            state.topics.insert(topic.id, Arc::clone(topic));
         }
         missing
     }
 
     /// Removes the replicas that were opened by an image of the past and are not here any more.
-    fn remove_unplaced(&self, image: &MetaImage) {
-        let own = self.config.node;
+    fn remove_unassigned_replicas(&self, image: &MetaImage) {
+        let own_id = self.config.node;
         let mut host = self.hosts.own().borrow_mut();
-        let mut unplaced: BTreeMap<TopicId, Vec<PartitionKey>> = BTreeMap::new();
+        let mut unassigned: BTreeMap<TopicId, Vec<PartitionKey>> = BTreeMap::new();
         for key in host.keys().filter(|key| *key != PartitionKey::META) {
-            let member = image.assignment(key).and_then(|assignment| assignment.member(own));
+            let member = image.assignment(key).and_then(|assignment| assignment.member(own_id));
             let generation = host.replica(key).map(|replica| replica.member().generation);
             if member.map(|member| member.generation) != generation {
-                unplaced.entry(key.topic).or_default().push(key);
+                unassigned.entry(key.topic).or_default().push(key);
             }
         }
-        for (topic, keys) in unplaced {
+        for (topic, keys) in unassigned {
             self.remove_replicas(&mut host, keys, image.topic_by_id(topic).map_or("", |topic| &topic.name));
         }
     }
@@ -204,23 +207,23 @@ impl Partitions {
     /// Says who shall belong to the metadata group.
     fn set_metadata_group_target(&self, image: &MetaImage) {
         let target = image.target_quorum(&self.config.voters);
-        let named = |(member, is_voter): (chronik_metadata::Member, bool)| TargetMember {
-            id: id_of(&member),
+        let to_target_member = |(member, is_voter): (chronik_metadata::Member, bool)| TargetMember {
+            id: to_member_id(&member),
             is_voter,
         };
-        let target = target.into_iter().map(named).collect();
+        let target = target.into_iter().map(to_target_member).collect();
         self.hosts.own().borrow_mut().set_target(PartitionKey::META, target);
     }
 
     /// Removes the replicas that have moved away from this node, or that are members no more.
-    fn leave_partitions(&self, before: &Topic, now: &Topic) {
-        let own = self.config.node;
-        let leaves = |(key, assignment): &(PartitionKey, &Assignment)| {
-            let stays = now.partition(key.partition).and_then(|now| now.member(own));
-            stays.map(id_of) != assignment.member(own).map(id_of)
+    fn remove_departed_replicas(&self, before: &Topic, now: &Topic) {
+        let own_id = self.config.node;
+        let has_departed = |(key, assignment): &(PartitionKey, &Assignment)| {
+            let current_member = now.partition(key.partition).and_then(|now| now.member(own_id));
+            current_member.map(to_member_id) != assignment.member(own_id).map(to_member_id)
         };
-        let left = self.own_partitions(before).filter(leaves).map(|(key, _)| key);
-        self.remove_replicas(&mut self.hosts.own().borrow_mut(), left, &now.name);
+        let departed = self.local_partitions(before).filter(has_departed).map(|(key, _)| key);
+        self.remove_replicas(&mut self.hosts.own().borrow_mut(), departed, &now.name);
     }
 
     /// Removes replicas of one topic; their directories are unwanted from now on.
@@ -246,23 +249,24 @@ impl Partitions {
         &self,
         image: &MetaImage,
         topic: &Arc<Topic>,
-        done: &mut Reconciled,
+        state: &mut ReconcileState,
     ) -> Vec<NewReplica> {
         let mut missing = Vec::new();
-        let own = &self.config;
-        let config = image.effective_topic_config(topic, own.node, &own.broker_config);
-        let lag_max_ms = image.broker_settings(own.node, &own.broker_config).replica_lag_time_max_ms;
+        let node_config = &self.config;
+        let config = image.effective_topic_config(topic, node_config.node, &node_config.broker_config);
+        let lag_max_ms =
+            image.broker_settings(node_config.node, &node_config.broker_config).replica_lag_time_max_ms;
         let settings = topic_settings(&config, lag_max_ms);
-        let log = Arc::new(log_config(&config, own.ages_from_ms));
+        let log = Arc::new(log_config(&config, node_config.ages_from_ms));
         let directory = self.membership.directory();
         let mut host = self.hosts.own().borrow_mut();
-        for (key, assignment) in self.own_partitions(topic) {
-            let Some(member) = assignment.member(own.node) else { continue };
-            let known = host.replica(key).map(|replica| replica.member().generation);
-            if known == Some(member.generation) {
+        for (key, assignment) in self.local_partitions(topic) {
+            let Some(member) = assignment.member(node_config.node) else { continue };
+            let open_generation = host.replica(key).map(|replica| replica.member().generation);
+            if open_generation == Some(member.generation) {
                 host.set_settings(key, settings.clone());
                 host.set_log_config(key, Arc::clone(&log));
-                if done.is_current {
+                if state.is_current {
                     host.set_target(key, target_members(assignment));
                     if assignment.is_moving() {
                         host.request_completion_report(key);
@@ -270,12 +274,12 @@ impl Partitions {
                 }
                 continue;
             }
-            let dir = directory_of(key, member.generation);
-            if !done.is_current && (known.is_some() || !done.found.contains(&dir)) {
-                done.held_back.insert(topic.id);
+            let dir = directory_name(key, member.generation);
+            if !state.is_current && (open_generation.is_some() || !state.startup_directories.contains(&dir)) {
+                state.deferred.insert(topic.id);
                 continue;
             }
-            if known.is_some() {
+            if open_generation.is_some() {
                 self.remove_replicas(&mut host, [key], &topic.name);
             }
             let spec = ReplicaSpec {
@@ -295,24 +299,24 @@ impl Partitions {
                 settings: settings.clone(),
                 state_machine: None,
             };
-            let target = done.is_current.then(|| target_members(assignment));
+            let target = state.is_current.then(|| target_members(assignment));
             missing.push(NewReplica { topic: Arc::clone(topic), spec, target });
         }
         missing
     }
 
     fn remove_topic(&self, topic: &Topic) {
-        let keys = self.own_partitions(topic).map(|(key, _)| key);
+        let keys = self.local_partitions(topic).map(|(key, _)| key);
         self.remove_replicas(&mut self.hosts.own().borrow_mut(), keys, &topic.name);
         self.view.with(|view| {
             for partition in 0..topic.partitions.len() {
-                view.forget(PartitionKey::new(topic.id, PartitionIndex(partition as i32)));
+                view.remove_partition(PartitionKey::new(topic.id, PartitionIndex(partition as i32)));
             }
         });
     }
 
     /// The partitions of a topic that this shard of this node holds.
-    fn own_partitions<'a>(
+    fn local_partitions<'a>(
         &'a self,
         topic: &'a Topic,
     ) -> impl Iterator<Item = (PartitionKey, &'a Assignment)> {
@@ -323,18 +327,21 @@ impl Partitions {
     }
 }
 
-fn id_of(member: &chronik_metadata::Member) -> MemberId {
+fn to_member_id(member: &chronik_metadata::Member) -> MemberId {
     MemberId { node: member.node, generation: member.generation }
 }
 
 /// The members that a partition's group shall have. All of them vote.
 fn target_members(assignment: &Assignment) -> Vec<TargetMember> {
-    assignment.target_members().map(|member| TargetMember { id: id_of(member), is_voter: true }).collect()
+    assignment
+        .target_members()
+        .map(|member| TargetMember { id: to_member_id(member), is_voter: true })
+        .collect()
 }
 
 /// Directories are named by topic id: a recreated topic never meets its predecessor's files. A replica that was added
 /// later is named by its generation as well: it never meets the files of the one that was here before.
-pub(crate) fn directory_of(key: PartitionKey, generation: u32) -> String {
+pub(crate) fn directory_name(key: PartitionKey, generation: u32) -> String {
     match generation {
         0 => format!("{}-{}", key.topic, key.partition),
         generation => format!("{}-{}-{generation}", key.topic, key.partition),
@@ -342,13 +349,13 @@ pub(crate) fn directory_of(key: PartitionKey, generation: u32) -> String {
 }
 
 /// The partition and the generation whose directory has this name; `None` for any other name.
-pub(crate) fn partition_of(directory: &str) -> Option<(PartitionKey, u32)> {
+pub(crate) fn parse_directory_name(directory: &str) -> Option<(PartitionKey, u32)> {
     let (topic, rest) = directory.split_once('-')?;
     let (partition, generation) = rest.split_once('-').unwrap_or((rest, "0"));
     let topic = TopicId(u128::from_str_radix(topic, 16).ok()?);
     let key = PartitionKey::new(topic, PartitionIndex(partition.parse().ok()?));
     let generation = generation.parse().ok()?;
-    (directory_of(key, generation) == directory).then_some((key, generation))
+    (directory_name(key, generation) == directory).then_some((key, generation))
 }
 
 #[cfg(test)]
@@ -356,14 +363,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn directories_name_their_partitions_and_no_other_name_is_taken_for_one() {
+    fn directory_names_round_trip_and_other_names_are_rejected() {
         for key in [PartitionKey::META, PartitionKey::new(TopicId(u128::MAX), PartitionIndex(12))] {
             for generation in [0, 1, u32::MAX] {
-                assert_eq!(partition_of(&directory_of(key, generation)), Some((key, generation)));
+                assert_eq!(parse_directory_name(&directory_name(key, generation)), Some((key, generation)));
             }
         }
-        let other = directory_of(PartitionKey::META, 0).to_uppercase() + "-0";
-        let zero = directory_of(PartitionKey::META, 0) + "-0";
+        let other = directory_name(PartitionKey::META, 0).to_uppercase() + "-0";
+        let zero = directory_name(PartitionKey::META, 0) + "-0";
         for name in [
             "",
             "-",
@@ -374,7 +381,7 @@ mod tests {
             other.as_str(),
             "+0000000000000000000000000000001-0",
         ] {
-            assert_eq!(partition_of(name), None, "{name:?}");
+            assert_eq!(parse_directory_name(name), None, "{name:?}");
         }
     }
 }

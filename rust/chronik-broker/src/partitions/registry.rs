@@ -19,22 +19,26 @@ use super::{Partitions, blocking};
 use crate::hosts::Hosts;
 
 impl Partitions {
-    /// Creates the directories of those replicas that are new, and registers them in one batch. `found` are the
+    /// Creates the directories of those replicas that are new, and registers them in one batch. `startup_directories` are the
     /// directories that existed at startup. Returns the replicas that may start, and those that must be retried.
     pub(super) async fn register(
         &self,
         replicas: Vec<NewReplica>,
-        found: &BTreeSet<String>,
+        startup_directories: &BTreeSet<String>,
     ) -> (Vec<NewReplica>, Vec<NewReplica>) {
-        let id = |new: &NewReplica| (new.spec.key, new.spec.generation);
-        let is_new = |new: &NewReplica| {
+        let id = |replica: &NewReplica| (replica.spec.key, replica.spec.generation);
+        let is_new = |replica: &NewReplica| {
             // A replica on a disk that the cluster has not admitted never votes, so it can restart empty.
-            let may_restart = new.spec.voter_status == Some(VoterStatus::Learner)
+            let may_restart = replica.spec.voter_status == Some(VoterStatus::Learner)
                 || is_injected(Mutant::MissingReplicaIsNew);
-            !self.replicas.registry().contains(id(new)) || (may_restart && !found.contains(&new.spec.dir))
+            !self.replicas.registry().contains(id(replica))
+                || (may_restart && !startup_directories.contains(&replica.spec.dir))
         };
-        let batch: Vec<_> =
-            replicas.iter().filter(|new| is_new(new)).map(|new| (id(new), new.spec.dir.clone())).collect();
+        let batch: Vec<_> = replicas
+            .iter()
+            .filter(|replica| is_new(replica))
+            .map(|replica| (id(replica), replica.spec.dir.clone()))
+            .collect();
         if batch.is_empty() {
             return (replicas, Vec::new());
         }
@@ -47,7 +51,7 @@ impl Partitions {
             }
             None => {}
         }
-        replicas.into_iter().partition(|new| !is_new(new))
+        replicas.into_iter().partition(|replica| !is_new(replica))
     }
 
     /// Unregisters replicas that this node no longer hosts.

@@ -6,14 +6,14 @@ use chronik_replica::{CompactionRules, TopicSettings};
 
 pub(super) fn topic_settings(config: &TopicConfig, replica_lag_max_ms: u64) -> TopicSettings {
     // Without the delete policy nothing is dropped for its age or size.
-    let bound = |limit: Option<i64>| {
+    let retention_limit = |limit: Option<i64>| {
         limit.filter(|_| config.cleanup.delete).and_then(|limit| u64::try_from(limit).ok())
     };
     TopicSettings {
         min_insync_replicas: config.min_insync_replicas,
         replica_lag_max_ms,
-        retention_ms: bound(config.retention_ms),
-        retention_bytes: bound(config.retention_bytes),
+        retention_ms: retention_limit(config.retention_ms),
+        retention_bytes: retention_limit(config.retention_bytes),
         compaction: config.cleanup.compact.then(|| CompactionRules {
             min_lag_ms: config.min_compaction_lag_ms,
             max_lag_ms: max_compaction_lag_ms(config),

@@ -13,21 +13,21 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::internal_rpc::calls::CallResponse;
 use crate::internal_rpc::peer_requests::{self, PeerRequest, PeerRequests};
-use crate::produce::verification::ProducedTransaction;
+use crate::produce::verification::ProduceTransaction;
 
 /// The version in which batches travel between nodes: it names topics by id.
-const VERSION: i16 = 13;
+const FORWARD_VERSION: i16 = 13;
 /// The version for batches of transactions whose client adds their partitions itself: it names topics by name.
-const UNADDED_VERSION: i16 = 11;
+const VERIFY_ONLY_FORWARD_VERSION: i16 = 11;
 
 /// A batch to be carried to its leader.
-pub(crate) struct ForwardedBatch {
+pub(crate) struct BatchToForward {
     /// Where it belongs.
     pub(crate) key: PartitionKey,
     /// The topic's name.
     pub(crate) topic: Arc<str>,
     /// Its transaction, if it is part of one.
-    pub(crate) transaction: Option<ProducedTransaction>,
+    pub(crate) transaction: Option<ProduceTransaction>,
     /// Its bytes.
     pub(crate) batch: Bytes,
     /// What its client waits for.
@@ -35,14 +35,14 @@ pub(crate) struct ForwardedBatch {
 }
 
 /// A batch under way to the leader.
-pub(crate) struct Forwarded {
+pub(crate) struct ForwardedProduce {
     version: i16,
     sent: PeerRequest<ProduceRequest>,
-    acknowledged: bool,
+    expects_response: bool,
     deadline_ms: u64,
 }
 
-impl ForwardedBatch {
+impl BatchToForward {
     /// Sends the batch to the leader, in order with those sent before. `None` when nothing was sent.
     pub(crate) fn send(
         self,
@@ -50,10 +50,10 @@ impl ForwardedBatch {
         leader: NodeId,
         now_ms: u64,
         deadline_ms: u64,
-    ) -> Option<Forwarded> {
-        let ForwardedBatch { key, topic, transaction, batch, acks } = self;
-        let unadded = transaction.as_ref().is_some_and(|transaction| !transaction.adds);
-        let version = if unadded { UNADDED_VERSION } else { VERSION };
+    ) -> Option<ForwardedProduce> {
+        let BatchToForward { key, topic, transaction, batch, acks } = self;
+        let is_verify_only = transaction.as_ref().is_some_and(|transaction| !transaction.adds_partitions);
+        let version = if is_verify_only { VERIFY_ONLY_FORWARD_VERSION } else { FORWARD_VERSION };
         let request = ProduceRequest {
             transactional_id: transaction.map(|transaction| transaction.id),
             acks: match acks {
@@ -69,17 +69,21 @@ impl ForwardedBatch {
             }],
         };
         let sent = peers.send(leader, version, &request)?;
-        Some(Forwarded { version, sent, acknowledged: acks != Acks::None, deadline_ms })
+        Some(ForwardedProduce { version, sent, expects_response: acks != Acks::None, deadline_ms })
     }
 }
 
-impl Forwarded {
+impl ForwardedProduce {
     /// What became of the batch. Without an answer its fate is open.
-    pub(crate) async fn result(self, peers: &PeerRequests, key: PartitionKey) -> PartitionProduceResponse {
-        let Forwarded { version, sent, acknowledged, deadline_ms } = self;
+    pub(crate) async fn wait_for_result(
+        self,
+        peers: &PeerRequests,
+        key: PartitionKey,
+    ) -> PartitionProduceResponse {
+        let ForwardedProduce { version, sent, expects_response, deadline_ms } = self;
         let result = match peers.await_call_response(sent, deadline_ms).await {
-            Some(CallResponse::Rejected) if !acknowledged => Some(PartitionProduceResponse::default()),
-            Some(reply) => first_result(reply, version),
+            Some(CallResponse::Rejected) if !expects_response => Some(PartitionProduceResponse::default()),
+            Some(reply) => first_partition_result(reply, version),
             None => None,
         };
         PartitionProduceResponse {
@@ -93,7 +97,7 @@ impl Forwarded {
     }
 }
 
-fn first_result(reply: CallResponse, version: i16) -> Option<PartitionProduceResponse> {
-    let response = peer_requests::response::<ProduceRequest>(reply, version)?;
+fn first_partition_result(reply: CallResponse, version: i16) -> Option<PartitionProduceResponse> {
+    let response = peer_requests::decode_call_response::<ProduceRequest>(reply, version)?;
     response.responses.into_iter().next()?.partition_responses.into_iter().next()
 }

@@ -14,11 +14,11 @@ use crate::errors;
 use crate::hosts::Hosts;
 
 /// Kafka's transaction version from which on the end of a transaction raises the producer's epoch (KIP-890).
-const EPOCH_RAISED_FROM: i8 = 2;
+const EPOCH_BUMP_FROM: i8 = 2;
 
 /// Whether the markers of a transaction version have an epoch above that of the records before them.
 pub(crate) fn bumps_epoch(transaction_version: i8) -> bool {
-    transaction_version >= EPOCH_RAISED_FROM
+    transaction_version >= EPOCH_BUMP_FROM
 }
 
 /// Writes a marker into a partition that this node leads. No error: it is committed, so every later read at any
@@ -37,11 +37,11 @@ pub(crate) fn write_marker(
             Ok(receiver) => receiver.await.unwrap_or(Err(AppendError::TimedOut)),
             Err(_) => Err(AppendError::TimedOut),
         };
-        let code = outcome.map_or_else(|error| errors::append(&error), |_| ErrorCode::NONE);
+        let code = outcome.map_or_else(|error| errors::from_append_error(&error), |_| ErrorCode::NONE);
         if code == ErrorCode::NONE {
             count(&counters.transaction_markers_written);
         } else {
-            counters.count_code(code);
+            counters.count_partition_error(code);
         }
         code
     }

@@ -6,18 +6,18 @@ use chronik_wire::batch::BatchHeader;
 use chronik_wire::types::PartitionKey;
 
 use crate::hosts::HostReply;
-use crate::metadata::lookup::Target;
-use crate::produce::forwarded::Forwarded;
+use crate::metadata::lookup::ResolvedPartition;
+use crate::produce::forwarded::ForwardedProduce;
 use crate::produce::record_rules::BatchRejection;
 
 /// Where one batch stands.
-pub(crate) enum Pending {
+pub(crate) enum PendingBatch {
     /// Carried to the leader for a client of the pinned address.
-    Forwarded(Target, Forwarded),
+    Forwarded(ResolvedPartition, ForwardedProduce),
     /// Waiting for the replica. The broker's timestamp is part of it where the topic wants one.
     Appending {
-        target: Target,
-        reply: HostReply<Begun>,
+        target: ResolvedPartition,
+        reply: HostReply<AppendStart>,
         records_and_bytes: (usize, usize),
         append_time_ms: i64,
     },
@@ -26,16 +26,16 @@ pub(crate) enum Pending {
 }
 
 /// How a replica took a batch.
-pub(crate) enum Begun {
+pub(crate) enum AppendStart {
     /// It is on its way.
     Appending(AppendReceiver),
     /// It would open a transaction, so the coordinator has to be asked; the batch comes back.
-    Unverified(BytesMut, Unverified),
+    Unverified(BytesMut, PendingVerification),
 }
 
 /// A batch that would open a transaction.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Unverified {
+pub(crate) struct PendingVerification {
     /// The producer id.
     pub(crate) producer: i64,
     pub(super) epoch: i16,
@@ -43,17 +43,17 @@ pub(crate) struct Unverified {
 }
 
 /// Appends a batch whose transaction is open, or tells under which guard it is to be verified.
-pub(crate) fn begin_transactional(
+pub(crate) fn start_transactional_append(
     host: &mut Host,
     key: PartitionKey,
     batch: BytesMut,
     header: &BatchHeader,
     acks: Acks,
     deadline_ms: u64,
-) -> Begun {
+) -> AppendStart {
     let (producer, epoch) = (header.producer_id, header.producer_epoch);
     match host.begin_verification(key, producer, epoch) {
-        Some(guard) => Begun::Unverified(batch, Unverified { producer, epoch, guard }),
-        None => Begun::Appending(host.append_verified(key, batch, acks, deadline_ms, None, false)),
+        Some(guard) => AppendStart::Unverified(batch, PendingVerification { producer, epoch, guard }),
+        None => AppendStart::Appending(host.append_verified(key, batch, acks, deadline_ms, None, false)),
     }
 }

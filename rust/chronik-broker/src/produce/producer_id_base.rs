@@ -9,30 +9,30 @@ use std::sync::atomic::{AtomicI64, Ordering};
 pub struct ProducerIdBase {
     base: AtomicI64,
     /// The first id that was never in a block.
-    unused: AtomicI64,
+    first_unused: AtomicI64,
 }
 
 impl ProducerIdBase {
     /// The state goes back to an earlier one: ids begin behind all that were reserved so far.
-    pub fn move_on(&self) {
-        self.base.store(self.unused.load(Ordering::Relaxed), Ordering::Relaxed);
+    pub fn skip_used_ids(&self) {
+        self.base.store(self.first_unused.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 
     /// The first id that was never in a block.
-    pub fn unused(&self) -> i64 {
-        self.unused.load(Ordering::Relaxed)
+    pub fn first_unused(&self) -> i64 {
+        self.first_unused.load(Ordering::Relaxed)
     }
 
     /// The state is that of another cluster, which had used the ids below this one.
-    pub fn begin_at(&self, unused: i64) {
-        self.unused.store(unused, Ordering::Relaxed);
-        self.move_on();
+    pub fn start_at(&self, first_unused: i64) {
+        self.first_unused.store(first_unused, Ordering::Relaxed);
+        self.skip_used_ids();
     }
 
-    pub(super) fn block(&self, first: i64, count: i32) -> Range<i64> {
+    pub(super) fn translate_block(&self, first: i64, count: i32) -> Range<i64> {
         let first = self.base.load(Ordering::Relaxed).saturating_add(first);
         let end = first.saturating_add(i64::from(count));
-        self.unused.fetch_max(end, Ordering::Relaxed);
+        self.first_unused.fetch_max(end, Ordering::Relaxed);
         first..end
     }
 }

@@ -14,7 +14,7 @@ use crate::config::BrokerConfig;
 use crate::internal_rpc::controller::{ControllerClient, ControllerError};
 
 /// This shard's producer ids.
-pub(crate) struct ProducerIds {
+pub(crate) struct ProducerIdAllocator {
     config: Arc<BrokerConfig>,
     controller: Rc<ControllerClient>,
     /// What is left of the current block.
@@ -23,30 +23,30 @@ pub(crate) struct ProducerIds {
     refill: Mutex<()>,
 }
 
-impl ProducerIds {
-    pub(crate) fn new(config: Arc<BrokerConfig>, controller: Rc<ControllerClient>) -> ProducerIds {
-        ProducerIds { config, controller, block: RefCell::default(), refill: Mutex::default() }
+impl ProducerIdAllocator {
+    pub(crate) fn new(config: Arc<BrokerConfig>, controller: Rc<ControllerClient>) -> ProducerIdAllocator {
+        ProducerIdAllocator { config, controller, block: RefCell::default(), refill: Mutex::default() }
     }
 
     /// A producer id that nobody has.
-    pub(crate) async fn next(&self, deadline_ms: u64) -> Result<i64, ControllerError> {
+    pub(crate) async fn allocate(&self, deadline_ms: u64) -> Result<i64, ControllerError> {
         loop {
             let next = self.block.borrow_mut().next();
             if let Some(id) = next {
                 return Ok(id);
             }
-            let _turn = self.refill.lock().await;
+            let _guard = self.refill.lock().await;
             if !self.block.borrow().is_empty() {
                 continue;
             }
             let reserve = Action::AllocateProducerIds { broker: self.config.node };
             match self.controller.call(reserve, deadline_ms).await?.body {
                 ReplyBody::ProducerIds { first, count } => {
-                    let block = self.config.producer_id_base.block(first, count);
-                    let used = self.block.replace(block.clone());
+                    let block = self.config.producer_id_base.translate_block(first, count);
+                    let previous = self.block.replace(block.clone());
                     assert!(
-                        !block.is_empty() && used.end <= block.start,
-                        "{block:?} was reserved after {used:?}"
+                        !block.is_empty() && previous.end <= block.start,
+                        "{block:?} was reserved after {previous:?}"
                     );
                 }
                 other => return Err(ControllerError::from_reply(&other)),

@@ -18,12 +18,12 @@ pub(crate) struct BatchRejection {
     pub(crate) code: ErrorCode,
     pub(crate) message: Option<String>,
     /// The records that are to blame. The client tells the others that they were in bad company.
-    pub(crate) records: Vec<BatchIndexAndErrorMessage>,
+    pub(crate) record_errors: Vec<BatchIndexAndErrorMessage>,
 }
 
 impl From<ErrorCode> for BatchRejection {
     fn from(code: ErrorCode) -> Self {
-        BatchRejection { code, message: None, records: Vec::new() }
+        BatchRejection { code, message: None, record_errors: Vec::new() }
     }
 }
 
@@ -35,17 +35,19 @@ impl From<BatchError> for BatchRejection {
 
 /// The batch as the topic stores it, in a buffer that nobody else refers to: the bytes that came, or the same records
 /// under the topic's codec, with a true largest timestamp or the broker's own.
-pub(crate) fn suited(
+pub(crate) fn prepare_for_storage(
     batch: BatchView,
     settings: &TopicConfig,
     wall_ms: i64,
 ) -> Result<BytesMut, BatchRejection> {
     let header = *batch.header();
-    let by_broker = settings.timestamp_type == TimestampType::LogAppendTime;
+    let uses_append_time = settings.timestamp_type == TimestampType::LogAppendTime;
     let oldest = wall_ms.saturating_sub(settings.timestamp_before_max_ms);
     let newest = wall_ms.saturating_add(settings.timestamp_after_max_ms);
-    let rules =
-        RecordRules { keys: settings.cleanup.compact, timestamps: (!by_broker).then_some(oldest..=newest) };
+    let rules = RecordRules {
+        keys: settings.cleanup.compact,
+        timestamps: (!uses_append_time).then_some(oldest..=newest),
+    };
     let summary = validate_records(&batch, &rules)?;
     if !summary.rejected.is_empty() {
         return Err(reject_records(&summary.rejected, &rules));
@@ -59,7 +61,7 @@ pub(crate) fn suited(
     };
     // A large batch has its frame's buffer to itself by now; a small one shares it and is cheap to copy.
     let mut stored = into_unique(stored);
-    if by_broker {
+    if uses_append_time {
         stamp_append_time(&mut stored, wall_ms);
     } else if header.max_timestamp != summary.max_timestamp || header.attributes.is_log_append_time() {
         stamp_create_time(&mut stored, summary.max_timestamp);
@@ -68,7 +70,7 @@ pub(crate) fn suited(
 }
 
 fn reject_records(violations: &[(i32, Unsuitable)], rules: &RecordRules) -> BatchRejection {
-    let why = |unsuitable: &Unsuitable| match (unsuitable, &rules.timestamps) {
+    let describe = |violation: &Unsuitable| match (violation, &rules.timestamps) {
         (Unsuitable::NoKey, _) => "Compacted topic cannot accept message without key".to_owned(),
         (Unsuitable::Timestamp(time), Some(allowed)) => {
             format!(
@@ -80,24 +82,25 @@ fn reject_records(violations: &[(i32, Unsuitable)], rules: &RecordRules) -> Batc
         _ => "Invalid timestamp type in message. Producer should not set timestamp type to LogAppendTime."
             .to_owned(),
     };
-    let of_time = violations.iter().any(|(_, unsuitable)| *unsuitable != Unsuitable::NoKey);
+    let has_timestamp_error = violations.iter().any(|(_, violation)| *violation != Unsuitable::NoKey);
     let records =
-        violations.iter().enumerate().map(|(position, (index, unsuitable))| BatchIndexAndErrorMessage {
+        violations.iter().enumerate().map(|(position, (index, violation))| BatchIndexAndErrorMessage {
             batch_index: *index,
-            batch_index_error_message: (position < RECORD_ERROR_MESSAGES_MAX).then(|| why(unsuitable)),
+            batch_index_error_message: (position < RECORD_ERROR_MESSAGES_MAX).then(|| describe(violation)),
         });
-    let first = violations.first().map(|(index, unsuitable)| format!(" Record {index}: {}", why(unsuitable)));
-    let cause = if of_time {
+    let first =
+        violations.first().map(|(index, violation)| format!(" Record {index}: {}", describe(violation)));
+    let cause = if has_timestamp_error {
         "invalid timestamp".to_owned()
     } else {
         format!("{} record errors in total", violations.len())
     };
     BatchRejection {
-        code: if of_time { ErrorCode::INVALID_TIMESTAMP } else { ErrorCode::INVALID_RECORD },
+        code: if has_timestamp_error { ErrorCode::INVALID_TIMESTAMP } else { ErrorCode::INVALID_RECORD },
         message: Some(format!(
             "One or more records have been rejected due to {cause}.{}",
             first.unwrap_or_default()
         )),
-        records: records.collect(),
+        record_errors: records.collect(),
     }
 }

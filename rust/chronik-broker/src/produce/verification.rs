@@ -22,23 +22,23 @@ use crate::metadata::state::MetadataState;
 use crate::runtime::Runtime;
 
 /// The version in which leaders of partitions ask: the first that can only ask, with all errors.
-const VERSION: i16 = 5;
-const ENABLED: &str = "transaction.partition.verification.enable";
+const VERIFY_VERSION: i16 = 5;
+const VERIFICATION_ENABLE_KEY: &str = "transaction.partition.verification.enable";
 
 /// The transaction that a Produce names.
 #[derive(Debug, Clone)]
-pub(crate) struct ProducedTransaction {
+pub(crate) struct ProduceTransaction {
     /// The transactional id.
     pub(crate) id: String,
     /// The request itself adds its partitions to the transaction; else the client has done so before.
-    pub(crate) adds: bool,
+    pub(crate) adds_partitions: bool,
 }
 
-impl ProducedTransaction {
+impl ProduceTransaction {
     /// The transaction of a request, if it names one.
-    pub(crate) fn of(request: &ProduceRequest, version: i16) -> Option<ProducedTransaction> {
+    pub(crate) fn from_request(request: &ProduceRequest, version: i16) -> Option<ProduceTransaction> {
         let id = request.transactional_id.clone()?;
-        Some(ProducedTransaction { id, adds: version >= PRODUCE_ADDS_PARTITIONS })
+        Some(ProduceTransaction { id, adds_partitions: version >= PRODUCE_ADDS_PARTITIONS })
     }
 }
 
@@ -54,7 +54,7 @@ pub(crate) struct TransactionCheck {
     /// The partitions, with the names of their topics.
     pub(crate) partitions: Vec<(PartitionKey, Arc<str>)>,
     /// Partitions that do not belong to the transaction yet are added to it; else they are refused.
-    pub(crate) adds: bool,
+    pub(crate) adds_partitions: bool,
 }
 
 /// Asks the coordinators of transactions on behalf of the partitions that this node leads.
@@ -81,22 +81,27 @@ impl TransactionVerifier {
     pub(crate) async fn verify(&self, check: &TransactionCheck, deadline_ms: u64) -> Vec<ErrorCode> {
         let fail_all = |code| vec![code; check.partitions.len()];
         let until_ms = deadline_ms.min(self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS);
-        let Some(node) = self.coordinators.of_transaction(&check.transactional_id, until_ms).await else {
+        let Some(node) =
+            self.coordinators.find_transaction_coordinator(&check.transactional_id, until_ms).await
+        else {
             return fail_all(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         };
         let request = AddPartitionsToTxnRequest {
             transactions: vec![to_wire_transaction(check)],
             ..AddPartitionsToTxnRequest::default()
         };
-        let response = self.peers.served_by(node, VERSION, &request, until_ms).await;
+        let response = self.peers.call_node(node, VERIFY_VERSION, &request, until_ms).await;
         let Some(result) = response.and_then(|response| response.results_by_transaction.into_iter().next())
         else {
             return fail_all(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         };
         let code_of = |(key, topic): &(PartitionKey, Arc<str>)| {
-            let of_topic = result.topic_results.iter().find(|of| *of.name == **topic)?;
-            let of = of_topic.results_by_partition.iter().find(|of| of.partition_index == key.partition.0)?;
-            Some(of.partition_error_code)
+            let topic_result = result.topic_results.iter().find(|entry| *entry.name == **topic)?;
+            let entry = topic_result
+                .results_by_partition
+                .iter()
+                .find(|entry| entry.partition_index == key.partition.0)?;
+            Some(entry.partition_error_code)
         };
         let codes = check.partitions.iter().map(code_of);
         codes.map(|code| code.unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)).collect()
@@ -105,7 +110,8 @@ impl TransactionVerifier {
     /// Whether transactions are verified where clients add the partitions themselves.
     pub(crate) fn is_enabled(&self) -> bool {
         let config = &self.config;
-        let resolved = self.metadata.image().broker_config(ENABLED, config.node, &config.broker_config);
+        let resolved =
+            self.metadata.image().broker_config(VERIFICATION_ENABLE_KEY, config.node, &config.broker_config);
         resolved
             .and_then(|config| config.value)
             .is_none_or(|value| !value.trim().eq_ignore_ascii_case("false"))
@@ -126,7 +132,7 @@ fn to_wire_transaction(check: &TransactionCheck) -> AddPartitionsToTxnTransactio
         transactional_id: check.transactional_id.clone(),
         producer_id: check.producer_id,
         producer_epoch: check.producer_epoch,
-        verify_only: !check.adds,
+        verify_only: !check.adds_partitions,
         topics,
     }
 }

@@ -26,7 +26,7 @@ use crate::cluster::shared_view::SharedView;
 use crate::coordinators::{CoordinatorFinder, InternalTopic, NoCoordinator};
 use crate::internal_rpc::peer_requests::PeerRequests;
 use crate::limits;
-use crate::runtime::{Runtime, until};
+use crate::runtime::{Runtime, timeout_at};
 
 const SUMMARY_VERSION: i16 = 1;
 const WRITE_VERSION: i16 = 1;
@@ -66,8 +66,8 @@ impl ShareCoordinatorClient {
             if now_ms >= deadline_ms {
                 return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
             }
-            let pause_ms = (now_ms + limits::COORDINATOR_RETRY_MS).min(deadline_ms);
-            until(&*self.runtime, pause_ms, view_changes.changed()).await;
+            let retry_at_ms = (now_ms + limits::COORDINATOR_RETRY_MS).min(deadline_ms);
+            timeout_at(&*self.runtime, retry_at_ms, view_changes.changed()).await;
         }
     }
 
@@ -80,7 +80,7 @@ impl ShareCoordinatorClient {
         deadline_ms: u64,
     ) -> Option<ShareReply> {
         self.coordinators.partition_for(InternalTopic::ShareGroupState, name, deadline_ms).await.ok()?;
-        let reply = match self.coordinators.active_here::<ShareCoordinator>(name) {
+        let reply = match self.coordinators.find_local::<ShareCoordinator>(name) {
             Ok(partition) => {
                 let request = ShareRequest { key: key.clone(), call: call.clone() };
                 self.coordinators.call::<ShareCoordinator>(partition, request).await?
@@ -88,13 +88,13 @@ impl ShareCoordinatorClient {
             Err(NoCoordinator::Elsewhere(node, _)) => self.call_remote(node, key, call, deadline_ms).await?,
             Err(NoCoordinator::Unavailable | NoCoordinator::Loading) => return None,
         };
-        let not_now = [
+        let retriable_errors = [
             ErrorCode::NOT_COORDINATOR,
             ErrorCode::COORDINATOR_NOT_AVAILABLE,
             ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
         ];
         match reply {
-            Err(code) if not_now.contains(&code) => None,
+            Err(code) if retriable_errors.contains(&code) => None,
             reply => Some(reply),
         }
     }
@@ -178,7 +178,7 @@ impl ShareCoordinatorClient {
         deadline_ms: u64,
     ) -> Option<ShareReply> {
         let request = Q::of(key.group.to_string(), key.topic, partition_data);
-        let response = self.peers.served_by(node, version, &request, deadline_ms).await?;
+        let response = self.peers.call_node(node, version, &request, deadline_ms).await?;
         Q::results(response).into_iter().next().map(Q::reply)
     }
 }

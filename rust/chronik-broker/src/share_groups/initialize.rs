@@ -16,7 +16,7 @@ use crate::limits;
 use crate::request::Context;
 
 /// Where nobody has decided yet.
-pub(crate) const UNDECIDED: i64 = -1;
+pub(crate) const UNSET_START_OFFSET: i64 = -1;
 
 /// What a share coordinator said of each partition.
 pub(crate) type ShareReplies = BTreeMap<(TopicId, i32), ShareReply>;
@@ -31,7 +31,7 @@ pub(crate) async fn call_share_coordinators(
     let deadline_ms = context.broker.runtime.now_ms() + limits::SHARE_STATE_MS;
     let group: Arc<str> = Arc::from(group);
     let partitions =
-        topics.iter().flat_map(|topic| topic.partitions.iter().map(|one| (topic.topic_id, *one)));
+        topics.iter().flat_map(|topic| topic.partitions.iter().map(|partition| (topic.topic_id, *partition)));
     let calls = partitions.map(|(topic, partition)| {
         let key = ShareKey { group: Arc::clone(&group), topic, partition: PartitionIndex(partition) };
         let call = call(topic, partition);
@@ -45,17 +45,17 @@ pub(crate) async fn call_share_coordinators(
 
 /// Has states initialized that a heartbeat ordered, and gives the member what it then has. Where a state could not
 /// be begun the member is told so and comes again.
-pub(crate) async fn begin_shares(
+pub(crate) async fn initialize_share_states(
     context: &Context,
     group: &str,
     member: String,
-    beginning: ShareBeginning,
+    init_request: ShareBeginning,
 ) -> ShareGroupHeartbeatResponse {
-    let ShareBeginning { state_epoch, topics } = beginning;
-    let initialize = |_, _| ShareCall::Initialize { state_epoch, start: Offset(UNDECIDED) };
+    let ShareBeginning { state_epoch, topics } = init_request;
+    let initialize = |_, _| ShareCall::Initialize { state_epoch, start: Offset(UNSET_START_OFFSET) };
     let replies = call_share_coordinators(context, group, &topics, initialize).await;
     let first_error = replies.values().find_map(|reply| reply.as_ref().err().copied());
-    let reply = report_shares(context, group, Some(member), &topics, &replies).await;
+    let reply = report_initialized_states(context, group, Some(member), &topics, &replies).await;
     match (first_error, reply) {
         (None, GroupReply::ShareHeartbeat { response, .. }) => response,
         (Some(error_code), _) => {
@@ -71,16 +71,19 @@ pub(crate) async fn begin_shares(
 }
 
 /// Tells the group's coordinator which states are initialized.
-pub(crate) async fn report_shares(
+pub(crate) async fn report_initialized_states(
     context: &Context,
     group: &str,
     member_id: Option<String>,
     topics: &[ShareTopicPartitions],
     replies: &ShareReplies,
 ) -> GroupReply {
-    let has_begun =
+    let is_initialized =
         |topic: TopicId, partition: i32| replies.get(&(topic, partition)).is_some_and(Result::is_ok);
-    let (begun, failed) = (those(topics, has_begun), those(topics, |topic, one| !has_begun(topic, one)));
+    let (begun, failed) = (
+        filter_partitions(topics, is_initialized),
+        filter_partitions(topics, |topic, partition| !is_initialized(topic, partition)),
+    );
     let report = ShareReport { group_id: group.to_owned(), member_id, begun, failed };
     context.call_group_coordinator(group, GroupCall::ShareBegun(report)).await
 }
@@ -89,28 +92,28 @@ pub(crate) async fn report_shares(
 ///
 /// # Errors
 /// What the group's coordinator says.
-pub(crate) async fn forget_shares(
+pub(crate) async fn delete_share_states(
     context: &Context,
     group: &str,
     topics: Option<Vec<TopicId>>,
 ) -> Result<BTreeMap<TopicId, ErrorCode>, ErrorCode> {
-    let order = GroupCall::ShareForget { group_id: group.to_owned(), topics };
-    let going = match context.call_group_coordinator(group, order).await {
-        GroupReply::ShareForget(going) => going?,
+    let delete_call = GroupCall::ShareForget { group_id: group.to_owned(), topics };
+    let to_delete = match context.call_group_coordinator(group, delete_call).await {
+        GroupReply::ShareForget(to_delete) => to_delete?,
         _ => return Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     };
-    let replies = call_share_coordinators(context, group, &going, |_, _| ShareCall::Delete).await;
+    let replies = call_share_coordinators(context, group, &to_delete, |_, _| ShareCall::Delete).await;
     let mut codes: BTreeMap<TopicId, ErrorCode> =
-        going.iter().map(|topic| (topic.topic_id, ErrorCode::NONE)).collect();
+        to_delete.iter().map(|topic| (topic.topic_id, ErrorCode::NONE)).collect();
     for ((topic, _), reply) in &replies {
         if let Err(code) = reply {
             codes.insert(*topic, *code);
         }
     }
-    let gone: Vec<TopicId> =
+    let deleted: Vec<TopicId> =
         codes.iter().filter(|(_, code)| **code == ErrorCode::NONE).map(|(topic, _)| *topic).collect();
-    if !gone.is_empty() {
-        let report = GroupCall::ShareForgotten { group_id: group.to_owned(), topics: gone };
+    if !deleted.is_empty() {
+        let report = GroupCall::ShareForgotten { group_id: group.to_owned(), topics: deleted };
         match context.call_group_coordinator(group, report).await {
             GroupReply::ShareForget(done) => done?,
             _ => return Err(ErrorCode::UNKNOWN_SERVER_ERROR),
@@ -120,7 +123,7 @@ pub(crate) async fn forget_shares(
 }
 
 /// The partitions that satisfy a condition; topics without any are left out.
-fn those(
+fn filter_partitions(
     topics: &[ShareTopicPartitions],
     predicate: impl Fn(TopicId, i32) -> bool,
 ) -> Vec<ShareTopicPartitions> {

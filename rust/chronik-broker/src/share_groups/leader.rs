@@ -19,8 +19,8 @@ use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::coordinator_client::ShareCoordinatorClient;
-use super::leader_requests::{Acquired, ShareLeaderRequest};
-use super::log_read::{LogRead, batches_with, read_log};
+use super::leader_requests::{AcquiredBatches, ShareLeaderRequest};
+use super::log_read::{ShareLogRead, acquired_batches, read_log};
 use super::rules::ShareRules;
 use super::table::{ShareHandle, ShareTable};
 use crate::config::BrokerConfig;
@@ -30,7 +30,7 @@ use crate::fetch::cold_reads::LogReader;
 use crate::hosts::Hosts;
 use crate::limits;
 use crate::metadata::state::MetadataState;
-use crate::runtime::{LocalFuture, Runtime, clock_reaches};
+use crate::runtime::{LocalFuture, Runtime, sleep_until_clock};
 use crate::shard_context::ShardContext;
 
 /// The epoch of a state for whoever does not know one.
@@ -71,7 +71,7 @@ impl ShareLeaders {
     }
 
     /// The leader of a share-partition in an epoch in which this node leads the partition.
-    pub(crate) fn leader(
+    pub(crate) fn get_or_start_leader(
         self: &Rc<Self>,
         group: &Arc<str>,
         key: PartitionKey,
@@ -79,15 +79,15 @@ impl ShareLeaders {
     ) -> ShareHandle {
         let (inbox, requests) = mpsc::channel(limits::SHARE_REQUESTS_QUEUED_MAX);
         let (changes, changed) = watch::channel(0);
-        let number = self.share.next_number();
-        let new = || ShareHandle { epoch, number, inbox, changes: changed };
-        let (handle, is_new) = self.share.handle_or(group, key, new, epoch);
+        let leader_id = self.share.next_number();
+        let new = || ShareHandle { epoch, number: leader_id, inbox, changes: changed };
+        let (handle, is_new) = self.share.get_or_insert_handle(group, key, new, epoch);
         if is_new {
             let share = ShareKey { group: group.clone(), topic: key.topic, partition: key.partition };
-            let (leaders, inside) = (Rc::clone(self), (requests, changes));
+            let (leaders, channels) = (Rc::clone(self), (requests, changes));
             self.runtime.spawn(Box::pin(async move {
-                lead(&leaders, &share, key, epoch, inside).await;
-                leaders.share.close(&share.group, key, number);
+                run_leader(&leaders, &share, key, epoch, channels).await;
+                leaders.share.remove_handle(&share.group, key, leader_id);
             }));
         }
         handle
@@ -95,7 +95,7 @@ impl ShareLeaders {
 }
 
 /// Leads a share-partition until nobody comes in any more.
-async fn lead(
+async fn run_leader(
     leaders: &Rc<ShareLeaders>,
     id: &ShareKey,
     key: PartitionKey,
@@ -103,7 +103,7 @@ async fn lead(
     (inbox, changes): (mpsc::Receiver<ShareLeaderRequest>, watch::Sender<u64>),
 ) {
     let deadline_ms = leaders.runtime.now_ms() + limits::SHARE_LOAD_MS;
-    let persisted = match load(leaders, id, key, epoch, deadline_ms).await {
+    let persisted = match load_state(leaders, id, key, epoch, deadline_ms).await {
         Ok(persisted) => persisted,
         Err(code) => {
             tracing::info!(node = leaders.config.node.0, group = %id.group, partition = ?key, code = code.0,
@@ -129,7 +129,7 @@ async fn lead(
 }
 
 /// The state to go on with, begun if there is none, and with a place to begin at.
-async fn load(
+async fn load_state(
     leaders: &Rc<ShareLeaders>,
     id: &ShareKey,
     key: PartitionKey,
@@ -139,13 +139,13 @@ async fn load(
     let read = ShareCall::Read { leader_epoch: epoch };
     let mut reply = leaders.states.call(id, &read, deadline_ms).await;
     if reply == Err(ErrorCode::INVALID_REQUEST) {
-        let begin = ShareCall::Initialize { state_epoch: ANY_STATE_EPOCH, start: Offset::UNKNOWN };
-        leaders.states.call(id, &begin, deadline_ms).await?;
+        let initialize = ShareCall::Initialize { state_epoch: ANY_STATE_EPOCH, start: Offset::UNKNOWN };
+        leaders.states.call(id, &initialize, deadline_ms).await?;
         reply = leaders.states.call(id, &read, deadline_ms).await;
     }
     let ShareResponse::State(mut persisted) = reply? else { return Err(ErrorCode::UNKNOWN_SERVER_ERROR) };
     if persisted.start.0 < 0 {
-        persisted.start = beginning(leaders, &id.group, key, epoch).await?;
+        persisted.start = initial_start_offset(leaders, &id.group, key, epoch).await?;
         // Written down before anything is handed out: the next leader must not begin elsewhere.
         let write = ShareCall::Write {
             state_epoch: persisted.state_epoch,
@@ -160,26 +160,27 @@ async fn load(
 
 /// Where a group begins that has never read the partition. This node has passed the read gate of the partition, so that
 /// "latest" is behind everything that was acknowledged before the group came.
-async fn beginning(
+async fn initial_start_offset(
     leaders: &Rc<ShareLeaders>,
     group: &str,
     key: PartitionKey,
     epoch: LeaderEpoch,
 ) -> Result<Offset, ErrorCode> {
-    let beginning = ShareRules::of(&leaders.config, &leaders.metadata.image(), group).beginning;
+    let offset_reset =
+        ShareRules::resolve(&leaders.config, &leaders.metadata.image(), group).auto_offset_reset;
     let wall_ms = leaders.runtime.wall_ms();
     let found = leaders.hosts.with(key, move |host| {
-        let view = host.view(key).map_err(|error| crate::errors::replica(&error))?;
+        let view = host.view(key).map_err(|error| crate::errors::from_replica_error(&error))?;
         if !view.confirmed || view.leader_epoch != epoch {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
-        match beginning {
+        match offset_reset {
             AutoOffsetReset::Latest => Ok(view.high_watermark),
             AutoOffsetReset::Earliest => Ok(view.log_start),
             AutoOffsetReset::ByDuration { duration_ms } => {
                 let since_ms = wall_ms.saturating_sub(duration_ms);
                 let batch = host.batch_for_timestamp(key, since_ms, view.log_start, view.high_watermark);
-                let batch = batch.map_err(|error| crate::errors::read(&error))?;
+                let batch = batch.map_err(|error| crate::errors::from_read_error(&error))?;
                 let first = batch.map_or(view.high_watermark, |batch| batch.base_offset);
                 Ok(first.max(view.log_start))
             }
@@ -189,17 +190,17 @@ async fn beginning(
 }
 
 /// A write under way.
-type Writing = LocalFuture<ShareReply>;
+type StateWrite = LocalFuture<ShareReply>;
 
 /// A member gets records once, in order, and only such as were read for it.
 fn assert_acquired(acquired: &[AcquiredRange], read: &[ReadRange]) {
     let in_order = acquired.windows(2).all(|pair| pair[0].last < pair[1].first);
-    let of_read = read.first().zip(read.last()).is_some_and(|(first, last)| {
+    let is_within_read = read.first().zip(read.last()).is_some_and(|(first, last)| {
         acquired
             .iter()
             .all(|range| first.first <= range.first && range.first <= range.last && range.last <= last.last)
     });
-    assert!(in_order && of_read, "acquired {acquired:?} of {read:?}");
+    assert!(in_order && is_within_read, "acquired {acquired:?} of {read:?}");
 }
 
 struct ShareLeader {
@@ -211,7 +212,7 @@ struct ShareLeader {
     share: SharePartition,
     inbox: mpsc::Receiver<ShareLeaderRequest>,
     changes: watch::Sender<u64>,
-    write: Option<Writing>,
+    write: Option<StateWrite>,
     /// Who waits for which write.
     waiting: BTreeMap<u64, Vec<oneshot::Sender<ErrorCode>>>,
     /// Nobody comes in any more; what was said before is still written down.
@@ -225,29 +226,29 @@ impl ShareLeader {
             let deadline_ms = self.share.next_deadline_ms().filter(|_| !self.is_closing);
             tokio::select! {
                 biased;
-                reply = written(&mut self.write) => {
-                    if !self.on_written(reply) {
+                reply = await_write(&mut self.write) => {
+                    if !self.on_write_complete(reply) {
                         return;
                     }
                 }
                 leader_request = self.inbox.recv(), if !self.is_closing => match leader_request {
-                    Some(leader_request) => self.take(leader_request).await,
+                    Some(leader_request) => self.handle_request(leader_request).await,
                     None => self.is_closing = true,
                 },
-                () = clock_reaches(&*leaders.runtime, deadline_ms) => {}
+                () = sleep_until_clock(&*leaders.runtime, deadline_ms) => {}
             }
-            self.take_back_late();
-            self.write_down();
+            self.expire_locks();
+            self.start_state_write();
         }
     }
 
     fn rules(&self) -> ShareRules {
-        ShareRules::of(&self.leaders.config, &self.leaders.metadata.image(), &self.id.group)
+        ShareRules::resolve(&self.leaders.config, &self.leaders.metadata.image(), &self.id.group)
     }
 
-    async fn take(&mut self, leader_request: ShareLeaderRequest) {
+    async fn handle_request(&mut self, leader_request: ShareLeaderRequest) {
         // What is late by now is late for whoever asks.
-        self.take_back_late();
+        self.expire_locks();
         match leader_request {
             ShareLeaderRequest::Fetch { request, bytes_max, reply } => {
                 if reply.is_closed() {
@@ -257,7 +258,7 @@ impl ShareLeader {
                 if let Err(Ok(undelivered)) = reply.send(acquired) {
                     // Whoever asked has gone and never got them.
                     self.share.take_back(&request.member, &undelivered.ranges);
-                    self.note_change();
+                    self.wake_fetches();
                 }
             }
             ShareLeaderRequest::Acknowledge { member, acknowledgements, reply } => {
@@ -265,17 +266,21 @@ impl ShareLeader {
             }
             ShareLeaderRequest::Release { member } => {
                 if self.share.release(&member, &self.rules().delivery) {
-                    self.note_change();
+                    self.wake_fetches();
                 }
             }
         }
     }
 
-    async fn fetch(&mut self, request: &AcquireRequest, bytes_max: usize) -> Result<Acquired, ErrorCode> {
+    async fn fetch(
+        &mut self,
+        request: &AcquireRequest,
+        bytes_max: usize,
+    ) -> Result<AcquiredBatches, ErrorCode> {
         let rules = self.rules();
         for _ in 0..limits::SHARE_READS_PER_FETCH_MAX {
             let Some(from) = self.share.next_fetch_offset(&rules.delivery) else { break };
-            let read = LogRead {
+            let read = ShareLogRead {
                 key: self.key,
                 epoch: self.epoch,
                 from,
@@ -290,15 +295,15 @@ impl ShareLeader {
             let ranges = self.share.acquire(request, from, &found.ranges, &rules.delivery, now_ms);
             if !ranges.is_empty() {
                 assert_acquired(&ranges, &found.ranges);
-                let batches = batches_with(found, &ranges);
-                return Ok(Acquired { batches, ranges });
+                let batches = acquired_batches(found, &ranges);
+                return Ok(AcquiredBatches { batches, ranges });
             }
             // What was there was nobody's; there may be something behind it.
             if self.share.next_fetch_offset(&rules.delivery) == Some(from) {
                 break;
             }
         }
-        Ok(Acquired::default())
+        Ok(AcquiredBatches::default())
     }
 
     fn acknowledge(
@@ -308,7 +313,9 @@ impl ShareLeader {
         reply: oneshot::Sender<ErrorCode>,
     ) {
         let (now_ms, rules) = (self.leaders.runtime.clock_ms(), self.rules());
-        let renews = acknowledgements.iter().any(|one| one.types.contains(&AcknowledgeType::Renew));
+        let renews = acknowledgements
+            .iter()
+            .any(|acknowledgement| acknowledgement.types.contains(&AcknowledgeType::Renew));
         let accepted = if renews && !rules.may_renew {
             Err(ErrorCode::INVALID_RECORD_STATE)
         } else {
@@ -326,18 +333,18 @@ impl ShareLeader {
     }
 
     /// Takes back what members have held for too long.
-    fn take_back_late(&mut self) {
+    fn expire_locks(&mut self) {
         let now_ms = self.leaders.runtime.clock_ms();
         if self.share.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= now_ms)
             && self.share.on_time(&self.rules().delivery, now_ms)
         {
             count(&self.leaders.counters.share_locks_expired);
-            self.note_change();
+            self.wake_fetches();
         }
     }
 
     /// Begins to write what the coordinator does not know, unless a write is under way.
-    fn write_down(&mut self) {
+    fn start_state_write(&mut self) {
         let Some(write) = self.share.take_write() else { return };
         count(&self.leaders.counters.share_state_writes);
         let call = ShareCall::Write {
@@ -352,10 +359,10 @@ impl ShareLeader {
     }
 
     /// Says whether to go on.
-    fn on_written(&mut self, reply: ShareReply) -> bool {
+    fn on_write_complete(&mut self, reply: ShareReply) -> bool {
         self.write = None;
         let code = reply.err().unwrap_or(ErrorCode::NONE);
-        let (goes_on, reply_code) = match code {
+        let (should_continue, reply_code) = match code {
             ErrorCode::NONE => (true, code),
             // Nobody could write it down. Whoever still comes in tries again.
             ErrorCode::COORDINATOR_NOT_AVAILABLE => (!self.is_closing, code),
@@ -363,11 +370,11 @@ impl ShareLeader {
             _ => (false, ErrorCode::NOT_LEADER_OR_FOLLOWER),
         };
         let number = self.share.in_flight_write();
-        if self.share.on_written(code == ErrorCode::NONE) {
-            self.note_change();
+        if self.share.on_write_complete(code == ErrorCode::NONE) {
+            self.wake_fetches();
         }
-        let waited = number.and_then(|number| self.waiting.remove(&number)).unwrap_or_default();
-        for reply in waited {
+        let waiters = number.and_then(|number| self.waiting.remove(&number)).unwrap_or_default();
+        for reply in waiters {
             // Whoever asked may have gone.
             let _ = reply.send(reply_code);
         }
@@ -375,16 +382,16 @@ impl ShareLeader {
             tracing::info!(node = self.leaders.config.node.0, group = %self.id.group, partition = ?self.key,
                 code = code.0, "share-partition leadership has moved to another node");
         }
-        goes_on
+        should_continue
     }
 
-    fn note_change(&self) {
+    fn wake_fetches(&self) {
         self.changes.send_modify(|version| *version = version.wrapping_add(1));
     }
 }
 
 /// How the write under way came out; never without one.
-async fn written(write: &mut Option<Writing>) -> ShareReply {
+async fn await_write(write: &mut Option<StateWrite>) -> ShareReply {
     match write {
         Some(writing) => writing.await,
         None => pending().await,

@@ -10,7 +10,11 @@ use tokio::sync::oneshot;
 /// What a leader is asked.
 pub(crate) enum ShareLeaderRequest {
     /// Records for a member; none if there are none.
-    Fetch { request: AcquireRequest, bytes_max: usize, reply: oneshot::Sender<Result<Acquired, ErrorCode>> },
+    Fetch {
+        request: AcquireRequest,
+        bytes_max: usize,
+        reply: oneshot::Sender<Result<AcquiredBatches, ErrorCode>>,
+    },
     /// A member says what became of records.
     Acknowledge {
         member: Arc<str>,
@@ -23,7 +27,7 @@ pub(crate) enum ShareLeaderRequest {
 
 /// Records that a member has from now on.
 #[derive(Debug, Default)]
-pub(crate) struct Acquired {
+pub(crate) struct AcquiredBatches {
     /// The batches that hold them.
     pub(crate) batches: Vec<Bytes>,
     /// Which they are.

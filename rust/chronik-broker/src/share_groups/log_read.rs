@@ -13,7 +13,7 @@ use crate::errors;
 
 /// What is to be read.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct LogRead {
+pub(super) struct ShareLogRead {
     pub(super) key: PartitionKey,
     /// The epoch in which the asker leads.
     pub(super) epoch: LeaderEpoch,
@@ -27,7 +27,7 @@ pub(super) struct LogRead {
 
 /// What was found.
 #[derive(Debug, Default)]
-pub(super) struct Found {
+pub(super) struct ShareLogBatches {
     /// Where the log begins.
     pub(super) log_start: Offset,
     /// The batches, in order.
@@ -40,33 +40,34 @@ pub(super) struct Found {
 ///
 /// # Errors
 /// NOT_LEADER_OR_FOLLOWER: it is not led here in that epoch. Otherwise what a fetch would say.
-pub(super) fn read_log(host: &mut Host, read: LogRead) -> Result<Found, ErrorCode> {
-    let view = host.view(read.key).map_err(|error| errors::replica(&error))?;
+pub(super) fn read_log(host: &mut Host, read: ShareLogRead) -> Result<ShareLogBatches, ErrorCode> {
+    let view = host.view(read.key).map_err(|error| errors::from_replica_error(&error))?;
     if view.stopped {
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
     if view.role != Role::Leader || !view.confirmed || view.leader_epoch != read.epoch {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
-    let mut found = Found { log_start: view.log_start, ..Found::default() };
+    let mut found = ShareLogBatches { log_start: view.log_start, ..ShareLogBatches::default() };
     let end = if read.committed_only { view.last_stable_offset } else { view.high_watermark };
     if read.from < view.log_start || read.from >= end {
         return Ok(found);
     }
     let batches = host.read(read.key, read.from, end, read.bytes_max, read.at_least_one);
-    found.batches = batches.map_err(|error| errors::read(&error))?;
+    found.batches = batches.map_err(|error| errors::from_read_error(&error))?;
     assert_readable(&found.batches, read.from, end);
     let headers: Vec<BatchHeader> =
         found.batches.iter().map_while(|batch| BatchHeader::parse(batch).ok()).collect();
     found.batches.truncate(headers.len());
-    let mut aborted = Aborted::default();
+    let mut aborted = AbortedTransactionFilter::default();
     if let Some(last) = headers.last().filter(|_| read.committed_only) {
         let transactions = host.aborted_transactions(read.key, read.from, last.next_offset());
-        let transactions = transactions.map_err(|error| errors::read(&error))?;
-        aborted.to_come = transactions.iter().map(|one| (one.first_offset, one.producer)).collect();
+        let transactions = transactions.map_err(|error| errors::from_read_error(&error))?;
+        aborted.upcoming =
+            transactions.iter().map(|transaction| (transaction.first_offset, transaction.producer)).collect();
     }
     for (batch, header) in found.batches.iter().zip(&headers) {
-        let is_aborted = aborted.has(batch, header);
+        let is_aborted = aborted.is_aborted(batch, header);
         found.ranges.push(ReadRange {
             first: header.base_offset,
             last: Offset(header.next_offset().0 - 1),
@@ -78,19 +79,19 @@ pub(super) fn read_log(host: &mut Host, read: LogRead) -> Result<Found, ErrorCod
 
 /// The aborted transactions along the log.
 #[derive(Default)]
-struct Aborted {
+struct AbortedTransactionFilter {
     /// By first offset.
-    to_come: BTreeSet<(Offset, i64)>,
+    upcoming: BTreeSet<(Offset, i64)>,
     open: BTreeSet<i64>,
 }
 
-impl Aborted {
+impl AbortedTransactionFilter {
     /// Whether the next batch of the log is part of one.
-    fn has(&mut self, batch: &Bytes, header: &BatchHeader) -> bool {
+    fn is_aborted(&mut self, batch: &Bytes, header: &BatchHeader) -> bool {
         while let Some(next) =
-            self.to_come.first().copied().filter(|(first, _)| *first < header.next_offset())
+            self.upcoming.first().copied().filter(|(first, _)| *first < header.next_offset())
         {
-            self.to_come.remove(&next);
+            self.upcoming.remove(&next);
             self.open.insert(next.1);
         }
         if !header.attributes.is_transactional() || !self.open.contains(&header.producer_id) {
@@ -107,7 +108,7 @@ impl Aborted {
 }
 
 /// Those of the batches that have something of what was acquired.
-pub(super) fn batches_with(found: Found, acquired: &[AcquiredRange]) -> Vec<Bytes> {
+pub(super) fn acquired_batches(found: ShareLogBatches, acquired: &[AcquiredRange]) -> Vec<Bytes> {
     let (Some(first), Some(last)) = (acquired.first(), acquired.last()) else { return Vec::new() };
     let overlaps = |range: &ReadRange| range.last >= first.first && range.first <= last.last;
     let batches = found.batches.into_iter().zip(&found.ranges);

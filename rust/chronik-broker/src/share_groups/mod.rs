@@ -10,7 +10,8 @@
 //! A leader's task ends with its leadership, with its state, or with the last session of its group. What it had handed
 //! out is then nobody's, and the next one begins with what is written down.
 
-mod acknowledging;
+mod acknowledgements;
+mod connection_sessions;
 mod coordinator_client;
 pub(crate) mod initialize;
 mod leader;
@@ -21,14 +22,13 @@ mod rules;
 mod sessions;
 mod state_requests;
 mod table;
-mod ties;
 
-pub(crate) use acknowledging::PartitionAcknowledgements;
+pub(crate) use acknowledgements::PartitionAcknowledgements;
+pub(crate) use connection_sessions::ConnectionShareSessions;
 pub(crate) use coordinator_client::ShareCoordinatorClient;
 pub(crate) use leader::ShareLeaders;
-pub(crate) use leader_requests::{Acquired, ShareLeaderRequest};
+pub(crate) use leader_requests::{AcquiredBatches, ShareLeaderRequest};
 pub(crate) use rules::{ShareRules, sessions_max};
 pub(crate) use sessions::{SessionPlan, ShareMember};
 pub(crate) use state_requests::StateRequest;
 pub(crate) use table::{ShareHandle, ShareTable};
-pub(crate) use ties::SessionTies;

@@ -7,38 +7,38 @@ use chronik_wire::messages::common::{LeaderIdAndEpoch, NodeEndpoint};
 use chronik_wire::types::{LeaderEpoch, PartitionIndex, PartitionKey};
 use tokio::sync::oneshot;
 
-use super::sessions::SharedPartition;
+use super::sessions::SessionPartition;
 use crate::errors;
-use crate::fetch::leader_hint::{endpoints, hint};
+use crate::fetch::leader_hint::{current_leader_hint, leader_endpoints};
 use crate::hosts::{HostReply, Hosts};
-use crate::metadata::lookup::Absent;
+use crate::metadata::lookup::PartitionLookupError;
 use crate::request::Context;
 
 /// The version of the codes of a gate that could not be passed: those that every client of share groups knows.
-const GATE_CODES_OF_FETCH: i16 = 18;
+const FETCH_VERSION_FOR_GATE_ERRORS: i16 = 18;
 
-type Gate = HostReply<Result<oneshot::Receiver<Result<GatePass, GateError>>, ErrorCode>>;
+type EnteredGate = HostReply<Result<oneshot::Receiver<Result<GatePass, GateError>>, ErrorCode>>;
 
 /// The epoch in which this node leads each of the partitions, proved by its read gate after the call. All gates are
 /// entered before any is waited for.
-pub(crate) async fn led_here(
+pub(crate) async fn confirm_leadership(
     context: &Context,
-    partitions: &[SharedPartition],
+    partitions: &[SessionPartition],
     deadline_ms: u64,
 ) -> Vec<Result<(PartitionKey, LeaderEpoch), ErrorCode>> {
     let requested: Vec<(TopicName, i32)> =
         partitions.iter().map(|(topic, partition)| (TopicName::Id(*topic), *partition)).collect();
     let broker = &context.broker;
-    let enter = |_, _: &_, target: crate::metadata::lookup::Target| {
+    let enter = |_, _: &_, target: crate::metadata::lookup::ResolvedPartition| {
         (target.key, enter_gate(&broker.hosts, target.key, deadline_ms))
     };
     let gates = broker.lookup.find(deadline_ms, &requested, enter).await;
     let mut led = Vec::with_capacity(gates.len());
     for gate in gates {
         led.push(match gate {
-            Ok((key, gate)) => pass(&broker.hosts, key, gate).await.map(|epoch| (key, epoch)),
-            Err(Absent::Unknown(code)) => Err(code),
-            Err(Absent::Unconfirmed) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+            Ok((key, gate)) => await_gate(&broker.hosts, key, gate).await.map(|epoch| (key, epoch)),
+            Err(PartitionLookupError::Unknown(code)) => Err(code),
+            Err(PartitionLookupError::Unconfirmed) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         });
     }
     led
@@ -46,27 +46,38 @@ pub(crate) async fn led_here(
 
 /// Whom to turn to for partitions that are led elsewhere, and where that is. On the pinned address there is nobody
 /// else.
-pub(crate) fn share_hints(
+pub(crate) fn leader_hints(
     context: &Context,
-    partitions: impl Iterator<Item = (SharedPartition, ErrorCode)>,
+    partitions: impl Iterator<Item = (SessionPartition, ErrorCode)>,
 ) -> (Vec<LeaderIdAndEpoch>, Vec<NodeEndpoint>) {
     let hints: Vec<LeaderIdAndEpoch> = partitions
         .map(|((topic, partition), code)| {
-            let moved = [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::FENCED_LEADER_EPOCH];
-            if context.connection.pinned || !moved.contains(&code) {
+            let leader_moved_codes = [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::FENCED_LEADER_EPOCH];
+            if context.connection.pinned || !leader_moved_codes.contains(&code) {
                 // Unlike Produce and Fetch, these answers have no value for "unknown".
                 return LeaderIdAndEpoch { leader_id: 0, leader_epoch: 0 };
             }
-            hint(&context.broker.node.view, PartitionKey::new(topic, PartitionIndex(partition)))
+            current_leader_hint(
+                &context.broker.node.view,
+                PartitionKey::new(topic, PartitionIndex(partition)),
+            )
         })
         .collect();
-    let named: Vec<LeaderIdAndEpoch> = hints.iter().filter(|hint| hint.leader_epoch > 0).cloned().collect();
-    (hints, endpoints(&context.broker.node.image(), &named, context.connection.listener.as_deref()))
+    let known_leaders: Vec<LeaderIdAndEpoch> =
+        hints.iter().filter(|hint| hint.leader_epoch > 0).cloned().collect();
+    (
+        hints,
+        leader_endpoints(
+            &context.broker.node.image(),
+            &known_leaders,
+            context.connection.listener.as_deref(),
+        ),
+    )
 }
 
-fn enter_gate(hosts: &Hosts, key: PartitionKey, deadline_ms: u64) -> Gate {
+fn enter_gate(hosts: &Hosts, key: PartitionKey, deadline_ms: u64) -> EnteredGate {
     hosts.with(key, move |host| {
-        let view = host.view(key).map_err(|error| errors::replica(&error))?;
+        let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
         if view.role != Role::Leader {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
@@ -74,15 +85,15 @@ fn enter_gate(hosts: &Hosts, key: PartitionKey, deadline_ms: u64) -> Gate {
     })
 }
 
-async fn pass(hosts: &Hosts, key: PartitionKey, gate: Gate) -> Result<LeaderEpoch, ErrorCode> {
-    let gone = ErrorCode::NOT_LEADER_OR_FOLLOWER;
-    let gate = gate.await.map_err(|_| gone)??;
-    let passed = gate.await.map_err(|_| gone)?;
-    passed.map_err(|error| errors::fetch_gate(error.kind, GATE_CODES_OF_FETCH))?;
+async fn await_gate(hosts: &Hosts, key: PartitionKey, gate: EnteredGate) -> Result<LeaderEpoch, ErrorCode> {
+    let not_leader = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+    let gate = gate.await.map_err(|_| not_leader)??;
+    let passed = gate.await.map_err(|_| not_leader)?;
+    passed.map_err(|error| errors::from_fetch_gate_error(error.kind, FETCH_VERSION_FOR_GATE_ERRORS))?;
     let led = hosts.with(key, move |host| {
-        let view = host.view(key).map_err(|error| errors::replica(&error))?;
+        let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
         let leads = view.role == Role::Leader && view.confirmed && !view.stopped;
-        if leads { Ok(view.leader_epoch) } else { Err(gone) }
+        if leads { Ok(view.leader_epoch) } else { Err(not_leader) }
     });
-    led.await.map_err(|_| gone)?
+    led.await.map_err(|_| not_leader)?
 }

@@ -16,15 +16,15 @@ pub(crate) struct ShareRules {
     /// Whether only committed records are.
     pub(crate) committed_only: bool,
     /// Where the group begins in a partition that it has never read.
-    pub(crate) beginning: AutoOffsetReset,
+    pub(crate) auto_offset_reset: AutoOffsetReset,
     /// Whether members may renew their locks.
     pub(crate) may_renew: bool,
 }
 
 impl ShareRules {
     /// The rules of a group.
-    pub(crate) fn of(config: &BrokerConfig, image: &MetaImage, group: &str) -> ShareRules {
-        let settings = ShareSettings::of(image, config.node, &config.broker_config, group);
+    pub(crate) fn resolve(config: &BrokerConfig, image: &MetaImage, group: &str) -> ShareRules {
+        let settings = ShareSettings::resolve(image, config.node, &config.broker_config, group);
         ShareRules {
             delivery: DeliveryRules {
                 lock_duration_ms: settings.record_lock_duration_ms,
@@ -32,7 +32,7 @@ impl ShareRules {
                 in_flight_records_max: i64::try_from(settings.partition_max_record_locks).unwrap_or(i64::MAX),
             },
             committed_only: settings.isolation == Isolation::ReadCommitted,
-            beginning: settings.auto_offset_reset,
+            auto_offset_reset: settings.auto_offset_reset,
             may_renew: settings.renew_acknowledge,
         }
     }
@@ -41,6 +41,6 @@ impl ShareRules {
 /// How many share sessions this node keeps.
 pub(crate) fn sessions_max(config: &BrokerConfig, image: &MetaImage) -> usize {
     let resolved = image.broker_config("group.share.max.share.sessions", config.node, &config.broker_config);
-    let set = resolved.and_then(|resolved| resolved.value?.trim().parse().ok());
-    set.unwrap_or(limits::SHARE_SESSIONS_MAX).min(limits::SHARE_SESSIONS_MAX)
+    let configured = resolved.and_then(|resolved| resolved.value?.trim().parse().ok());
+    configured.unwrap_or(limits::SHARE_SESSIONS_MAX).min(limits::SHARE_SESSIONS_MAX)
 }

@@ -16,17 +16,17 @@ const EPOCH_OPEN: i32 = 0;
 const EPOCH_CLOSE: i32 = -1;
 
 /// A partition as a session names it.
-pub(crate) type SharedPartition = (TopicId, i32);
+pub(crate) type SessionPartition = (TopicId, i32);
 
 /// What one request is to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SessionPlan {
     /// The partitions to fetch from, another one first each time.
-    pub(crate) partitions: Vec<SharedPartition>,
+    pub(crate) partitions: Vec<SessionPartition>,
     /// The session ends with this request.
-    pub(crate) closes: bool,
+    pub(crate) closes_session: bool,
     /// The number of a session that begins with it.
-    pub(crate) opened: Option<u64>,
+    pub(crate) opened_session: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -35,7 +35,7 @@ struct Session {
     number: u64,
     /// The epoch of the next request.
     epoch: i32,
-    partitions: BTreeSet<SharedPartition>,
+    partitions: BTreeSet<SessionPartition>,
 }
 
 /// The sessions of one node.
@@ -57,13 +57,16 @@ impl ShareMember {
     ///
     /// # Errors
     /// INVALID_REQUEST: it names none, or by an impossible name.
-    pub(crate) fn named(group: Option<&String>, member: Option<&String>) -> Result<ShareMember, ErrorCode> {
+    pub(crate) fn from_ids(
+        group: Option<&String>,
+        member: Option<&String>,
+    ) -> Result<ShareMember, ErrorCode> {
         let (Some(group), Some(member)) = (group, member) else { return Err(ErrorCode::INVALID_REQUEST) };
-        let sound = !group.is_empty()
+        let is_valid = !group.is_empty()
             && group.len() <= chronik_coordinator::share::limits::GROUP_BYTES_MAX
             && !member.is_empty()
             && member.len() <= limits::SHARE_MEMBER_BYTES_MAX;
-        if !sound {
+        if !is_valid {
             return Err(ErrorCode::INVALID_REQUEST);
         }
         Ok(ShareMember { group: Arc::from(group.as_str()), member: Arc::from(member.as_str()) })
@@ -84,14 +87,14 @@ impl ShareSessions {
         sessions_max: usize,
     ) -> Result<SessionPlan, ErrorCode> {
         let key = (share_member.group.clone(), share_member.member.clone());
-        let named = request.topics.iter().flat_map(|topic| {
+        let requested = request.topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|partition| (topic.topic_id, partition.partition_index))
         });
         if request.share_session_epoch == EPOCH_OPEN {
-            let speaks = |topic: &chronik_wire::messages::share_fetch::FetchTopic| {
+            let has_acknowledgements = |topic: &chronik_wire::messages::share_fetch::FetchTopic| {
                 topic.partitions.iter().any(|partition| !partition.acknowledgement_batches.is_empty())
             };
-            if request.topics.iter().any(speaks) {
+            if request.topics.iter().any(has_acknowledgements) {
                 return Err(ErrorCode::INVALID_REQUEST);
             }
             self.sessions.remove(&key);
@@ -100,16 +103,16 @@ impl ShareSessions {
             }
             self.last_number += 1;
             let number = self.last_number;
-            let session = Session { number, epoch: 1, partitions: named.collect() };
-            let plan = SessionPlan { opened: Some(number), ..session.plan(EPOCH_OPEN)? };
+            let session = Session { number, epoch: 1, partitions: requested.collect() };
+            let plan = SessionPlan { opened_session: Some(number), ..session.plan(EPOCH_OPEN)? };
             self.sessions.insert(key, session);
             return Ok(plan);
         }
-        let session = self.expected(&key, request.share_session_epoch)?;
+        let session = self.advance_epoch(&key, request.share_session_epoch)?;
         if request.share_session_epoch == EPOCH_CLOSE {
-            return Ok(SessionPlan { partitions: Vec::new(), closes: true, opened: None });
+            return Ok(SessionPlan { partitions: Vec::new(), closes_session: true, opened_session: None });
         }
-        session.partitions.extend(named);
+        session.partitions.extend(requested);
         for topic in &request.forgotten_topics_data {
             for partition in &topic.partitions {
                 session.partitions.remove(&(topic.topic_id, *partition));
@@ -119,7 +122,7 @@ impl ShareSessions {
     }
 
     /// The partitions in the session of a member; none if it has no session.
-    pub(super) fn partitions(&self, share_member: &ShareMember) -> Vec<SharedPartition> {
+    pub(super) fn partitions(&self, share_member: &ShareMember) -> Vec<SessionPartition> {
         let session = self.sessions.get(&(share_member.group.clone(), share_member.member.clone()));
         session.map_or_else(Vec::new, |session| session.partitions.iter().copied().collect())
     }
@@ -136,12 +139,12 @@ impl ShareSessions {
         if epoch == EPOCH_OPEN {
             return Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH);
         }
-        self.expected(&(share_member.group.clone(), share_member.member.clone()), epoch)?;
-        Ok(SessionPlan { partitions: Vec::new(), closes: epoch == EPOCH_CLOSE, opened: None })
+        self.advance_epoch(&(share_member.group.clone(), share_member.member.clone()), epoch)?;
+        Ok(SessionPlan { partitions: Vec::new(), closes_session: epoch == EPOCH_CLOSE, opened_session: None })
     }
 
     /// The session whose next request has that epoch, or which it closes.
-    fn expected(&mut self, key: &(Arc<str>, Arc<str>), epoch: i32) -> Result<&mut Session, ErrorCode> {
+    fn advance_epoch(&mut self, key: &(Arc<str>, Arc<str>), epoch: i32) -> Result<&mut Session, ErrorCode> {
         let session = self.sessions.get_mut(key).ok_or(ErrorCode::SHARE_SESSION_NOT_FOUND)?;
         if epoch == EPOCH_CLOSE {
             return Ok(session);
@@ -172,12 +175,12 @@ impl Session {
         if self.partitions.len() > limits::SHARE_SESSION_PARTITIONS_MAX {
             return Err(ErrorCode::INVALID_REQUEST);
         }
-        let mut partitions: Vec<SharedPartition> = self.partitions.iter().copied().collect();
+        let mut partitions: Vec<SessionPartition> = self.partitions.iter().copied().collect();
         if let Some(first) = usize::try_from(epoch).ok().and_then(|epoch| epoch.checked_rem(partitions.len()))
         {
             partitions.rotate_left(first);
         }
-        Ok(SessionPlan { partitions, closes: false, opened: None })
+        Ok(SessionPlan { partitions, closes_session: false, opened_session: None })
     }
 }
 
@@ -204,38 +207,43 @@ mod tests {
     }
 
     #[test]
-    fn a_session_remembers_its_partitions_and_begins_with_another_each_time() {
+    fn session_keeps_its_partitions_and_rotates_their_order() {
         let mut sessions = ShareSessions::default();
         let plan = sessions.fetch(&share_member("a"), &request(0, &[0, 1, 2]), 10).expect("opens");
-        assert_eq!((indexes(&plan), plan.opened), (vec![0, 1, 2], Some(1)));
+        assert_eq!((indexes(&plan), plan.opened_session), (vec![0, 1, 2], Some(1)));
         let plan = sessions.fetch(&share_member("a"), &request(1, &[]), 10).expect("the next");
-        assert_eq!((indexes(&plan), plan.opened), (vec![1, 2, 0], None));
+        assert_eq!((indexes(&plan), plan.opened_session), (vec![1, 2, 0], None));
         let forgotten = ForgottenTopic { topic_id: TopicId(7), partitions: vec![0] };
         let next = ShareFetchRequest { forgotten_topics_data: vec![forgotten], ..request(2, &[3]) };
         assert_eq!(indexes(&sessions.fetch(&share_member("a"), &next, 10).expect("the next")), [3, 1, 2]);
         sessions.acknowledge(&share_member("a"), 3).expect("the next");
-        assert!(sessions.fetch(&share_member("a"), &request(-1, &[]), 10).expect("closes").closes);
+        assert!(sessions.fetch(&share_member("a"), &request(-1, &[]), 10).expect("closes").closes_session);
     }
 
     #[test]
-    fn epochs_that_do_not_fit_are_refused() {
+    fn unexpected_session_epochs_are_rejected() {
         let mut sessions = ShareSessions::default();
-        let absent = Err(ErrorCode::SHARE_SESSION_NOT_FOUND);
-        assert_eq!(sessions.fetch(&share_member("a"), &request(1, &[]), 10), absent);
-        assert_eq!(sessions.fetch(&share_member("a"), &request(-1, &[]), 10), absent);
-        assert_eq!(sessions.acknowledge(&share_member("a"), 1), absent);
+        let not_found = Err(ErrorCode::SHARE_SESSION_NOT_FOUND);
+        assert_eq!(sessions.fetch(&share_member("a"), &request(1, &[]), 10), not_found);
+        assert_eq!(sessions.fetch(&share_member("a"), &request(-1, &[]), 10), not_found);
+        assert_eq!(sessions.acknowledge(&share_member("a"), 1), not_found);
         sessions.fetch(&share_member("a"), &request(0, &[0]), 10).expect("opens");
-        let wrong = Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH);
-        assert_eq!(sessions.fetch(&share_member("a"), &request(2, &[]), 10), wrong);
-        assert_eq!(sessions.acknowledge(&share_member("a"), 0), wrong);
-        let mut speaking = request(0, &[0]);
-        speaking.topics[0].partitions[0].acknowledgement_batches.push(AcknowledgementBatch::default());
-        assert_eq!(sessions.fetch(&share_member("a"), &speaking, 10), Err(ErrorCode::INVALID_REQUEST));
+        let invalid_epoch = Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH);
+        assert_eq!(sessions.fetch(&share_member("a"), &request(2, &[]), 10), invalid_epoch);
+        assert_eq!(sessions.acknowledge(&share_member("a"), 0), invalid_epoch);
+        let mut with_acknowledgement = request(0, &[0]);
+        with_acknowledgement.topics[0].partitions[0]
+            .acknowledgement_batches
+            .push(AcknowledgementBatch::default());
+        assert_eq!(
+            sessions.fetch(&share_member("a"), &with_acknowledgement, 10),
+            Err(ErrorCode::INVALID_REQUEST)
+        );
         sessions.fetch(&share_member("a"), &request(1, &[]), 10).expect("it goes on");
     }
 
     #[test]
-    fn there_are_no_more_sessions_than_allowed_and_the_last_of_a_group_is_known() {
+    fn session_limits_apply_and_close_reports_the_last_session_of_a_group() {
         let mut sessions = ShareSessions::default();
         sessions.fetch(&share_member("a"), &request(0, &[0]), 2).expect("opens");
         let plan = sessions.fetch(&share_member("b"), &request(0, &[0]), 2).expect("opens");
@@ -243,8 +251,8 @@ mod tests {
         assert_eq!(sessions.fetch(&share_member("c"), &request(0, &[0]), 2), full);
         let again = sessions.fetch(&share_member("b"), &request(0, &[0]), 2).expect("in place of its own");
         // The connection of the first one ends: the member's new session stays.
-        assert_eq!(sessions.close(&share_member("b"), plan.opened), None);
-        assert_eq!(sessions.close(&share_member("b"), again.opened), Some(false));
+        assert_eq!(sessions.close(&share_member("b"), plan.opened_session), None);
+        assert_eq!(sessions.close(&share_member("b"), again.opened_session), Some(false));
         assert_eq!(sessions.close(&share_member("a"), None), Some(true));
         let many: Vec<i32> = (0..=limits::SHARE_SESSION_PARTITIONS_MAX as i32).collect();
         assert_eq!(
@@ -255,14 +263,14 @@ mod tests {
     }
 
     #[test]
-    fn a_member_has_a_name() {
+    fn group_and_member_ids_are_validated() {
         let name = |text: &str| Some(text.to_owned());
-        let named = |group: Option<String>, member: Option<String>| {
-            ShareMember::named(group.as_ref(), member.as_ref()).is_ok()
+        let is_valid = |group: Option<String>, member: Option<String>| {
+            ShareMember::from_ids(group.as_ref(), member.as_ref()).is_ok()
         };
-        assert!(named(name("g"), name(&"m".repeat(36))));
-        assert!(!named(name("g"), name(&"m".repeat(37))));
-        assert!(!named(name("g"), name("")) && !named(name("g"), None));
-        assert!(!named(None, name("m")) && !named(name(""), name("m")));
+        assert!(is_valid(name("g"), name(&"m".repeat(36))));
+        assert!(!is_valid(name("g"), name(&"m".repeat(37))));
+        assert!(!is_valid(name("g"), name("")) && !is_valid(name("g"), None));
+        assert!(!is_valid(None, name("m")) && !is_valid(name(""), name("m")));
     }
 }

@@ -17,7 +17,7 @@ use chronik_wire::messages::{
 use chronik_wire::types::{LeaderEpoch, Offset};
 
 /// No offset: the coordinator refuses it.
-const UNREADABLE: Offset = Offset(i64::MIN);
+const INVALID_START_OFFSET: Offset = Offset(i64::MIN);
 
 /// A request about states, and what it means to the coordinator.
 pub(crate) trait StateRequest: ShareStateRequest {
@@ -32,7 +32,7 @@ pub(crate) trait StateRequest: ShareStateRequest {
 }
 
 /// Messages whose results have nothing but an error.
-macro_rules! told_no_more_than_an_error {
+macro_rules! error_only_result {
     ($module:ident) => {
         fn result(partition: i32, reply: ShareReply) -> $module::PartitionResult {
             let error_code = reply.err().unwrap_or(ErrorCode::NONE);
@@ -55,7 +55,7 @@ impl StateRequest for InitializeShareGroupStateRequest {
         (partition_data.partition, ShareCall::Initialize { state_epoch, start })
     }
 
-    told_no_more_than_an_error!(initialize);
+    error_only_result!(initialize);
 }
 
 impl StateRequest for WriteShareGroupStateRequest {
@@ -63,13 +63,13 @@ impl StateRequest for WriteShareGroupStateRequest {
     fn call(partition_data: write::PartitionData) -> (i32, ShareCall) {
         let start = read_batches(&partition_data.state_batches)
             .map(|batches| (Offset(partition_data.start_offset), batches));
-        let (start, batches) = start.unwrap_or((UNREADABLE, Vec::new()));
+        let (start, batches) = start.unwrap_or((INVALID_START_OFFSET, Vec::new()));
         let (state_epoch, leader_epoch) =
             (partition_data.state_epoch, LeaderEpoch(partition_data.leader_epoch));
         (partition_data.partition, ShareCall::Write { state_epoch, leader_epoch, start, batches })
     }
 
-    told_no_more_than_an_error!(write);
+    error_only_result!(write);
 }
 
 impl StateRequest for DeleteShareGroupStateRequest {
@@ -77,7 +77,7 @@ impl StateRequest for DeleteShareGroupStateRequest {
         (partition_data.partition, ShareCall::Delete)
     }
 
-    told_no_more_than_an_error!(delete);
+    error_only_result!(delete);
 }
 
 impl StateRequest for ReadShareGroupStateRequest {
@@ -86,16 +86,16 @@ impl StateRequest for ReadShareGroupStateRequest {
     }
 
     fn result(partition: i32, reply: ShareReply) -> read::PartitionResult {
-        let nothing = read::PartitionResult { partition, ..read::PartitionResult::default() };
+        let empty_result = read::PartitionResult { partition, ..read::PartitionResult::default() };
         match reply {
             Ok(ShareResponse::State(persisted)) => read::PartitionResult {
                 state_epoch: persisted.state_epoch,
                 start_offset: persisted.start.0,
                 state_batches: wire_batches(&persisted.batches),
-                ..nothing
+                ..empty_result
             },
-            Ok(_) => read::PartitionResult { error_code: ErrorCode::UNKNOWN_SERVER_ERROR, ..nothing },
-            Err(error_code) => read::PartitionResult { error_code, ..nothing },
+            Ok(_) => read::PartitionResult { error_code: ErrorCode::UNKNOWN_SERVER_ERROR, ..empty_result },
+            Err(error_code) => read::PartitionResult { error_code, ..empty_result },
         }
     }
 
@@ -115,17 +115,17 @@ impl StateRequest for ReadShareGroupStateSummaryRequest {
     }
 
     fn result(partition: i32, reply: ShareReply) -> summary::PartitionResult {
-        let nothing = summary::PartitionResult { partition, ..summary::PartitionResult::default() };
+        let empty_result = summary::PartitionResult { partition, ..summary::PartitionResult::default() };
         match reply {
             Ok(ShareResponse::Summary(share_summary)) => summary::PartitionResult {
                 state_epoch: share_summary.state_epoch,
                 leader_epoch: share_summary.leader_epoch.0,
                 start_offset: share_summary.start.0,
                 delivery_complete_count: share_summary.complete_count,
-                ..nothing
+                ..empty_result
             },
-            Ok(_) => summary::PartitionResult { error_code: ErrorCode::UNKNOWN_SERVER_ERROR, ..nothing },
-            Err(error_code) => summary::PartitionResult { error_code, ..nothing },
+            Ok(_) => summary::PartitionResult { error_code: ErrorCode::UNKNOWN_SERVER_ERROR, ..empty_result },
+            Err(error_code) => summary::PartitionResult { error_code, ..empty_result },
         }
     }
 

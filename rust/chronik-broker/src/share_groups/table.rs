@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
 use super::leader_requests::ShareLeaderRequest;
-use super::sessions::{SessionPlan, ShareMember, ShareSessions, SharedPartition};
+use super::sessions::{SessionPartition, SessionPlan, ShareMember, ShareSessions};
 
 /// The way to the leader of one share-partition.
 #[derive(Clone)]
@@ -64,7 +64,7 @@ impl ShareTable {
     }
 
     /// The partitions in the session of a member; none if it has no session.
-    pub(crate) fn session_partitions(&self, share_member: &ShareMember) -> Vec<SharedPartition> {
+    pub(crate) fn session_partitions(&self, share_member: &ShareMember) -> Vec<SessionPartition> {
         self.sessions.lock().partitions(share_member)
     }
 
@@ -72,7 +72,7 @@ impl ShareTable {
     pub(crate) fn close_session(&self, share_member: &ShareMember, number: Option<u64>) {
         let closed = self.sessions.lock().close(share_member, number);
         if let Some(was_last) = closed {
-            self.release(&share_member.group, &share_member.member, was_last);
+            self.release_records(&share_member.group, &share_member.member, was_last);
         }
     }
 
@@ -88,11 +88,11 @@ impl ShareTable {
 
     /// The leader in an epoch: the one there is, or `new`, in place of one of another epoch. The second says that it is
     /// the new one.
-    pub(super) fn handle_or(
+    pub(super) fn get_or_insert_handle(
         &self,
         group: &Arc<str>,
         key: PartitionKey,
-        new: impl FnOnce() -> ShareHandle,
+        create_handle: impl FnOnce() -> ShareHandle,
         epoch: LeaderEpoch,
     ) -> (ShareHandle, bool) {
         let mut handles = self.handles.lock();
@@ -100,7 +100,7 @@ impl ShareTable {
         match handles.get(&share_key) {
             Some(handle) if handle.epoch >= epoch && !handle.inbox.is_closed() => (handle.clone(), false),
             _ => {
-                let handle = new();
+                let handle = create_handle();
                 handles.insert(share_key, handle.clone());
                 (handle, true)
             }
@@ -108,7 +108,7 @@ impl ShareTable {
     }
 
     /// The leader has gone, unless another has come in its place.
-    pub(super) fn close(&self, group: &Arc<str>, key: PartitionKey, number: u64) {
+    pub(super) fn remove_handle(&self, group: &Arc<str>, key: PartitionKey, number: u64) {
         let mut handles = self.handles.lock();
         let share_key = (group.clone(), key);
         if handles.get(&share_key).is_some_and(|handle| handle.number == number) {
@@ -117,16 +117,16 @@ impl ShareTable {
     }
 
     /// A session has ended: the member leaves what it has. With the last session of a group its leaders go.
-    fn release(&self, group: &Arc<str>, member: &Arc<str>, was_last: bool) {
+    fn release_records(&self, group: &Arc<str>, member: &Arc<str>, was_last: bool) {
         let mut handles = self.handles.lock();
         let first = (group.clone(), PartitionKey::new(TopicId::ZERO, FIRST_PARTITION));
-        let of_group: Vec<SharePartitionKey> = handles
+        let group_keys: Vec<SharePartitionKey> = handles
             .range(first..)
             .map(|(share_key, _)| share_key)
-            .take_while(|(of, _)| of == group)
+            .take_while(|(key_group, _)| key_group == group)
             .cloned()
             .collect();
-        for share_key in of_group {
+        for share_key in group_keys {
             if let Some(handle) = handles.get(&share_key) {
                 // One that is overrun takes the records back when their time is over.
                 let _ = handle.inbox.try_send(ShareLeaderRequest::Release { member: member.clone() });

@@ -9,7 +9,7 @@ use chronik_replica::LeaderChange;
 use chronik_wire::types::{NodeId, PartitionKey};
 use parking_lot::Mutex;
 
-use super::event::{Event, NodeStatus, What, shortened};
+use super::event::{Event, EventKind, NodeStatus, truncate_name};
 use super::json;
 use super::requests::Requests;
 use crate::limits;
@@ -19,12 +19,12 @@ const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// Changes that push each other out.
 #[derive(Debug, Clone, Copy)]
-enum Class {
+enum ChangeClass {
     Coordinators,
     NodesAndLeaders,
 }
 
-const CLASSES: usize = Class::NodesAndLeaders as usize + 1;
+const CLASSES: usize = ChangeClass::NodesAndLeaders as usize + 1;
 
 /// What happened in a cluster; one for all its nodes. Times are those of [`Runtime::now_us`](crate::Runtime::now_us).
 #[derive(Debug, Default)]
@@ -36,16 +36,16 @@ struct Events {
     newest: [VecDeque<Event>; CLASSES],
     requests: Requests,
     /// Of the events that have gone, those that still held then: each node's status, and what it led.
-    before: BTreeMap<(NodeId, Option<PartitionKey>), Event>,
+    baseline: BTreeMap<(NodeId, Option<PartitionKey>), Event>,
     changes_left_out: u64,
 }
 
 impl Timeline {
     /// Begins anew: of the past only stays who runs and who leads.
-    pub fn begin(&self, now_us: u64) {
+    pub fn reset(&self, now_us: u64) {
         let mut events = self.0.lock();
         for event in std::mem::take(&mut events.newest).into_iter().flatten() {
-            events.leave_out(event);
+            events.evict(event);
         }
         events.requests.clear();
         (events.began_us, events.changes_left_out) = (now_us, 0);
@@ -53,7 +53,9 @@ impl Timeline {
 
     /// A node has started, stands still or has ended.
     pub fn note_node(&self, at_us: u64, node: NodeId, status: NodeStatus, text: &'static str) {
-        self.0.lock().add(Class::NodesAndLeaders, Event { at_us, node, what: What::Node(status, text) });
+        self.0
+            .lock()
+            .add(ChangeClass::NodesAndLeaders, Event { at_us, node, kind: EventKind::Node(status, text) });
     }
 
     /// A node has come to lead partitions, leads them with other replicas in sync, or leads them no longer.
@@ -65,29 +67,31 @@ impl Timeline {
                 None if change.key == PartitionKey::META => METADATA_TOPIC.into(),
                 None => continue,
             };
-            let what = What::Leader(topic, Box::new(change.clone()));
-            events.add(Class::NodesAndLeaders, Event { at_us, node, what });
+            let kind = EventKind::Leader(topic, Box::new(change.clone()));
+            events.add(ChangeClass::NodesAndLeaders, Event { at_us, node, kind });
         }
     }
 
     /// A node has removed its replica of a partition that it led.
     pub(crate) fn note_removed_leader(&self, at_us: u64, node: NodeId, topic: &str, change: LeaderChange) {
-        let what = What::Leader(topic.into(), Box::new(change));
-        self.0.lock().add(Class::NodesAndLeaders, Event { at_us, node, what });
+        let kind = EventKind::Leader(topic.into(), Box::new(change));
+        self.0.lock().add(ChangeClass::NodesAndLeaders, Event { at_us, node, kind });
     }
 
     /// A coordinator has decided something.
     pub(crate) fn note_coordinator(&self, at_us: u64, node: NodeId, mut change: CoordinatorChange) {
         if let CoordinatorChange::Generation(_, _, members) = &mut change {
             let first = members.iter().take(limits::TIMELINE_MEMBERS_MAX);
-            *members = first.map(|(id, client)| (shortened(id).into(), shortened(client).into())).collect();
+            *members =
+                first.map(|(id, client)| (truncate_name(id).into(), truncate_name(client).into())).collect();
         }
-        self.0
-            .lock()
-            .add(Class::Coordinators, Event { at_us, node, what: What::Coordinator(Box::new(change)) });
+        self.0.lock().add(
+            ChangeClass::Coordinators,
+            Event { at_us, node, kind: EventKind::Coordinator(Box::new(change)) },
+        );
     }
 
-    pub(super) fn requests<R>(&self, change: impl FnOnce(&mut Requests) -> R) -> R {
+    pub(super) fn with_requests<R>(&self, change: impl FnOnce(&mut Requests) -> R) -> R {
         change(&mut self.0.lock().requests)
     }
 
@@ -97,46 +101,50 @@ impl Timeline {
         let Events {
             began_us, changes_left_out, requests: Requests { left_out: requests_left_out, .. }, ..
         } = *events;
-        let changes: Vec<_> = events.before.values().chain(events.newest.iter().flatten()).cloned().collect();
+        let changes: Vec<_> =
+            events.baseline.values().chain(events.newest.iter().flatten()).cloned().collect();
         let requests: Vec<_> = events.requests.all().cloned().collect();
         // The nodes go on while the text is made.
         drop(events);
-        let mut lines = json::header(now_us.saturating_sub(began_us), requests_left_out, changes_left_out);
-        lines.extend(changes.iter().map(|event| json::of_change(event, began_us)));
-        lines.extend(requests.iter().map(|request| json::of_request(request, began_us)));
+        let mut lines =
+            json::header_line(now_us.saturating_sub(began_us), requests_left_out, changes_left_out);
+        lines.extend(changes.iter().map(|event| json::change_line(event, began_us)));
+        lines.extend(requests.iter().map(|request| json::request_line(request, began_us)));
         lines
     }
 }
 
 impl Events {
-    fn add(&mut self, class: Class, event: Event) {
+    fn add(&mut self, class: ChangeClass, event: Event) {
         let newest = &mut self.newest[class as usize];
         let oldest =
             if newest.len() >= limits::TIMELINE_EVENTS_PER_CLASS_MAX { newest.pop_front() } else { None };
         newest.push_back(event);
         if let Some(oldest) = oldest {
-            self.leave_out(oldest);
+            self.evict(oldest);
         }
     }
 
-    fn leave_out(&mut self, event: Event) {
+    fn evict(&mut self, event: Event) {
         let node = event.node;
-        let is_lost = match &event.what {
-            What::Coordinator(_) => true,
-            What::Node(status, _) => {
+        let is_lost = match &event.kind {
+            EventKind::Coordinator(_) => true,
+            EventKind::Node(status, _) => {
                 if matches!(status, NodeStatus::Down | NodeStatus::Removed) {
-                    self.before.retain(|(of, led), _| *of != node || led.is_none());
+                    self.baseline
+                        .retain(|(entry_node, partition), _| *entry_node != node || partition.is_none());
                 }
-                self.before.insert((node, None), event).is_some()
+                self.baseline.insert((node, None), event).is_some()
             }
-            What::Leader(_, change) => {
+            EventKind::Leader(_, change) => {
                 let key = (node, Some(change.key));
-                let replaces = self.before.remove(&key).is_some();
-                let stays = change.leader == Some(node) && self.before.len() < limits::TIMELINE_LEADERS_MAX;
-                if stays {
-                    self.before.insert(key, event);
+                let replaces = self.baseline.remove(&key).is_some();
+                let is_retained =
+                    change.leader == Some(node) && self.baseline.len() < limits::TIMELINE_LEADERS_MAX;
+                if is_retained {
+                    self.baseline.insert(key, event);
                 }
-                replaces || !stays
+                replaces || !is_retained
             }
         };
         self.changes_left_out += u64::from(is_lost);

@@ -33,11 +33,11 @@ pub enum NodeStatus {
 pub(super) struct Event {
     pub(super) at_us: u64,
     pub(super) node: NodeId,
-    pub(super) what: What,
+    pub(super) kind: EventKind,
 }
 
 #[derive(Debug, Clone)]
-pub(super) enum What {
+pub(super) enum EventKind {
     /// The topic's name, and what the node says of a partition of it.
     Leader(Arc<str>, Box<LeaderChange>),
     Node(NodeStatus, &'static str),
@@ -52,8 +52,8 @@ pub(super) struct Request {
     pub(super) api: ApiKey,
     pub(super) version: i16,
     pub(super) connection: u64,
-    pub(super) client: Name,
-    pub(super) about: About,
+    pub(super) client: InlineName,
+    pub(super) details: RequestDetails,
     pub(super) end_us: Option<u64>,
     pub(super) error: ErrorCode,
     /// Why it has no answer.
@@ -63,7 +63,7 @@ pub(super) struct Request {
 
 /// What a request and its response say.
 #[derive(Debug, Clone, Default)]
-pub(super) struct About {
+pub(super) struct RequestDetails {
     pub(super) group: Option<Box<str>>,
     pub(super) transaction: Option<Box<str>>,
     pub(super) numbers: SmallVec<[(&'static str, i64); 4]>,
@@ -75,7 +75,7 @@ pub(super) struct About {
 /// One partition of a request. Numbers are negative where they are not known, as in Kafka's messages.
 #[derive(Debug, Clone)]
 pub(super) struct Partition {
-    pub(super) topic: Name,
+    pub(super) topic: InlineName,
     pub(super) index: i32,
     pub(super) offset: i64,
     pub(super) records: i64,
@@ -83,7 +83,7 @@ pub(super) struct Partition {
     pub(super) error: ErrorCode,
 }
 
-impl About {
+impl RequestDetails {
     fn position_of(&self, topic: &str, index: i32) -> Option<usize> {
         self.partitions.iter().position(|known| known.index == index && *known.topic.0 == *topic.as_bytes())
     }
@@ -92,21 +92,21 @@ impl About {
     pub(super) fn free_slot_for(&mut self, topic: &str, index: i32) {
         if self.partitions_left_out > 0
             && self.position_of(topic, index).is_none()
-            && let Some(good) = self.partitions.iter().rposition(|known| !known.error.is_error())
+            && let Some(successful) = self.partitions.iter().rposition(|known| !known.error.is_error())
         {
-            self.partitions.remove(good);
+            self.partitions.remove(successful);
         }
     }
 
     /// The entry of a partition; `None` if it has none and there is no room for more.
-    pub(super) fn partition(&mut self, topic: &str, index: i32) -> Option<&mut Partition> {
-        if let Some(at) = self.position_of(topic, index) {
-            return self.partitions.get_mut(at);
+    pub(super) fn partition_entry(&mut self, topic: &str, index: i32) -> Option<&mut Partition> {
+        if let Some(position) = self.position_of(topic, index) {
+            return self.partitions.get_mut(position);
         }
         if self.partitions.len() >= limits::TIMELINE_PARTITIONS_MAX {
             return None;
         }
-        let (topic, error) = (Name::new(topic), ErrorCode::NONE);
+        let (topic, error) = (InlineName::new(topic), ErrorCode::NONE);
         self.partitions.push(Partition { topic, index, offset: -1, records: -1, high_watermark: -1, error });
         self.partitions.last_mut()
     }
@@ -117,17 +117,17 @@ impl About {
             self.partitions_left_out += 1;
             return None;
         }
-        self.partition(topic, index)
+        self.partition_entry(topic, index)
     }
 }
 
 /// A name that every request has.
 #[derive(Debug, Clone)]
-pub(super) struct Name(SmallVec<[u8; 32]>);
+pub(super) struct InlineName(SmallVec<[u8; 32]>);
 
-impl Name {
-    pub(super) fn new(name: &str) -> Name {
-        Name(SmallVec::from_slice(shortened(name).as_bytes()))
+impl InlineName {
+    pub(super) fn new(name: &str) -> InlineName {
+        InlineName(SmallVec::from_slice(truncate_name(name).as_bytes()))
     }
 
     pub(super) fn as_str(&self) -> &str {
@@ -136,7 +136,7 @@ impl Name {
 }
 
 /// A name that a client has chosen, within the bound.
-pub(super) fn shortened(name: &str) -> &str {
+pub(super) fn truncate_name(name: &str) -> &str {
     let mut ends = (0..=name.len().min(limits::TIMELINE_NAME_BYTES_MAX)).rev();
     ends.find_map(|end| name.get(..end)).unwrap_or_default()
 }

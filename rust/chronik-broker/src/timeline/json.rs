@@ -4,7 +4,7 @@ use chronik_coordinator::CoordinatorChange;
 use chronik_wire::error_code::ErrorCode;
 use serde_json::{Map, Value};
 
-use super::event::{Event, NodeStatus, Partition, Request, What};
+use super::event::{Event, EventKind, NodeStatus, Partition, Request};
 
 /// An object that leaves out what is null.
 #[derive(Default)]
@@ -20,11 +20,11 @@ impl Object {
         self
     }
 
-    fn with_some(self, name: &str, objects: Vec<Object>) -> Object {
+    fn with_non_empty(self, name: &str, objects: Vec<Object>) -> Object {
         if objects.is_empty() { self } else { self.with(name, objects) }
     }
 
-    fn line(self) -> String {
+    fn into_line(self) -> String {
         format!("{}\n", Value::from(self))
     }
 }
@@ -35,24 +35,24 @@ impl From<Object> for Value {
     }
 }
 
-pub(super) fn header(end_us: u64, requests_left_out: u64, changes_left_out: u64) -> String {
+pub(super) fn header_line(end_us: u64, requests_left_out: u64, changes_left_out: u64) -> String {
     let header = Object::default().with("kind", "timeline").with("end_us", end_us);
-    header.with("requests_left_out", requests_left_out).with("changes_left_out", changes_left_out).line()
+    header.with("requests_left_out", requests_left_out).with("changes_left_out", changes_left_out).into_line()
 }
 
-pub(super) fn of_change(event: &Event, began_us: u64) -> String {
+pub(super) fn change_line(event: &Event, began_us: u64) -> String {
     let object =
         Object::default().with("at_us", event.at_us.saturating_sub(began_us)).with("node", event.node.0);
-    let object = match &event.what {
-        What::Coordinator(change) => of_coordinator(object, change),
-        What::Leader(topic, change) => object
+    let object = match &event.kind {
+        EventKind::Coordinator(change) => with_coordinator_change(object, change),
+        EventKind::Leader(topic, change) => object
             .with("kind", "leader")
             .with("topic", &**topic)
             .with("partition", change.key.partition.0)
             .with("epoch", change.epoch.0)
             .with("leads", change.leader == Some(event.node))
             .with("in_sync", change.isr.iter().map(|node| node.0).collect::<Value>()),
-        What::Node(status, text) => {
+        EventKind::Node(status, text) => {
             let state = match status {
                 NodeStatus::Running => "running",
                 NodeStatus::Frozen => "frozen",
@@ -62,14 +62,14 @@ pub(super) fn of_change(event: &Event, began_us: u64) -> String {
             object.with("kind", "node").with("state", state).with("text", *text)
         }
     };
-    object.line()
+    object.into_line()
 }
 
-pub(super) fn of_request(request: &Request, began_us: u64) -> String {
-    let about = &request.about;
+pub(super) fn request_line(request: &Request, began_us: u64) -> String {
+    let details = &request.details;
     let facts =
-        about.numbers.iter().fold(Object::default(), |facts, (name, number)| facts.with(name, *number));
-    let facts = about.texts.iter().fold(facts, |facts, (name, text)| facts.with(name, &**text));
+        details.numbers.iter().fold(Object::default(), |facts, (name, number)| facts.with(name, *number));
+    let facts = details.texts.iter().fold(facts, |facts, (name, text)| facts.with(name, &**text));
     let step = |(at_us, text): &(u64, &str)| {
         Object::default().with("at_us", at_us.saturating_sub(began_us)).with("text", *text)
     };
@@ -82,18 +82,18 @@ pub(super) fn of_request(request: &Request, began_us: u64) -> String {
         .with("connection", request.connection)
         .with("api", request.api.name())
         .with("version", i32::from(request.version))
-        .with("group", about.group.as_deref())
-        .with("transaction", about.transaction.as_deref())
+        .with("group", details.group.as_deref())
+        .with("transaction", details.transaction.as_deref())
         .with("error", error_name(request.error))
         .with("closed", request.closed.as_deref())
         .with("facts", Some(facts).filter(|facts| !facts.0.is_empty()))
-        .with_some("partitions", about.partitions.iter().map(of_partition).collect())
-        .with("partitions_left_out", Some(about.partitions_left_out as u64).filter(|count| *count > 0))
-        .with_some("steps", request.steps.iter().map(step).collect())
-        .line()
+        .with_non_empty("partitions", details.partitions.iter().map(partition_object).collect())
+        .with("partitions_left_out", Some(details.partitions_left_out as u64).filter(|count| *count > 0))
+        .with_non_empty("steps", request.steps.iter().map(step).collect())
+        .into_line()
 }
 
-fn of_partition(partition: &Partition) -> Object {
+fn partition_object(partition: &Partition) -> Object {
     let known = |number: i64| u64::try_from(number).ok();
     Object::default()
         .with("topic", partition.topic.as_str())
@@ -104,7 +104,7 @@ fn of_partition(partition: &Partition) -> Object {
         .with("error", error_name(partition.error))
 }
 
-fn of_coordinator(object: Object, change: &CoordinatorChange) -> Object {
+fn with_coordinator_change(object: Object, change: &CoordinatorChange) -> Object {
     match change {
         CoordinatorChange::Generation(group, generation, members) => {
             let member = |(id, client): &(String, String)| {

@@ -9,7 +9,7 @@ use chronik_wire::error_response::{Named, TopicName};
 use chronik_wire::messages::fetch::PartitionData;
 use chronik_wire::messages::*;
 
-use super::event::{About, WHOLE_TOPIC, shortened};
+use super::event::{RequestDetails, WHOLE_TOPIC, truncate_name};
 use super::topic_errors;
 use super::topic_names::{name_of, name_or_id};
 
@@ -17,103 +17,107 @@ const GROUP_KEY: i8 = 0;
 const TRANSACTION_KEY: i8 = 1;
 
 pub(super) fn note_request(
-    about: &mut About,
+    details: &mut RequestDetails,
     image: &MetaImage,
     message: &dyn Any,
-    named: &dyn Fn() -> Named,
+    requested_topics: &dyn Fn() -> Named,
 ) {
     if let Some(request) = message.downcast_ref::<ProduceRequest>() {
-        return note_produce(about, image, request);
+        return note_produce(details, image, request);
     }
     if let Some(request) = message.downcast_ref::<FetchRequest>() {
-        about.numbers.push(("max_wait_ms", request.max_wait_ms.into()));
-        return about.text("rack", &request.rack_id);
+        details.numbers.push(("max_wait_ms", request.max_wait_ms.into()));
+        return details.note_text("rack", &request.rack_id);
     }
-    note_group(about, image, message);
-    note_transaction(about, message);
-    if about.partitions.is_empty()
-        && let Named::Topics(topics) = named()
+    note_group(details, image, message);
+    note_transaction(details, message);
+    if details.partitions.is_empty()
+        && let Named::Topics(topics) = requested_topics()
     {
         for topic in &topics {
-            about.add_partition(name_of(image, topic), WHOLE_TOPIC);
+            details.add_partition(name_of(image, topic), WHOLE_TOPIC);
         }
     }
 }
 
-fn note_produce(about: &mut About, image: &MetaImage, request: &ProduceRequest) {
-    about.transaction = request.transactional_id.as_deref().map(|id| shortened(id).into());
-    about.numbers.push(("acks", request.acks.into()));
+fn note_produce(details: &mut RequestDetails, image: &MetaImage, request: &ProduceRequest) {
+    details.transaction = request.transactional_id.as_deref().map(|id| truncate_name(id).into());
+    details.numbers.push(("acks", request.acks.into()));
     let mut first = None;
     for topic in &request.topic_data {
         for data in &topic.partition_data {
             let name = name_or_id(image, &topic.name, topic.topic_id);
-            let Some(partition) = about.add_partition(name, data.index) else { continue };
+            let Some(partition) = details.add_partition(name, data.index) else { continue };
             let Some(Ok(header)) = data.records.as_deref().map(BatchHeader::parse) else { continue };
             partition.records = header.record_count.into();
             first.get_or_insert(header);
         }
     }
     if let Some(header) = first.filter(|header| header.producer_id >= 0) {
-        about.producer(header.producer_id, header.producer_epoch);
-        about.numbers.push(("sequence", header.base_sequence.into()));
+        details.note_producer(header.producer_id, header.producer_epoch);
+        details.numbers.push(("sequence", header.base_sequence.into()));
     }
 }
 
-fn note_group(about: &mut About, image: &MetaImage, message: &dyn Any) {
+fn note_group(details: &mut RequestDetails, image: &MetaImage, message: &dyn Any) {
     if let Some(request) = message.downcast_ref::<OffsetCommitRequest>() {
-        about.member(&request.group_id, &request.member_id, request.generation_id_or_member_epoch);
+        details.note_member(&request.group_id, &request.member_id, request.generation_id_or_member_epoch);
         for topic in &request.topics {
             let name = name_or_id(image, &topic.name, topic.topic_id);
             for committed in &topic.partitions {
-                if let Some(partition) = about.add_partition(name, committed.partition_index) {
+                if let Some(partition) = details.add_partition(name, committed.partition_index) {
                     partition.offset = committed.committed_offset;
                 }
             }
         }
     } else if let Some(request) = message.downcast_ref::<OffsetFetchRequest>() {
-        about.member(request.groups.first().map_or(&request.group_id, |group| &group.group_id), "", -1);
+        details.note_member(
+            request.groups.first().map_or(&request.group_id, |group| &group.group_id),
+            "",
+            -1,
+        );
     } else if let Some(request) = message.downcast_ref::<JoinGroupRequest>() {
-        about.member(&request.group_id, &request.member_id, -1);
-        about.text("reason", request.reason.as_deref().unwrap_or_default());
+        details.note_member(&request.group_id, &request.member_id, -1);
+        details.note_text("reason", request.reason.as_deref().unwrap_or_default());
     } else if let Some(request) = message.downcast_ref::<SyncGroupRequest>() {
-        about.member(&request.group_id, &request.member_id, request.generation_id);
+        details.note_member(&request.group_id, &request.member_id, request.generation_id);
     } else if let Some(request) = message.downcast_ref::<HeartbeatRequest>() {
-        about.member(&request.group_id, &request.member_id, request.generation_id);
+        details.note_member(&request.group_id, &request.member_id, request.generation_id);
     } else if let Some(request) = message.downcast_ref::<LeaveGroupRequest>() {
         let member = request.members.first().map_or(&request.member_id, |member| &member.member_id);
-        about.member(&request.group_id, member, -1);
+        details.note_member(&request.group_id, member, -1);
     } else if let Some(request) = message.downcast_ref::<ConsumerGroupHeartbeatRequest>() {
-        about.member(&request.group_id, &request.member_id, request.member_epoch);
+        details.note_member(&request.group_id, &request.member_id, request.member_epoch);
     } else if let Some(request) = message.downcast_ref::<ShareGroupHeartbeatRequest>() {
-        about.member(&request.group_id, &request.member_id, request.member_epoch);
+        details.note_member(&request.group_id, &request.member_id, request.member_epoch);
     } else if let Some(request) = message.downcast_ref::<StreamsGroupHeartbeatRequest>() {
-        about.member(&request.group_id, &request.member_id, request.member_epoch);
+        details.note_member(&request.group_id, &request.member_id, request.member_epoch);
     } else if let Some(ShareFetchRequest { group_id: Some(group), member_id, .. }) = message.downcast_ref() {
-        about.member(group, member_id.as_deref().unwrap_or_default(), -1);
+        details.note_member(group, member_id.as_deref().unwrap_or_default(), -1);
     } else if let Some(ShareAcknowledgeRequest { group_id: Some(group), member_id, .. }) =
         message.downcast_ref()
     {
-        about.member(group, member_id.as_deref().unwrap_or_default(), -1);
+        details.note_member(group, member_id.as_deref().unwrap_or_default(), -1);
     } else if let Some(request @ FindCoordinatorRequest { key_type: GROUP_KEY, .. }) = message.downcast_ref()
     {
-        about.member(request.coordinator_keys.first().unwrap_or(&request.key), "", -1);
+        details.note_member(request.coordinator_keys.first().unwrap_or(&request.key), "", -1);
     }
 }
 
-fn note_transaction(about: &mut About, message: &dyn Any) {
+fn note_transaction(details: &mut RequestDetails, message: &dyn Any) {
     let id = if let Some(InitProducerIdRequest { transactional_id: Some(id), .. }) = message.downcast_ref() {
         id
     } else if let Some(request) = message.downcast_ref::<AddPartitionsToTxnRequest>() {
         &request.v3_and_below_transactional_id
     } else if let Some(request) = message.downcast_ref::<AddOffsetsToTxnRequest>() {
-        about.member(&request.group_id, "", -1);
+        details.note_member(&request.group_id, "", -1);
         &request.transactional_id
     } else if let Some(request) = message.downcast_ref::<TxnOffsetCommitRequest>() {
-        about.member(&request.group_id, &request.member_id, request.generation_id);
+        details.note_member(&request.group_id, &request.member_id, request.generation_id);
         &request.transactional_id
     } else if let Some(request) = message.downcast_ref::<EndTxnRequest>() {
-        about.producer(request.producer_id, request.producer_epoch);
-        about.text("result", if request.committed { "commit" } else { "abort" });
+        details.note_producer(request.producer_id, request.producer_epoch);
+        details.note_text("result", if request.committed { "commit" } else { "abort" });
         &request.transactional_id
     } else if let Some(request @ FindCoordinatorRequest { key_type: TRANSACTION_KEY, .. }) =
         message.downcast_ref()
@@ -122,38 +126,38 @@ fn note_transaction(about: &mut About, message: &dyn Any) {
     } else {
         return;
     };
-    about.transaction = Some(shortened(id).into());
+    details.transaction = Some(truncate_name(id).into());
 }
 
-pub(super) fn note_response(about: &mut About, image: &MetaImage, message: &dyn Any) {
+pub(super) fn note_response(details: &mut RequestDetails, image: &MetaImage, message: &dyn Any) {
     if let Some(response) = message.downcast_ref::<ProduceResponse>() {
         for topic in &response.responses {
             let name = name_or_id(image, &topic.name, topic.topic_id);
             for result in &topic.partition_responses {
                 if result.error_code.is_error() {
-                    about.free_slot_for(name, result.index);
+                    details.free_slot_for(name, result.index);
                 }
-                if let Some(partition) = about.partition(name, result.index) {
+                if let Some(partition) = details.partition_entry(name, result.index) {
                     (partition.offset, partition.error) = (result.base_offset, result.error_code);
-                    about.text("message", result.error_message.as_deref().unwrap_or_default());
+                    details.note_text("message", result.error_message.as_deref().unwrap_or_default());
                 }
             }
         }
     } else if let Some(response) = message.downcast_ref::<ListOffsetsResponse>() {
-        (about.partitions, about.partitions_left_out) = Default::default();
+        (details.partitions, details.partitions_left_out) = Default::default();
         for topic in &response.topics {
             for result in &topic.partitions {
-                if let Some(partition) = about.add_partition(&topic.name, result.partition_index) {
+                if let Some(partition) = details.add_partition(&topic.name, result.partition_index) {
                     (partition.offset, partition.error) = (result.offset, result.error_code);
                 }
             }
         }
     } else if let Some(response) = message.downcast_ref::<ShareFetchResponse>() {
-        (about.partitions, about.partitions_left_out) = Default::default();
+        (details.partitions, details.partitions_left_out) = Default::default();
         for topic in &response.responses {
             let name = name_or_id(image, "", topic.topic_id);
             for result in &topic.partitions {
-                let Some(partition) = about.add_partition(name, result.partition_index) else { continue };
+                let Some(partition) = details.add_partition(name, result.partition_index) else { continue };
                 let acquired = &result.acquired_records;
                 partition.offset = acquired.first().map_or(-1, |first| first.first_offset);
                 partition.records = acquired.iter().map(|run| run.last_offset - run.first_offset + 1).sum();
@@ -161,28 +165,28 @@ pub(super) fn note_response(about: &mut About, image: &MetaImage, message: &dyn 
             }
         }
     } else if let Some(response) = message.downcast_ref::<JoinGroupResponse>() {
-        about.text("member", &response.member_id);
-        about.numbers.push(("generation", response.generation_id.into()));
+        details.note_text("member", &response.member_id);
+        details.numbers.push(("generation", response.generation_id.into()));
     } else if let Some(response) = message.downcast_ref::<InitProducerIdResponse>() {
-        about.producer(response.producer_id, response.producer_epoch);
+        details.note_producer(response.producer_id, response.producer_epoch);
     } else {
-        topic_errors::note(about, image, message);
+        topic_errors::note_errors(details, image, message);
     }
 }
 
-pub(super) fn note_fetched(
-    about: &mut About,
+pub(super) fn note_fetched_partition(
+    details: &mut RequestDetails,
     image: &MetaImage,
     (topic, index, offset): (&TopicName, i32, i64),
     data: &PartitionData,
 ) {
-    let Some(partition) = about.add_partition(name_of(image, topic), index) else { return };
+    let Some(partition) = details.add_partition(name_of(image, topic), index) else { return };
     (partition.offset, partition.high_watermark, partition.error) =
         (offset, data.high_watermark, data.error_code);
     // Counted by offsets, so that not every batch is looked at.
     partition.records = data.records.chunks().last().and_then(end_offset).map_or(0, |end| end - offset);
     if data.preferred_read_replica >= 0 {
-        about.numbers.push(("preferred_read_replica", data.preferred_read_replica.into()));
+        details.numbers.push(("preferred_read_replica", data.preferred_read_replica.into()));
     }
 }
 
@@ -192,24 +196,24 @@ fn end_offset(batches: &Bytes) -> Option<i64> {
     Some(last.header().last_offset().0 + 1)
 }
 
-impl About {
+impl RequestDetails {
     #[inline(never)]
-    fn text(&mut self, name: &'static str, text: &str) {
+    fn note_text(&mut self, name: &'static str, text: &str) {
         if !text.is_empty() && self.texts.iter().all(|(known, _)| *known != name) {
-            self.texts.push((name, shortened(text).into()));
+            self.texts.push((name, truncate_name(text).into()));
         }
     }
 
     #[inline(never)]
-    fn member(&mut self, group: &str, member: &str, generation: i32) {
-        self.group = Some(shortened(group).into());
-        self.text("member", member);
+    fn note_member(&mut self, group: &str, member: &str, generation: i32) {
+        self.group = Some(truncate_name(group).into());
+        self.note_text("member", member);
         if generation >= 0 {
             self.numbers.push(("generation", generation.into()));
         }
     }
 
-    fn producer(&mut self, id: i64, epoch: i16) {
+    fn note_producer(&mut self, id: i64, epoch: i16) {
         self.numbers.extend([("producer_id", id), ("producer_epoch", epoch.into())]);
     }
 }

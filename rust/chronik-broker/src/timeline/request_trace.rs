@@ -12,7 +12,7 @@ use chronik_wire::types::NodeId;
 use smallvec::SmallVec;
 
 use super::buffer::Timeline;
-use super::event::{About, Name, Request, shortened};
+use super::event::{InlineName, Request, RequestDetails, truncate_name};
 use super::messages;
 use super::requests::RequestKey;
 use crate::limits;
@@ -44,15 +44,15 @@ impl<'a> InFlightRequest<'a> {
         (node, connection): (NodeId, u64),
         header: &RequestHeader,
     ) -> InFlightRequest<'a> {
-        let key = timeline.requests(|requests| {
+        let key = timeline.with_requests(|requests| {
             requests.begin(Request {
                 at_us,
                 node,
                 api: header.api,
                 version: header.version,
                 connection,
-                client: Name::new(header.client_id.as_deref().unwrap_or_default()),
-                about: About::default(),
+                client: InlineName::new(header.client_id.as_deref().unwrap_or_default()),
+                details: RequestDetails::default(),
                 end_us: None,
                 error: ErrorCode::NONE,
                 closed: None,
@@ -82,7 +82,7 @@ impl Drop for InFlightRequest<'_> {
         let no_response =
             || (self.runtime.now_us(), Err("the connection ended or the node stopped".to_owned()));
         let (end_us, outcome) = self.end.take().unwrap_or_else(no_response);
-        self.timeline.requests(|requests| {
+        self.timeline.with_requests(|requests| {
             if self.is_discarded_on_failure && outcome != Ok(ErrorCode::NONE) {
                 return requests.discard(self.key);
             }
@@ -99,13 +99,13 @@ impl Drop for InFlightRequest<'_> {
 
 impl RequestTrace {
     /// Nothing is added once the request has ended.
-    fn add(&self, add: impl FnOnce(&mut Request)) {
-        self.timeline.requests(|requests| requests.get(self.key).map(add));
+    fn update(&self, update: impl FnOnce(&mut Request)) {
+        self.timeline.with_requests(|requests| requests.get(self.key).map(update));
     }
 
     /// From this time on the request does this, or waits for this.
     pub(crate) fn step(&self, at_us: u64, text: &'static str) {
-        self.add(|request| {
+        self.update(|request| {
             if request.steps.len() < limits::TIMELINE_STEPS_MAX {
                 request.steps.push((at_us, text));
             }
@@ -114,17 +114,22 @@ impl RequestTrace {
 
     /// Something to know about it.
     pub(crate) fn note(&self, name: &'static str, text: &str) {
-        self.add(|request| request.about.texts.push((name, shortened(text).into())));
+        self.update(|request| request.details.texts.push((name, truncate_name(text).into())));
     }
 
     /// What the request says, and the topics that it names.
-    pub(crate) fn note_request(&self, image: &MetaImage, message: &dyn Any, named: &dyn Fn() -> Named) {
-        self.add(|request| messages::note_request(&mut request.about, image, message, named));
+    pub(crate) fn note_request(
+        &self,
+        image: &MetaImage,
+        message: &dyn Any,
+        requested_topics: &dyn Fn() -> Named,
+    ) {
+        self.update(|request| messages::note_request(&mut request.details, image, message, requested_topics));
     }
 
     /// What its response says.
     pub(crate) fn note_response(&self, image: &MetaImage, message: &dyn Any) {
-        self.add(|request| messages::note_response(&mut request.about, image, message));
+        self.update(|request| messages::note_response(&mut request.details, image, message));
     }
 
     /// What a fetch has for each partition so far, with the offset asked for. Its messages do not say it all: those of
@@ -134,9 +139,9 @@ impl RequestTrace {
         image: &MetaImage,
         partitions: impl Iterator<Item = (&'p TopicName, i32, i64, &'p PartitionData)> + Clone,
     ) {
-        self.add(|Request { about, .. }| {
-            about.partitions.clear();
-            about.partitions_left_out = 0;
+        self.update(|Request { details, .. }| {
+            details.partitions.clear();
+            details.partitions_left_out = 0;
             // Where there is no room for all, those that have nothing to say are left out.
             let has_records_or_error =
                 |data: &PartitionData| data.error_code.is_error() || !data.records.is_empty();
@@ -144,7 +149,7 @@ impl RequestTrace {
             for (topic, index, offset, data) in
                 partitions.filter(|(.., data)| has_records_or_error(data)).chain(others)
             {
-                messages::note_fetched(about, image, (topic, index, offset), data);
+                messages::note_fetched_partition(details, image, (topic, index, offset), data);
             }
         });
     }

@@ -9,7 +9,7 @@ use super::event::Request;
 use crate::limits;
 
 /// Requests that push each other out.
-enum Class {
+enum RequestCategory {
     /// What clients repeat while nothing happens.
     Polls,
     /// What wrote or read records.
@@ -30,25 +30,25 @@ pub(super) struct Requests {
     /// With their numbers. Connections bound how many there are.
     in_flight: Vec<(u64, Option<Request>)>,
     free_slots: Vec<usize>,
-    begun: u64,
-    ended: [VecDeque<Request>; Class::Others as usize + 1],
+    last_number: u64,
+    ended: [VecDeque<Request>; RequestCategory::Others as usize + 1],
     pub(super) left_out: u64,
 }
 
 impl Requests {
     /// Forgets all.
     pub(super) fn clear(&mut self) {
-        *self = Requests { begun: self.begun, ..Requests::default() };
+        *self = Requests { last_number: self.last_number, ..Requests::default() };
     }
 
     pub(super) fn begin(&mut self, request: Request) -> RequestKey {
-        self.begun += 1;
+        self.last_number += 1;
         let slot = self.free_slots.pop().unwrap_or_else(|| {
             self.in_flight.push((0, None));
             self.in_flight.len() - 1
         });
-        self.in_flight[slot] = (self.begun, Some(request));
-        RequestKey { slot, number: self.begun }
+        self.in_flight[slot] = (self.last_number, Some(request));
+        RequestKey { slot, number: self.last_number }
     }
 
     pub(super) fn get(&mut self, key: RequestKey) -> Option<&mut Request> {
@@ -56,8 +56,8 @@ impl Requests {
     }
 
     pub(super) fn end(&mut self, key: RequestKey) {
-        let Some(class) = self.get(key).map(|request| class_of(request)) else { return };
-        let ended = &mut self.ended[class as usize];
+        let Some(category) = self.get(key).map(|request| category_of(request)) else { return };
+        let ended = &mut self.ended[category as usize];
         if ended.len() >= limits::TIMELINE_EVENTS_PER_CLASS_MAX {
             ended.pop_front();
             self.left_out += 1;
@@ -79,10 +79,12 @@ impl Requests {
     }
 }
 
-fn class_of(request: &Request) -> Class {
+fn category_of(request: &Request) -> RequestCategory {
     match request.api {
-        _ if request.error.is_error() || request.closed.is_some() => Class::Errors,
-        _ if request.about.partitions.iter().any(|partition| partition.records > 0) => Class::Records,
+        _ if request.error.is_error() || request.closed.is_some() => RequestCategory::Errors,
+        _ if request.details.partitions.iter().any(|partition| partition.records > 0) => {
+            RequestCategory::Records
+        }
         ApiKey::Fetch
         | ApiKey::ShareFetch
         | ApiKey::ListOffsets
@@ -90,7 +92,7 @@ fn class_of(request: &Request) -> Class {
         | ApiKey::Heartbeat
         | ApiKey::ConsumerGroupHeartbeat
         | ApiKey::ShareGroupHeartbeat
-        | ApiKey::StreamsGroupHeartbeat => Class::Polls,
-        _ => Class::Others,
+        | ApiKey::StreamsGroupHeartbeat => RequestCategory::Polls,
+        _ => RequestCategory::Others,
     }
 }

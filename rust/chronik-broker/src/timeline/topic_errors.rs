@@ -8,91 +8,91 @@ use chronik_metadata::MetaImage;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::*;
 
-use super::event::{About, WHOLE_TOPIC};
+use super::event::{RequestDetails, WHOLE_TOPIC};
 use super::topic_names::name_or_id;
 
 /// Kafka's resource type of a topic in the configuration APIs.
 const TOPIC_RESOURCE: i8 = 2;
 
-pub(super) fn note(about: &mut About, image: &MetaImage, message: &dyn Any) {
-    note_client_response(about, image, message);
-    note_admin_response(about, image, message);
+pub(super) fn note_errors(details: &mut RequestDetails, image: &MetaImage, message: &dyn Any) {
+    note_client_response(details, image, message);
+    note_admin_response(details, image, message);
 }
 
-fn note_client_response(about: &mut About, image: &MetaImage, message: &dyn Any) {
+fn note_client_response(details: &mut RequestDetails, image: &MetaImage, message: &dyn Any) {
     if let Some(response) = message.downcast_ref::<MetadataResponse>() {
         for topic in &response.topics {
             let name = name_or_id(image, topic.name.as_deref().unwrap_or_default(), topic.topic_id);
-            about.note_error(name, WHOLE_TOPIC, topic.error_code);
+            details.note_error(name, WHOLE_TOPIC, topic.error_code);
             for result in &topic.partitions {
-                about.note_error(name, result.partition_index, result.error_code);
+                details.note_error(name, result.partition_index, result.error_code);
             }
         }
     } else if let Some(response) = message.downcast_ref::<OffsetCommitResponse>() {
         for topic in &response.topics {
             let name = name_or_id(image, &topic.name, topic.topic_id);
             for result in &topic.partitions {
-                about.note_error(name, result.partition_index, result.error_code);
+                details.note_error(name, result.partition_index, result.error_code);
             }
         }
     } else if let Some(response) = message.downcast_ref::<TxnOffsetCommitResponse>() {
         for topic in &response.topics {
             for result in &topic.partitions {
-                about.note_error(&topic.name, result.partition_index, result.error_code);
+                details.note_error(&topic.name, result.partition_index, result.error_code);
             }
         }
     } else if let Some(response) = message.downcast_ref::<AddPartitionsToTxnResponse>() {
         for topic in &response.results_by_topic_v3_and_below {
             for result in &topic.results_by_partition {
-                about.note_error(&topic.name, result.partition_index, result.partition_error_code);
+                details.note_error(&topic.name, result.partition_index, result.partition_error_code);
             }
         }
     } else if let Some(response) = message.downcast_ref::<OffsetForLeaderEpochResponse>() {
         for topic in &response.topics {
             for result in &topic.partitions {
-                about.note_error(&topic.topic, result.partition, result.error_code);
+                details.note_error(&topic.topic, result.partition, result.error_code);
             }
         }
     }
 }
 
-fn note_admin_response(about: &mut About, image: &MetaImage, message: &dyn Any) {
+fn note_admin_response(details: &mut RequestDetails, image: &MetaImage, message: &dyn Any) {
     if let Some(response) = message.downcast_ref::<CreateTopicsResponse>() {
         for result in &response.topics {
-            about.note_error(&result.name, WHOLE_TOPIC, result.error_code);
+            details.note_error(&result.name, WHOLE_TOPIC, result.error_code);
         }
     } else if let Some(response) = message.downcast_ref::<CreatePartitionsResponse>() {
         for result in &response.results {
-            about.note_error(&result.name, WHOLE_TOPIC, result.error_code);
+            details.note_error(&result.name, WHOLE_TOPIC, result.error_code);
         }
     } else if let Some(response) = message.downcast_ref::<DeleteTopicsResponse>() {
         for result in &response.responses {
             let name = name_or_id(image, result.name.as_deref().unwrap_or_default(), result.topic_id);
-            about.note_error(name, WHOLE_TOPIC, result.error_code);
+            details.note_error(name, WHOLE_TOPIC, result.error_code);
         }
     } else if let Some(response) = message.downcast_ref::<DescribeTopicPartitionsResponse>() {
         for result in &response.topics {
             let name = name_or_id(image, result.name.as_deref().unwrap_or_default(), result.topic_id);
-            about.note_error(name, WHOLE_TOPIC, result.error_code);
+            details.note_error(name, WHOLE_TOPIC, result.error_code);
         }
     } else if let Some(response) = message.downcast_ref::<DeleteRecordsResponse>() {
         for topic in &response.topics {
             for result in &topic.partitions {
-                about.note_error(&topic.name, result.partition_index, result.error_code);
+                details.note_error(&topic.name, result.partition_index, result.error_code);
             }
         }
     } else if let Some(response) = message.downcast_ref::<DescribeConfigsResponse>() {
         for result in response.results.iter().filter(|result| result.resource_type == TOPIC_RESOURCE) {
-            about.note_error(&result.resource_name, WHOLE_TOPIC, result.error_code);
+            details.note_error(&result.resource_name, WHOLE_TOPIC, result.error_code);
         }
     } else if let Some(response) = message.downcast_ref::<IncrementalAlterConfigsResponse>() {
         for result in response.responses.iter().filter(|result| result.resource_type == TOPIC_RESOURCE) {
-            about.note_error(&result.resource_name, WHOLE_TOPIC, result.error_code);
+            details.note_error(&result.resource_name, WHOLE_TOPIC, result.error_code);
         }
     }
 }
 
-impl About {
+impl RequestDetails {
     /// Records the error of a partition, or of a topic if `index` is [`WHOLE_TOPIC`]. Does nothing on success.
     fn note_error(&mut self, topic: &str, index: i32, error: ErrorCode) {
         if !error.is_error() {
@@ -104,7 +104,7 @@ impl About {
             entry.index = index;
         }
         self.free_slot_for(topic, index);
-        if let Some(entry) = self.partition(topic, index) {
+        if let Some(entry) = self.partition_entry(topic, index) {
             entry.error = error;
         }
     }

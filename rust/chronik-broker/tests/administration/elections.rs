@@ -16,64 +16,67 @@ fn elect(
     kind: i8,
     partitions: Option<&[(&str, i32)]>,
 ) -> Vec<(String, i32, ErrorCode)> {
-    let named = |(topic, partition): &(&str, i32)| TopicPartitions {
+    let to_topic_partitions = |(topic, partition): &(&str, i32)| TopicPartitions {
         topic: (*topic).to_owned(),
         partitions: vec![*partition],
     };
     let request = ElectLeadersRequest {
         election_type: kind,
-        topic_partitions: partitions.map(|partitions| partitions.iter().map(named).collect()),
+        topic_partitions: partitions.map(|partitions| partitions.iter().map(to_topic_partitions).collect()),
         timeout_ms: 5_000,
     };
     let response = cluster.call(node, 2, &request);
     assert_eq!(response.error_code, ErrorCode::NONE);
     let results = response.replica_election_results.into_iter().flat_map(|result| {
         let topic = result.topic;
-        result.partition_result.into_iter().map(move |one| (topic.clone(), one.partition_id, one.error_code))
+        result
+            .partition_result
+            .into_iter()
+            .map(move |partition| (topic.clone(), partition.partition_id, partition.error_code))
     });
     results.collect()
 }
 
-fn preferred(cluster: &TestCluster, key: PartitionKey) -> NodeId {
+fn preferred_replica(cluster: &TestCluster, key: PartitionKey) -> NodeId {
     let image = cluster.node(NodeId(1)).broker.node().image();
     image.assignment(key).expect("there").replicas[0]
 }
 
 /// Takes the leadership away from the preferred replica; gives the partition's key and who should lead.
-fn displaced(cluster: &mut TestCluster, topic: &str) -> (PartitionKey, NodeId) {
+fn displace_preferred_leader(cluster: &mut TestCluster, topic: &str) -> (PartitionKey, NodeId) {
     let key = cluster.key(topic, 0);
-    let should = preferred(cluster, key);
-    assert_eq!(cluster.leader(key), Some(should));
-    let other = *cluster.nodes.keys().find(|node| **node != should).expect("another");
-    cluster.node(should).host.borrow_mut().transfer_leader(key, other).expect("it leads");
+    let preferred = preferred_replica(cluster, key);
+    assert_eq!(cluster.leader(key), Some(preferred));
+    let other = *cluster.nodes.keys().find(|node| **node != preferred).expect("another");
+    cluster.node(preferred).host.borrow_mut().transfer_leader(key, other).expect("it leads");
     cluster.wait_for("another leader", |cluster| cluster.leader(key) == Some(other));
-    (key, should)
+    (key, preferred)
 }
 
 #[test]
-fn the_preferred_replica_leads_again_whichever_node_is_asked() {
+fn preferred_election_restores_the_preferred_leader_through_any_node() {
     for node in 1..=3 {
         let mut cluster = TestCluster::start(3, &Options::default());
         cluster.create_topic("t", 1, &[]);
-        let (key, should) = displaced(&mut cluster, "t");
+        let (key, preferred) = displace_preferred_leader(&mut cluster, "t");
         let outcome = elect(&mut cluster, NodeId(node), PREFERRED, Some(&[("t", 0)]));
         assert_eq!(outcome, [("t".to_owned(), 0, ErrorCode::NONE)], "asked {node}");
         let known = cluster.node(NodeId(node)).broker.node().view(|view| view.leader(key));
-        assert_eq!(known.map(|(leader, _)| leader), Some(should), "asked {node}");
+        assert_eq!(known.map(|(leader, _)| leader), Some(preferred), "asked {node}");
         let again = elect(&mut cluster, NodeId(node), PREFERRED, Some(&[("t", 0)]));
         assert_eq!(again, [("t".to_owned(), 0, ErrorCode::ELECTION_NOT_NEEDED)]);
     }
 }
 
 #[test]
-fn a_node_with_a_full_disk_gives_up_every_leadership_and_is_elected_again_only_with_space() {
+fn node_with_full_disk_resigns_leaderships_and_is_ineligible_until_space_is_freed() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 3, &[]);
     let full = cluster.leader(PartitionKey::META).expect("a controller");
     let partition =
-        (0..3).find(|index| preferred(&cluster, cluster.key("t", *index)) == full).expect("one each");
+        (0..3).find(|index| preferred_replica(&cluster, cluster.key("t", *index)) == full).expect("one each");
     let keys = [PartitionKey::META, cluster.key("t", partition)];
-    cluster.pass_ms(1_000);
+    cluster.advance_ms(1_000);
     let disk = cluster.node(full).disk.clone();
     disk.set_quota(Some(disk.used_bytes() + (40 << 20)));
     cluster.wait_for("other leaders", |cluster| {
@@ -82,25 +85,25 @@ fn a_node_with_a_full_disk_gives_up_every_leadership_and_is_elected_again_only_w
     cluster.create_topic("new", 3, &[]);
     let mut elected = || elect(&mut cluster, NodeId(2), PREFERRED, Some(&[("t", partition)]))[0].2;
     assert_eq!(elected(), ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE);
-    cluster.pass_ms(1_000);
+    cluster.advance_ms(1_000);
     disk.set_quota(None);
-    cluster.pass_ms(200);
+    cluster.advance_ms(200);
     assert_eq!(elect(&mut cluster, NodeId(2), PREFERRED, Some(&[("t", partition)]))[0].2, ErrorCode::NONE);
 }
 
 #[test]
-fn without_a_list_only_partitions_that_needed_it_are_told_of() {
+fn election_for_all_partitions_reports_only_those_that_needed_it() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("quiet", 3, &[]);
     cluster.create_topic("t", 1, &[]);
     assert_eq!(elect(&mut cluster, NodeId(2), PREFERRED, None), []);
-    displaced(&mut cluster, "t");
+    displace_preferred_leader(&mut cluster, "t");
     let outcome = elect(&mut cluster, NodeId(2), PREFERRED, None);
     assert_eq!(outcome, [("t".to_owned(), 0, ErrorCode::NONE)]);
 }
 
 #[test]
-fn impossible_elections_get_kafkas_codes() {
+fn impossible_elections_get_kafka_error_codes() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
@@ -110,11 +113,11 @@ fn impossible_elections_get_kafkas_codes() {
     assert_eq!(outcome, [("t".to_owned(), 0, ErrorCode::ELECTION_NOT_NEEDED)]);
     let request = ElectLeadersRequest { election_type: 7, ..Default::default() };
     assert_eq!(cluster.call(NodeId(1), 2, &request).error_code, ErrorCode::INVALID_REQUEST);
-    let (key, should) = displaced(&mut cluster, "t");
+    let (key, preferred) = displace_preferred_leader(&mut cluster, "t");
     let leader = cluster.leader(key).expect("a leader");
-    cluster.kill(should);
+    cluster.kill(preferred);
     cluster.wait_for("its death to be known", |cluster| {
-        !cluster.node(leader).broker.node().view(|view| view.is_alive(should))
+        !cluster.node(leader).broker.node().view(|view| view.is_alive(preferred))
     });
     let outcome = elect(&mut cluster, leader, PREFERRED, Some(&[("t", 0)]));
     assert_eq!(outcome, [("t".to_owned(), 0, ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE)]);

@@ -12,17 +12,17 @@ use crate::harness::{Options, TestCluster};
 
 const NODE: NodeId = NodeId(2);
 
-fn update(feature: &str, level: i16) -> UpdateFeaturesRequest {
+fn update_request(feature: &str, level: i16) -> UpdateFeaturesRequest {
     let update =
         FeatureUpdateKey { feature: feature.to_owned(), max_version_level: level, ..Default::default() };
     UpdateFeaturesRequest { feature_updates: vec![update], ..UpdateFeaturesRequest::default() }
 }
 
 #[test]
-fn features_are_those_that_work_and_stay_at_their_level() {
+fn finalized_features_match_the_advertised_apis_and_cannot_be_changed() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let versions = cluster.call(NODE, 4, &ApiVersionsRequest::default());
-    let offers = |key: i16| versions.api_keys.iter().any(|api| api.api_key == key);
+    let is_advertised = |key: i16| versions.api_keys.iter().any(|api| api.api_key == key);
     let finalized: Vec<_> = versions
         .finalized_features
         .iter()
@@ -30,14 +30,17 @@ fn features_are_those_that_work_and_stay_at_their_level() {
         .collect();
     let expected = [
         ("chronik.level", 2, true),
-        ("group.version", 1, offers(68)),
+        ("group.version", 1, is_advertised(68)),
         ("metadata.version", 30, true),
-        ("share.version", 1, offers(76)),
-        ("streams.version", 1, offers(88)),
-        ("transaction.version", 2, offers(26)),
+        ("share.version", 1, is_advertised(76)),
+        ("streams.version", 1, is_advertised(88)),
+        ("transaction.version", 2, is_advertised(26)),
     ];
-    let expected: Vec<_> =
-        expected.into_iter().filter(|(_, _, works)| *works).map(|(name, level, _)| (name, level)).collect();
+    let expected: Vec<_> = expected
+        .into_iter()
+        .filter(|(_, _, is_supported)| *is_supported)
+        .map(|(name, level, _)| (name, level))
+        .collect();
     assert_eq!(finalized, expected);
     assert_eq!(versions.supported_features.len(), expected.len());
     assert!(versions.finalized_features_epoch >= 0, "or clients would not believe the list");
@@ -49,7 +52,7 @@ fn features_are_those_that_work_and_stay_at_their_level() {
         ("no.such", 1, invalid),
     ] {
         for version in 0..=2 {
-            let response = cluster.call(NODE, version, &update(feature, level));
+            let response = cluster.call(NODE, version, &update_request(feature, level));
             let results = usize::from(code == ErrorCode::NONE && version < 2);
             assert_eq!((response.error_code, response.results.len()), (code, results), "version {version}");
         }
@@ -57,7 +60,7 @@ fn features_are_those_that_work_and_stay_at_their_level() {
 }
 
 #[test]
-fn the_cluster_level_is_a_feature_that_only_rises() {
+fn cluster_level_feature_can_be_raised_but_not_downgraded() {
     let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
     let described = |cluster: &mut TestCluster| {
         let versions = cluster.call(NodeId(3), 4, &ApiVersionsRequest::default());
@@ -70,19 +73,21 @@ fn the_cluster_level_is_a_feature_that_only_rises() {
         assert_eq!(response.error_code, ErrorCode::INVALID_UPDATE_VERSION);
         response.error_message.unwrap_or_default()
     };
-    let raise = update("chronik.level", 2);
+    let raise = update_request("chronik.level", 2);
     let validate = UpdateFeaturesRequest { validate_only: true, ..raise.clone() };
     assert_eq!(cluster.call(NODE, 2, &validate).error_code, ErrorCode::NONE);
-    assert!(rejection(&mut cluster, &update("chronik.level", 3)).contains("supports levels 1 to 2"));
+    assert!(rejection(&mut cluster, &update_request("chronik.level", 3)).contains("supports levels 1 to 2"));
     let mut with_another = raise.clone();
-    with_another.feature_updates.extend(update("no.such", 1).feature_updates);
+    with_another.feature_updates.extend(update_request("no.such", 1).feature_updates);
     assert!(rejection(&mut cluster, &with_another).contains("no.such"));
     assert_eq!(described(&mut cluster), (1, 0));
 
     assert_eq!(cluster.call(NODE, 0, &raise).error_code, ErrorCode::NONE);
     assert_eq!(described(&mut cluster), (2, 1));
     for level in [1, 0, -1] {
-        assert!(rejection(&mut cluster, &update("chronik.level", level)).contains("cannot be downgraded"));
+        assert!(
+            rejection(&mut cluster, &update_request("chronik.level", level)).contains("cannot be downgraded")
+        );
     }
 }
 

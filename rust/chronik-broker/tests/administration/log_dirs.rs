@@ -19,7 +19,7 @@ fn cluster() -> TestCluster {
 }
 
 #[test]
-fn the_directory_shows_every_replica_with_its_size() {
+fn describe_log_dirs_lists_every_replica_with_its_size() {
     let mut cluster = cluster();
     let sizes = |cluster: &mut TestCluster, version, topics| {
         let request = DescribeLogDirsRequest { topics, ..DescribeLogDirsRequest::default() };
@@ -50,7 +50,7 @@ fn the_directory_shows_every_replica_with_its_size() {
 }
 
 #[test]
-fn a_replica_moves_to_the_directory_where_it_is_and_to_no_other() {
+fn alter_replica_log_dirs_accepts_only_the_current_directory() {
     let mut cluster = cluster();
     let mut move_to = |path: &str, topic: &str, partition| {
         let topics = vec![AlterReplicaLogDirTopic { name: topic.to_owned(), partitions: vec![partition] }];

@@ -10,29 +10,29 @@ use crate::harness::{Options, TestCluster};
 /// A topic, the number of partitions it shall have, and the replicas of the new ones.
 type PartitionIncrease<'a> = (&'a str, i32, Option<&'a [&'a [i32]]>);
 
-fn grow(
+fn create_partitions(
     cluster: &mut TestCluster,
     node: i32,
     version: i16,
-    (name, count, by_hand): PartitionIncrease<'_>,
+    (name, count, manual_assignments): PartitionIncrease<'_>,
     validate_only: bool,
 ) -> ErrorCode {
     let assigned = |nodes: &&[i32]| CreatePartitionsAssignment { broker_ids: nodes.to_vec() };
     let topic = CreatePartitionsTopic {
         name: name.to_owned(),
         count,
-        assignments: by_hand.map(|assignments| assignments.iter().map(assigned).collect()),
+        assignments: manual_assignments.map(|assignments| assignments.iter().map(assigned).collect()),
     };
     let request = CreatePartitionsRequest { topics: vec![topic], timeout_ms: 5_000, validate_only };
     cluster.call(NodeId(node), version, &request).results[0].error_code
 }
 
 #[test]
-fn a_grown_topic_has_leaders_everywhere_and_takes_records() {
+fn new_partitions_have_leaders_known_to_every_node_and_accept_records() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     for (version, count) in [(0, 2), (1, 3), (2, 4), (3, 5)] {
-        assert_eq!(grow(&mut cluster, 2, version, ("t", count, None), false), ErrorCode::NONE);
+        assert_eq!(create_partitions(&mut cluster, 2, version, ("t", count, None), false), ErrorCode::NONE);
         let newest = cluster.key("t", count - 1);
         for (node, state) in &cluster.nodes {
             let leader = state.broker.node().view(|view| view.leader(newest));
@@ -41,33 +41,38 @@ fn a_grown_topic_has_leaders_everywhere_and_takes_records() {
     }
     let newest = cluster.key("t", 4);
     let leader = cluster.leader(newest).expect("a leader");
-    let request =
-        crate::harness::client::produce_request("t", 4, crate::harness::client::one("x"), -1, 1_000);
+    let request = crate::harness::client::produce_request(
+        "t",
+        4,
+        crate::harness::client::single_record("x"),
+        -1,
+        1_000,
+    );
     let response = cluster.call(leader, 9, &request);
     assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
 }
 
 #[test]
-fn replicas_chosen_by_hand_are_used() {
+fn manual_replica_assignment_is_used() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
-    assert_eq!(grow(&mut cluster, 1, 3, ("t", 2, Some(&[&[3, 1, 2]])), false), ErrorCode::NONE);
+    assert_eq!(create_partitions(&mut cluster, 1, 3, ("t", 2, Some(&[&[3, 1, 2]])), false), ErrorCode::NONE);
     let key = cluster.key("t", 1);
     assert_eq!(cluster.leader(key), Some(NodeId(3)), "the first one leads");
 }
 
 #[test]
-fn a_check_foretells_and_changes_nothing() {
+fn validate_only_reports_the_result_and_changes_nothing() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 2, &[]);
-    assert_eq!(grow(&mut cluster, 2, 3, ("t", 3, None), true), ErrorCode::NONE);
-    assert_eq!(grow(&mut cluster, 2, 3, ("t", 2, None), true), ErrorCode::INVALID_PARTITIONS);
+    assert_eq!(create_partitions(&mut cluster, 2, 3, ("t", 3, None), true), ErrorCode::NONE);
+    assert_eq!(create_partitions(&mut cluster, 2, 3, ("t", 2, None), true), ErrorCode::INVALID_PARTITIONS);
     let image = cluster.node(NodeId(2)).broker.node().image();
     assert_eq!(image.topic("t").expect("there").partitions.len(), 2);
 }
 
 #[test]
-fn bad_growth_gets_kafkas_codes() {
+fn invalid_partition_increases_get_kafka_error_codes() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 2, &[]);
     let cases: [(PartitionIncrease<'_>, ErrorCode); 5] = [
@@ -78,6 +83,6 @@ fn bad_growth_gets_kafkas_codes() {
         (("__consumer_offsets", 99, None), ErrorCode::INVALID_TOPIC_EXCEPTION),
     ];
     for (increase, expected) in cases {
-        assert_eq!(grow(&mut cluster, 2, 3, increase, false), expected, "{increase:?}");
+        assert_eq!(create_partitions(&mut cluster, 2, 3, increase, false), expected, "{increase:?}");
     }
 }

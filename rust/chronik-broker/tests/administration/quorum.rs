@@ -8,20 +8,20 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::harness::{Options, TestCluster};
 
-fn describe(cluster: &mut TestCluster, node: i32, topic: &str) -> DescribeQuorumResponse {
+fn describe_quorum(cluster: &mut TestCluster, node: i32, topic: &str) -> DescribeQuorumResponse {
     let partitions = vec![PartitionRequest { partition_index: 0 }];
     let topics = vec![TopicRequest { topic_name: topic.to_owned(), partitions }];
     cluster.call(NodeId(node), 2, &DescribeQuorumRequest { topics })
 }
 
 #[test]
-fn every_node_shows_the_quorum_as_its_leader_knows_it() {
+fn every_node_returns_the_leaders_view_of_the_quorum() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     let leader = cluster.leader(PartitionKey::META).expect("a leader");
     let end = cluster.node(leader).host.borrow().view(PartitionKey::META).expect("hosted").high_watermark;
     for node in 1..=3 {
-        let response = describe(&mut cluster, node, "__cluster_metadata");
+        let response = describe_quorum(&mut cluster, node, "__cluster_metadata");
         assert_eq!((response.error_code, response.nodes.len()), (ErrorCode::NONE, 3));
         let partition = &response.topics[0].partitions[0];
         assert_eq!((partition.error_code, partition.leader_id), (ErrorCode::NONE, leader.0));
@@ -36,29 +36,32 @@ fn every_node_shows_the_quorum_as_its_leader_knows_it() {
 }
 
 #[test]
-fn a_member_that_is_cut_off_falls_behind() {
+fn isolated_voter_is_reported_as_lagging() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let leader = cluster.leader(PartitionKey::META).expect("a leader");
-    let lost = *cluster.nodes.keys().find(|node| **node != leader).expect("another");
-    cluster.isolate(lost);
+    let isolated = *cluster.nodes.keys().find(|node| **node != leader).expect("another");
+    cluster.isolate(isolated);
     let broker = cluster.node(leader).broker.clone();
     let deadline_ms = cluster.now_ms() + 5_000;
     let action = Action::AllocateProducerIds { broker: leader };
     cluster
-        .run(async move { broker.controller_call(action, deadline_ms).await })
+        .run(async move { broker.call_controller(action, deadline_ms).await })
         .expect("a majority is left");
-    let response = describe(&mut cluster, leader.0, "__cluster_metadata");
+    let response = describe_quorum(&mut cluster, leader.0, "__cluster_metadata");
     let voters = &response.topics[0].partitions[0].current_voters;
-    let of = |node: NodeId| voters.iter().find(|voter| voter.replica_id == node.0).expect("a voter");
-    assert!(of(lost).log_end_offset < of(leader).log_end_offset, "{voters:?}");
-    assert!(of(lost).last_caught_up_timestamp < of(leader).last_caught_up_timestamp, "{voters:?}");
+    let voter_state = |node: NodeId| voters.iter().find(|voter| voter.replica_id == node.0).expect("a voter");
+    assert!(voter_state(isolated).log_end_offset < voter_state(leader).log_end_offset, "{voters:?}");
+    assert!(
+        voter_state(isolated).last_caught_up_timestamp < voter_state(leader).last_caught_up_timestamp,
+        "{voters:?}"
+    );
 }
 
 #[test]
-fn nothing_else_has_a_quorum_to_show() {
+fn describe_quorum_rejects_topics_other_than_cluster_metadata() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
-    let response = describe(&mut cluster, 1, "t");
+    let response = describe_quorum(&mut cluster, 1, "t");
     let partition = &response.topics[0].partitions[0];
     assert_eq!(
         (response.error_code, partition.error_code),
@@ -67,7 +70,7 @@ fn nothing_else_has_a_quorum_to_show() {
 }
 
 #[test]
-fn a_broker_that_is_gone_is_forgotten_once_it_holds_nothing() {
+fn unregister_rejects_a_broker_with_replicas_and_an_unknown_broker() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     let mut unregister = |node: i32| {

@@ -13,16 +13,16 @@ use chronik_wire::messages::{
 };
 use chronik_wire::types::NodeId;
 
-use crate::harness::client::{fetch_request, one, produce_request};
+use crate::harness::client::{fetch_request, produce_request, single_record};
 use crate::harness::{Options, TestCluster, connection};
 
-type Named<'a> = (&'a str, Option<&'a str>);
+type EntityPart<'a> = (&'a str, Option<&'a str>);
 
 /// The client id under which the harness asks.
 const CLIENT: &str = "test";
 
-fn entry(entity: &[Named<'_>], ops: &[(&str, Option<f64>)]) -> EntryData {
-    let part = |(kind, name): &Named<'_>| EntityData {
+fn entry(entity: &[EntityPart<'_>], ops: &[(&str, Option<f64>)]) -> EntryData {
+    let part = |(kind, name): &EntityPart<'_>| EntityData {
         entity_type: (*kind).to_owned(),
         entity_name: name.map(str::to_owned),
     };
@@ -34,7 +34,7 @@ fn entry(entity: &[Named<'_>], ops: &[(&str, Option<f64>)]) -> EntryData {
     EntryData { entity: entity.iter().map(part).collect(), ops: ops.iter().map(op).collect() }
 }
 
-fn alter(
+fn alter_quotas(
     cluster: &mut TestCluster,
     node: i32,
     entries: Vec<EntryData>,
@@ -46,7 +46,7 @@ fn alter(
 }
 
 /// The entities that match, as text, with the sum of their quotas.
-fn described(
+fn describe_quotas(
     cluster: &mut TestCluster,
     node: i32,
     components: &[(&str, i8, Option<&str>)],
@@ -64,17 +64,17 @@ fn described(
         assert_eq!(response.entries, None);
         return Err(response.error_code);
     }
-    let shown = response.entries.expect("entries").into_iter().map(|entry| {
+    let entities = response.entries.expect("entries").into_iter().map(|entry| {
         let parts = entry.entity.into_iter().map(|part| {
             format!("{}={}", part.entity_type, part.entity_name.as_deref().unwrap_or("<default>"))
         });
         (parts.collect::<Vec<_>>().join(","), entry.values.iter().map(|quota| quota.value).sum())
     });
-    Ok(shown.collect())
+    Ok(entities.collect())
 }
 
 #[test]
-fn quotas_are_set_at_any_node_and_shown_at_every_other() {
+fn quotas_set_at_one_node_are_described_at_every_node() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let rate = |value| [("producer_byte_rate", Some(value))];
     let entries = vec![
@@ -84,22 +84,22 @@ fn quotas_are_set_at_any_node_and_shown_at_every_other() {
         entry(&[("ip", Some("1.2.3.4"))], &[("connection_creation_rate", Some(8.0))]),
         entry(&[("cow", None)], &rate(1.0)),
     ];
-    let codes = alter(&mut cluster, 2, entries, false);
+    let codes = alter_quotas(&mut cluster, 2, entries, false);
     let none = ErrorCode::NONE;
     assert_eq!(codes, [none, none, none, none, ErrorCode::INVALID_REQUEST]);
     for node in 1..=3 {
-        let mut show = |components: &[_], strict| described(&mut cluster, node, components, strict);
-        let text = |shown: Vec<(&str, f64)>| -> Result<Vec<(String, f64)>, ErrorCode> {
-            Ok(shown.into_iter().map(|(entity, sum)| (entity.to_owned(), sum)).collect())
+        let mut describe = |components: &[_], strict| describe_quotas(&mut cluster, node, components, strict);
+        let text = |entities: Vec<(&str, f64)>| -> Result<Vec<(String, f64)>, ErrorCode> {
+            Ok(entities.into_iter().map(|(entity, sum)| (entity.to_owned(), sum)).collect())
         };
         let (a, both) = (("client-id=a", 1.0), ("user=u,client-id=a", 4.0));
-        assert_eq!(show(&[], false).expect("shown").len(), 4);
-        assert_eq!(show(&[("client-id", 0, Some("a"))], true), text(vec![a]));
-        assert_eq!(show(&[("client-id", 0, Some("a"))], false).expect("shown").len(), 2);
-        assert_eq!(show(&[("client-id", 1, None)], true), text(vec![("client-id=<default>", 2.0)]));
-        assert_eq!(show(&[("client-id", 2, None)], true).expect("shown").len(), 2);
-        assert_eq!(show(&[("user", 2, None), ("client-id", 2, None)], true), text(vec![both]));
-        assert_eq!(show(&[("cow", 2, None)], true), Err(ErrorCode::UNSUPPORTED_VERSION));
+        assert_eq!(describe(&[], false).expect("shown").len(), 4);
+        assert_eq!(describe(&[("client-id", 0, Some("a"))], true), text(vec![a]));
+        assert_eq!(describe(&[("client-id", 0, Some("a"))], false).expect("shown").len(), 2);
+        assert_eq!(describe(&[("client-id", 1, None)], true), text(vec![("client-id=<default>", 2.0)]));
+        assert_eq!(describe(&[("client-id", 2, None)], true).expect("shown").len(), 2);
+        assert_eq!(describe(&[("user", 2, None), ("client-id", 2, None)], true), text(vec![both]));
+        assert_eq!(describe(&[("cow", 2, None)], true), Err(ErrorCode::UNSUPPORTED_VERSION));
         let invalid: [&[(&str, i8, Option<&str>)]; 6] = [
             &[("user", 0, None)],
             &[("user", 1, Some("u"))],
@@ -109,43 +109,47 @@ fn quotas_are_set_at_any_node_and_shown_at_every_other() {
             &[("user", 2, None), ("ip", 2, None)],
         ];
         for components in invalid {
-            assert_eq!(show(components, false), Err(ErrorCode::INVALID_REQUEST), "{components:?}");
+            assert_eq!(describe(components, false), Err(ErrorCode::INVALID_REQUEST), "{components:?}");
         }
     }
     let remove = || vec![entry(&[("client-id", Some("a"))], &[("producer_byte_rate", None)])];
-    assert_eq!(alter(&mut cluster, 1, remove(), true), [none]);
-    assert_eq!(described(&mut cluster, 1, &[], false).expect("shown").len(), 4, "that was only a check");
-    assert_eq!(alter(&mut cluster, 1, remove(), false), [none]);
-    assert_eq!(described(&mut cluster, 3, &[], false).expect("shown").len(), 3);
+    assert_eq!(alter_quotas(&mut cluster, 1, remove(), true), [none]);
+    assert_eq!(
+        describe_quotas(&mut cluster, 1, &[], false).expect("shown").len(),
+        4,
+        "that was only a check"
+    );
+    assert_eq!(alter_quotas(&mut cluster, 1, remove(), false), [none]);
+    assert_eq!(describe_quotas(&mut cluster, 3, &[], false).expect("shown").len(), 3);
 }
 
 /// The time to wait that a produce of some bytes is answered with.
 fn throttled_produce(cluster: &mut TestCluster, node: NodeId, bytes: usize) -> i32 {
-    let request = produce_request("t", 0, one(&"x".repeat(bytes)), -1, 1_000);
+    let request = produce_request("t", 0, single_record(&"x".repeat(bytes)), -1, 1_000);
     let response = cluster.call(node, 9, &request);
     assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE, "it is stored");
     response.throttle_time_ms
 }
 
-fn limited(quotas: &[EntryData]) -> (TestCluster, NodeId) {
+fn cluster_with_quotas(quotas: &[EntryData]) -> (TestCluster, NodeId) {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
-    let codes = alter(&mut cluster, 1, quotas.to_vec(), false);
+    let codes = alter_quotas(&mut cluster, 1, quotas.to_vec(), false);
     assert!(codes.iter().all(|code| code.is_none()), "{codes:?}");
     let leader = cluster.leader(cluster.key("t", 0)).expect("a leader");
     (cluster, leader)
 }
 
 #[test]
-fn who_produces_too_fast_is_told_to_wait_and_made_to() {
+fn producer_over_quota_gets_a_throttle_time_and_its_connection_is_delayed() {
     let rate = entry(&[("client-id", Some(CLIENT))], &[("producer_byte_rate", Some(1_000.0))]);
-    let (mut cluster, leader) = limited(&[rate]);
+    let (mut cluster, leader) = cluster_with_quotas(&[rate]);
     assert_eq!(throttled_produce(&mut cluster, leader, 9_000), 0, "ten seconds' worth may come at once");
     let wait_ms = throttled_produce(&mut cluster, leader, 5_000);
     assert!((4_000..5_000).contains(&wait_ms), "{wait_ms}");
     // A connection of its own, to see that it is the connection that waits.
     let connection = connection(false);
-    let produce = produce_request("t", 0, one(&"x".repeat(1_000)), -1, 1_000);
+    let produce = produce_request("t", 0, single_record(&"x".repeat(1_000)), -1, 1_000);
     let first = cluster.start_request_on(&connection, leader, 9, &produce);
     let throttle_ms = cluster.run(first).expect("open").expect("an answer").throttle_time_ms;
     assert!(throttle_ms > wait_ms, "the debt grows: {throttle_ms}");
@@ -156,9 +160,9 @@ fn who_produces_too_fast_is_told_to_wait_and_made_to() {
 }
 
 #[test]
-fn who_fetches_too_fast_is_told_to_wait_and_gets_no_more_than_a_window() {
+fn consumer_over_quota_is_throttled_and_a_fetch_is_capped_at_one_quota_window() {
     let rate = entry(&[("client-id", None)], &[("consumer_byte_rate", Some(100.0))]);
-    let (mut cluster, leader) = limited(&[rate]);
+    let (mut cluster, leader) = cluster_with_quotas(&[rate]);
     for _ in 0..4 {
         assert_eq!(throttled_produce(&mut cluster, leader, 700), 0, "producing is another matter");
     }
@@ -176,7 +180,7 @@ fn who_fetches_too_fast_is_told_to_wait_and_gets_no_more_than_a_window() {
 }
 
 /// Asks for a topic of this many partitions; the error and the time to wait.
-fn create(cluster: &mut TestCluster, version: i16, name: &str, partitions: i32) -> (ErrorCode, i32) {
+fn create_topic(cluster: &mut TestCluster, version: i16, name: &str, partitions: i32) -> (ErrorCode, i32) {
     let topic = CreatableTopic {
         name: name.to_owned(),
         num_partitions: partitions,
@@ -189,15 +193,23 @@ fn create(cluster: &mut TestCluster, version: i16, name: &str, partitions: i32) 
 }
 
 #[test]
-fn who_creates_and_deletes_partitions_too_fast_is_refused_or_made_to_wait() {
+fn partition_mutations_over_quota_are_rejected_or_throttled() {
     let rate = entry(&[("client-id", Some(CLIENT))], &[("controller_mutation_rate", Some(1.0))]);
-    let (mut cluster, _) = limited(&[rate]);
-    let over = ErrorCode::THROTTLING_QUOTA_EXCEEDED;
-    assert_eq!(create(&mut cluster, 7, "a", 11), (ErrorCode::NONE, 0), "a window's worth may come at once");
-    assert_eq!(create(&mut cluster, 7, "a", 100).0, ErrorCode::TOPIC_ALREADY_EXISTS, "that costs nothing");
-    assert_eq!(create(&mut cluster, 7, "b", 2), (ErrorCode::NONE, 0), "the account is even still");
-    let (code, wait_ms) = create(&mut cluster, 7, "c", 1);
-    assert!(code == over && (1_000..=2_000).contains(&wait_ms), "{code} {wait_ms}");
+    let (mut cluster, _) = cluster_with_quotas(&[rate]);
+    let exceeded = ErrorCode::THROTTLING_QUOTA_EXCEEDED;
+    assert_eq!(
+        create_topic(&mut cluster, 7, "a", 11),
+        (ErrorCode::NONE, 0),
+        "a window's worth may come at once"
+    );
+    assert_eq!(
+        create_topic(&mut cluster, 7, "a", 100).0,
+        ErrorCode::TOPIC_ALREADY_EXISTS,
+        "that costs nothing"
+    );
+    assert_eq!(create_topic(&mut cluster, 7, "b", 2), (ErrorCode::NONE, 0), "the account is even still");
+    let (code, wait_ms) = create_topic(&mut cluster, 7, "c", 1);
+    assert!(code == exceeded && (1_000..=2_000).contains(&wait_ms), "{code} {wait_ms}");
     let grow = |version: i16, cluster: &mut TestCluster| {
         let topic = CreatePartitionsTopic { name: "b".to_owned(), count: 3, assignments: None };
         let topics = vec![topic];
@@ -212,11 +224,11 @@ fn who_creates_and_deletes_partitions_too_fast_is_refused_or_made_to_wait() {
         (response.responses[0].error_code, response.throttle_time_ms)
     };
     let rejected = [grow(3, &mut cluster), delete(5, &mut cluster)];
-    assert!(rejected.iter().all(|(code, wait_ms)| *code == over && *wait_ms > 0), "{rejected:?}");
-    cluster.pass_ms(2_000);
-    assert_eq!(create(&mut cluster, 7, "c", 1), (ErrorCode::NONE, 0), "time has passed");
+    assert!(rejected.iter().all(|(code, wait_ms)| *code == exceeded && *wait_ms > 0), "{rejected:?}");
+    cluster.advance_ms(2_000);
+    assert_eq!(create_topic(&mut cluster, 7, "c", 1), (ErrorCode::NONE, 0), "time has passed");
     // Older versions do not know the error: they get what they want, and have to wait.
-    let (code, wait_ms) = create(&mut cluster, 5, "d", 5);
+    let (code, wait_ms) = create_topic(&mut cluster, 5, "d", 5);
     assert!(code == ErrorCode::NONE && wait_ms > 0, "{code} {wait_ms}");
     let (code, longer_ms) = grow(2, &mut cluster);
     assert!(code == ErrorCode::NONE && longer_ms > wait_ms, "{code} {longer_ms}");
@@ -225,15 +237,16 @@ fn who_creates_and_deletes_partitions_too_fast_is_refused_or_made_to_wait() {
 }
 
 #[test]
-fn the_narrowest_quota_counts_and_every_client_has_its_own_account() {
-    let of = |entity: &[Named<'_>], rate| entry(entity, &[("producer_byte_rate", Some(rate))]);
-    let (mut cluster, leader) = limited(&[
-        of(&[("client-id", Some(CLIENT))], 10.0),
-        of(&[("user", None), ("client-id", None)], 1_000.0),
+fn most_specific_quota_applies_and_usage_is_tracked_per_client() {
+    let produce_quota =
+        |entity: &[EntityPart<'_>], rate| entry(entity, &[("producer_byte_rate", Some(rate))]);
+    let (mut cluster, leader) = cluster_with_quotas(&[
+        produce_quota(&[("client-id", Some(CLIENT))], 10.0),
+        produce_quota(&[("user", None), ("client-id", None)], 1_000.0),
     ]);
     assert_eq!(throttled_produce(&mut cluster, leader, 8_000), 0, "a quota with a user comes first");
     assert!(throttled_produce(&mut cluster, leader, 8_000) > 0);
-    let request = produce_request("t", 0, one(&"x".repeat(8_000)), -1, 1_000);
+    let request = produce_request("t", 0, single_record(&"x".repeat(8_000)), -1, 1_000);
     let chunks = request_frame(9, 7, Some("other"), &request).expect("encodes");
     let frame = Bytes::from(chunks.concat()).slice(4..);
     let broker = cluster.node(leader).broker.clone();

@@ -14,7 +14,7 @@ fn request(topic: &str, partition: i32, offset: i64) -> DeleteRecordsRequest {
     DeleteRecordsRequest { topics, timeout_ms: 1_000 }
 }
 
-fn delete(
+fn delete_records(
     cluster: &mut TestCluster,
     node: NodeId,
     topic: &str,
@@ -39,33 +39,37 @@ fn cluster(records: usize) -> (TestCluster, NodeId, NodeId) {
 }
 
 #[test]
-fn the_log_starts_where_it_was_told_at_every_replica() {
+fn delete_records_advances_the_log_start_offset_at_every_replica() {
     let (mut cluster, leader, follower) = cluster(5);
-    assert_eq!(delete(&mut cluster, leader, "t", 0, 3), (ErrorCode::NONE, 3));
+    assert_eq!(delete_records(&mut cluster, leader, "t", 0, 3), (ErrorCode::NONE, 3));
     assert_eq!(cluster.list_offset(leader, "t", -2), (ErrorCode::NONE, 3));
     assert_eq!(cluster.list_offset(follower, "t", -2), (ErrorCode::NONE, 3), "a follower's read is no older");
     assert_eq!(cluster.fetch(follower, "t", 2, 0).error_code, ErrorCode::OFFSET_OUT_OF_RANGE);
-    assert_eq!(delete(&mut cluster, leader, "t", 0, 1), (ErrorCode::NONE, 3), "it never moves back");
-    assert_eq!(delete(&mut cluster, leader, "t", 0, -1), (ErrorCode::NONE, 5), "-1 is the high watermark");
+    assert_eq!(delete_records(&mut cluster, leader, "t", 0, 1), (ErrorCode::NONE, 3), "it never moves back");
+    assert_eq!(
+        delete_records(&mut cluster, leader, "t", 0, -1),
+        (ErrorCode::NONE, 5),
+        "-1 is the high watermark"
+    );
     assert_eq!(cluster.list_offset(leader, "t", -1), (ErrorCode::NONE, 5));
 }
 
 #[test]
-fn a_time_is_looked_up_among_what_is_left_of_a_batch() {
+fn timestamp_lookup_skips_the_deleted_records_of_a_batch() {
     let (mut cluster, leader, _) = cluster(0);
     for times in [&[1_000, 1_030, 1_010][..], &[1_005, 1_020]] {
         let batch = times.iter().fold(BatchBuilder::new(), |batch, time| batch.record(*time, None, None));
         assert_eq!(cluster.produce(leader, "t", batch).error_code, ErrorCode::NONE);
     }
     assert_eq!(cluster.list_offset(leader, "t", 1_015), (ErrorCode::NONE, 1));
-    assert_eq!(delete(&mut cluster, leader, "t", 0, 2), (ErrorCode::NONE, 2));
+    assert_eq!(delete_records(&mut cluster, leader, "t", 0, 2), (ErrorCode::NONE, 2));
     assert_eq!(cluster.list_offset(leader, "t", 1_015), (ErrorCode::NONE, 4), "1,030 was deleted");
     assert_eq!(cluster.list_offset(leader, "t", 1_000), (ErrorCode::NONE, 2));
     assert_eq!(cluster.list_offset(leader, "t", 1_025), (ErrorCode::NONE, -1));
 }
 
 #[test]
-fn who_does_not_want_to_wait_learns_the_new_start_all_the_same() {
+fn zero_timeout_still_returns_the_new_low_watermark() {
     let (mut cluster, leader, _) = cluster(3);
     let response = cluster.call(leader, 2, &DeleteRecordsRequest { timeout_ms: 0, ..request("t", 0, 2) });
     let result = &response.topics[0].partitions[0];
@@ -73,23 +77,23 @@ fn who_does_not_want_to_wait_learns_the_new_start_all_the_same() {
 }
 
 #[test]
-fn bad_requests_get_kafkas_codes() {
+fn invalid_requests_get_kafka_error_codes() {
     let (mut cluster, leader, follower) = cluster(2);
     cluster.create_topic("compacted", 1, &[("cleanup.policy", "compact")]);
     let key = cluster.key("compacted", 0);
     let other = cluster.leader(key).expect("a leader");
-    assert_eq!(delete(&mut cluster, leader, "t", 0, 3), (ErrorCode::OFFSET_OUT_OF_RANGE, -1));
-    assert_eq!(delete(&mut cluster, leader, "t", 0, -2), (ErrorCode::OFFSET_OUT_OF_RANGE, -1));
+    assert_eq!(delete_records(&mut cluster, leader, "t", 0, 3), (ErrorCode::OFFSET_OUT_OF_RANGE, -1));
+    assert_eq!(delete_records(&mut cluster, leader, "t", 0, -2), (ErrorCode::OFFSET_OUT_OF_RANGE, -1));
     let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-    assert_eq!(delete(&mut cluster, leader, "t", 9, 0), (unknown, -1));
-    assert_eq!(delete(&mut cluster, leader, "absent", 0, 0), (unknown, -1));
-    assert_eq!(delete(&mut cluster, follower, "t", 0, 1), (ErrorCode::NOT_LEADER_OR_FOLLOWER, -1));
-    assert_eq!(delete(&mut cluster, other, "compacted", 0, -1), (ErrorCode::POLICY_VIOLATION, -1));
+    assert_eq!(delete_records(&mut cluster, leader, "t", 9, 0), (unknown, -1));
+    assert_eq!(delete_records(&mut cluster, leader, "absent", 0, 0), (unknown, -1));
+    assert_eq!(delete_records(&mut cluster, follower, "t", 0, 1), (ErrorCode::NOT_LEADER_OR_FOLLOWER, -1));
+    assert_eq!(delete_records(&mut cluster, other, "compacted", 0, -1), (ErrorCode::POLICY_VIOLATION, -1));
     assert_eq!(cluster.list_offset(leader, "t", -2), (ErrorCode::NONE, 0), "nothing was deleted");
 }
 
 #[test]
-fn a_client_of_a_pinned_address_reaches_the_leader() {
+fn pinned_address_forwards_delete_records_to_the_leader() {
     let (mut cluster, _, follower) = cluster(3);
     let pending = cluster.start_request(follower, true, 2, &request("t", 0, 2));
     let response = cluster.run(pending).expect("the connection stays open").expect("an answer");
@@ -101,7 +105,7 @@ fn a_client_of_a_pinned_address_reaches_the_leader() {
 fn without_a_majority_nothing_is_reported_as_deleted() {
     let (mut cluster, leader, _) = cluster(2);
     cluster.isolate(leader);
-    let (code, low) = delete(&mut cluster, leader, "t", 0, 1);
+    let (code, low) = delete_records(&mut cluster, leader, "t", 0, 1);
     assert!([ErrorCode::REQUEST_TIMED_OUT, ErrorCode::NOT_LEADER_OR_FOLLOWER].contains(&code), "{code}");
     assert_eq!(low, -1);
 }

@@ -36,7 +36,7 @@ impl TestCluster {
         let broker = self.node(NodeId(1)).broker.clone();
         let deadline_ms = self.now_ms() + 5_000;
         let ready = self.run(async move {
-            let reply = broker.controller_call(action, deadline_ms).await.expect("the controller answers");
+            let reply = broker.call_controller(action, deadline_ms).await.expect("the controller answers");
             let ReplyBody::TopicsCreated(created) = &reply.body else { panic!("{reply:?}") };
             assert!(created.iter().all(|(_, result)| result.is_ok()), "{created:?}");
             broker.await_topics(reply.at, &[id], deadline_ms).await
@@ -54,7 +54,7 @@ impl TestCluster {
     /// Produces one value with `acks=all` at the leader and returns its offset.
     pub fn send(&mut self, topic: &str, value: &str) -> i64 {
         let leader = self.leader(self.key(topic, 0)).expect("there is a leader");
-        let result = self.produce(leader, topic, one(value));
+        let result = self.produce(leader, topic, single_record(value));
         assert_eq!(result.error_code, ErrorCode::NONE, "{result:?}");
         result.base_offset
     }
@@ -83,7 +83,7 @@ impl TestCluster {
 }
 
 /// A batch of one record.
-pub fn one(value: &str) -> BatchBuilder {
+pub fn single_record(value: &str) -> BatchBuilder {
     BatchBuilder::new().record(1_700_000_000_000, None, Some(value.as_bytes()))
 }
 

@@ -42,7 +42,7 @@ pub struct TestNode {
     pub id: NodeId,
     pub broker: Rc<Broker>,
     pub host: Rc<RefCell<Host>>,
-    pub gates: Arc<ReplicaCounters>,
+    pub replica_counters: Arc<ReplicaCounters>,
     pub counters: Arc<BrokerCounters>,
     pub disk: MemDisk,
     inbox: VecDeque<(NodeId, PeerMessage)>,
@@ -68,16 +68,16 @@ pub struct TestCluster {
     pub nodes: BTreeMap<NodeId, TestNode>,
     /// The nodes that the cluster is bootstrapped with.
     initial_members: Vec<NodeId>,
-    shared: Rc<SteppedTime>,
+    time: Rc<SteppedTime>,
     tasks: Vec<(NodeId, LocalFuture<()>)>,
-    cut: BTreeSet<(NodeId, NodeId)>,
+    cut_links: BTreeSet<(NodeId, NodeId)>,
     frozen: BTreeSet<NodeId>,
     /// Links that deliver nothing for now, with what is under way on them.
-    held: BTreeMap<(NodeId, NodeId), VecDeque<PeerMessage>>,
+    held_links: BTreeMap<(NodeId, NodeId), VecDeque<PeerMessage>>,
     /// Nodes that are down, with their disks.
     down: BTreeMap<NodeId, MemDisk>,
     options: Options,
-    lives: u64,
+    restart_count: u64,
     ticked_at_ms: u64,
     last_heartbeat_ms: u64,
 }
@@ -95,21 +95,21 @@ impl TestCluster {
 
     /// Starts `count` nodes but the absent ones, which are down with empty disks, and waits for nothing.
     pub fn boot(count: i32, options: &Options, absent: &[NodeId]) -> TestCluster {
-        let shared = Rc::new(SteppedTime::default());
+        let time = Rc::new(SteppedTime::default());
         let ids: Vec<NodeId> = (1..=count).map(NodeId).collect();
-        let start = |id: &NodeId| start_node(*id, &ids, &shared, options, 100 + id.0 as u64, MemDisk::new());
+        let start = |id: &NodeId| start_node(*id, &ids, &time, options, 100 + id.0 as u64, MemDisk::new());
         let nodes = ids.iter().filter(|id| !absent.contains(id)).map(|id| (*id, start(id))).collect();
         let cluster = TestCluster {
             nodes,
             initial_members: ids.clone(),
-            shared,
+            time,
             tasks: Vec::new(),
-            cut: BTreeSet::new(),
+            cut_links: BTreeSet::new(),
             frozen: BTreeSet::new(),
-            held: BTreeMap::new(),
+            held_links: BTreeMap::new(),
             down: absent.iter().map(|id| (*id, MemDisk::new())).collect(),
             options: options.clone(),
-            lives: 0,
+            restart_count: 0,
             ticked_at_ms: 0,
             last_heartbeat_ms: 0,
         };
@@ -121,12 +121,12 @@ impl TestCluster {
 
     /// Simulated milliseconds since the start.
     pub fn now_ms(&self) -> u64 {
-        self.shared.now_ms.get()
+        self.time.now_ms.get()
     }
 
     /// From now on work on other threads takes so long.
     pub fn slow_down_disks(&self, ms: u64) {
-        self.shared.blocking_ms.set(ms);
+        self.time.blocking_ms.set(ms);
     }
 
     pub fn node(&self, id: NodeId) -> &TestNode {
@@ -135,9 +135,9 @@ impl TestCluster {
 
     /// Runs until `condition`; panics when it never comes.
     pub fn wait_for(&mut self, what: &str, mut condition: impl FnMut(&TestCluster) -> bool) {
-        let give_up_ms = self.now_ms() + WAIT_TIMEOUT_MS;
+        let deadline_ms = self.now_ms() + WAIT_TIMEOUT_MS;
         while !condition(self) {
-            assert!(self.now_ms() < give_up_ms, "waited in vain for {what}");
+            assert!(self.now_ms() < deadline_ms, "waited in vain for {what}");
             self.step();
         }
     }
@@ -145,12 +145,12 @@ impl TestCluster {
     /// Runs everything until `future` is ready.
     pub fn run<T>(&mut self, future: impl Future<Output = T>) -> T {
         let mut future = pin!(future);
-        let give_up_ms = self.now_ms() + WAIT_TIMEOUT_MS;
+        let deadline_ms = self.now_ms() + WAIT_TIMEOUT_MS;
         loop {
             if let Poll::Ready(value) = future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
                 return value;
             }
-            assert!(self.now_ms() < give_up_ms, "a request was never answered");
+            assert!(self.now_ms() < deadline_ms, "a request was never answered");
             self.step();
         }
     }
@@ -170,7 +170,7 @@ impl TestCluster {
     }
 
     /// Lets simulated time pass.
-    pub fn pass_ms(&mut self, ms: u64) {
+    pub fn advance_ms(&mut self, ms: u64) {
         let until_ms = self.now_ms() + ms;
         while self.now_ms() < until_ms {
             self.step();
@@ -228,21 +228,21 @@ impl TestCluster {
     }
 
     /// Messages from `from` to `to` are lost from now on.
-    pub fn cut(&mut self, from: NodeId, to: NodeId) {
-        self.cut.insert((from, to));
+    pub fn cut_link(&mut self, from: NodeId, to: NodeId) {
+        self.cut_links.insert((from, to));
     }
 
     /// Cuts a node off from all others, both ways.
     pub fn isolate(&mut self, node: NodeId) {
         for other in self.nodes.keys().copied().filter(|other| *other != node).collect::<Vec<_>>() {
-            self.cut(node, other);
-            self.cut(other, node);
+            self.cut_link(node, other);
+            self.cut_link(other, node);
         }
     }
 
     /// Every link works again.
-    pub fn recover(&mut self) {
-        self.cut.clear();
+    pub fn heal_links(&mut self) {
+        self.cut_links.clear();
     }
 
     /// The node does nothing until thawed; what is sent to it waits.
@@ -256,14 +256,14 @@ impl TestCluster {
         self.node(node).broker.node().view(|view| view.reset_contact_times(now_ms));
     }
 
-    /// What is sent from `from` to `to` stays under way until [`TestCluster::release`].
-    pub fn hold(&mut self, from: NodeId, to: NodeId) {
-        self.held.entry((from, to)).or_default();
+    /// What is sent from `from` to `to` stays under way until [`TestCluster::release_link`].
+    pub fn hold_link(&mut self, from: NodeId, to: NodeId) {
+        self.held_links.entry((from, to)).or_default();
     }
 
     /// What was held arrives, at whoever is there now.
-    pub fn release(&mut self, from: NodeId, to: NodeId) {
-        let held = self.held.remove(&(from, to)).unwrap_or_default();
+    pub fn release_link(&mut self, from: NodeId, to: NodeId) {
+        let held = self.held_links.remove(&(from, to)).unwrap_or_default();
         if let Some(peer) = self.nodes.get_mut(&to) {
             peer.inbox.extend(held.into_iter().map(|message| (from, message)));
         }
@@ -271,28 +271,30 @@ impl TestCluster {
 
     /// Delivers messages held between `from` and `to` up to the first that `stop` names, or all.
     pub fn release_before(&mut self, from: NodeId, to: NodeId, stop: impl FnMut(&PeerMessage) -> bool) {
-        let held = self.held.get_mut(&(from, to)).expect("the link is held");
+        let held = self.held_links.get_mut(&(from, to)).expect("the link is held");
         let count = held.iter().position(stop).unwrap_or(held.len());
-        let free: Vec<_> = held.drain(..count).map(|message| (from, message)).collect();
-        self.nodes.get_mut(&to).expect("the node runs").inbox.extend(free);
+        let released: Vec<_> = held.drain(..count).map(|message| (from, message)).collect();
+        self.nodes.get_mut(&to).expect("the node runs").inbox.extend(released);
     }
 
-    /// How many messages are held between `from` and `to` that `which` names.
-    pub fn held(&self, from: NodeId, to: NodeId, which: impl Fn(&PeerMessage) -> bool) -> usize {
-        self.held.get(&(from, to)).map_or(0, |held| held.iter().filter(|message| which(message)).count())
+    /// How many messages are held between `from` and `to` that `predicate` names.
+    pub fn count_held(&self, from: NodeId, to: NodeId, predicate: impl Fn(&PeerMessage) -> bool) -> usize {
+        self.held_links
+            .get(&(from, to))
+            .map_or(0, |held| held.iter().filter(|message| predicate(message)).count())
     }
 
     /// A node's process dies; the others are not told. Everything unsynced survives.
     pub fn kill(&mut self, node: NodeId) {
         let dead = self.nodes.remove(&node).expect("the node runs");
-        self.tasks.extend(self.shared.take_tasks());
+        self.tasks.extend(self.time.take_tasks());
         self.tasks.retain(|(owner, _)| *owner != node);
         dead.disk.kill();
         self.down.insert(node, dead.disk);
     }
 
     /// The disk of a node that is down.
-    pub fn disk_of_dead(&self, node: NodeId) -> &MemDisk {
+    pub fn stopped_disk(&self, node: NodeId) -> &MemDisk {
         &self.down[&node]
     }
 
@@ -305,10 +307,10 @@ impl TestCluster {
     pub fn restart(&mut self, node: NodeId) {
         let disk = self.down.remove(&node).expect("the node was killed");
         let ids = self.initial_members.clone();
-        self.lives += 1;
+        self.restart_count += 1;
         // Drawn at random outside: far from every other.
-        let incarnation = self.lives << 32;
-        let started = start_node(node, &ids, &self.shared, &self.options, incarnation, disk);
+        let incarnation = self.restart_count << 32;
+        let started = start_node(node, &ids, &self.time, &self.options, incarnation, disk);
         started.broker.start();
         self.nodes.insert(node, started);
     }
@@ -316,7 +318,7 @@ impl TestCluster {
     /// The error with which a node that was killed fails to start.
     pub fn start_error(&self, node: NodeId) -> ReplicaError {
         let disk = self.down[&node].clone();
-        let started = try_start_node(node, &self.initial_members, &self.shared, &self.options, 1, disk);
+        let started = try_start_node(node, &self.initial_members, &self.time, &self.options, 1, disk);
         started.err().expect("the node does not start")
     }
 
@@ -367,7 +369,7 @@ impl TestCluster {
     ) -> chronik_metadata::ReplyBody {
         let broker = self.node(at).broker.clone();
         let deadline_ms = self.now_ms() + 5_000;
-        self.run(async move { broker.controller_call(action, deadline_ms).await.expect("a controller").body })
+        self.run(async move { broker.call_controller(action, deadline_ms).await.expect("a controller").body })
     }
 
     /// Whether a node is frozen.
@@ -376,38 +378,38 @@ impl TestCluster {
     }
 
     /// Runs until `future` is ready, as long as the node asked is not frozen.
-    pub fn run_while_thawed<T>(&mut self, node: NodeId, future: impl Future<Output = T>) -> Option<T> {
+    pub fn run_unless_frozen<T>(&mut self, node: NodeId, future: impl Future<Output = T>) -> Option<T> {
         if self.is_frozen(node) { None } else { Some(self.run(future)) }
     }
 
     /// Everything that can happen now, then a step of time.
     fn step(&mut self) {
-        while self.pass() {}
-        self.shared.now_ms.set(self.now_ms() + STEP_MS);
+        while self.run_pass() {}
+        self.time.now_ms.set(self.now_ms() + STEP_MS);
         let now_ms = self.now_ms();
         if now_ms >= self.ticked_at_ms + TICK_MS {
             self.ticked_at_ms = now_ms;
-            for node in self.live() {
+            for node in self.active_nodes() {
                 self.nodes[&node].host.borrow_mut().on_tick(now_ms);
             }
         }
         if now_ms >= self.last_heartbeat_ms + HEARTBEAT_MS {
             self.last_heartbeat_ms = now_ms;
-            for node in self.live() {
+            for node in self.active_nodes() {
                 self.nodes[&node].broker.on_heartbeat(now_ms);
             }
         }
-        while self.pass() {}
+        while self.run_pass() {}
     }
 
     /// Polls every task, turns every host, delivers every message. Returns whether anything moved.
-    fn pass(&mut self) -> bool {
-        let mut moved = self.poll_tasks();
-        for id in self.live() {
+    fn run_pass(&mut self) -> bool {
+        let mut progressed = self.poll_tasks();
+        for id in self.active_nodes() {
             let now_ms = self.now_ms();
             let Some(node) = self.nodes.get_mut(&id) else { continue };
             let inbox = std::mem::take(&mut node.inbox);
-            moved |= !inbox.is_empty();
+            progressed |= !inbox.is_empty();
             for (from, message) in inbox {
                 match message {
                     PeerMessage::Replica(key, message) => {
@@ -421,45 +423,45 @@ impl TestCluster {
                 let turn = node.host.borrow_mut().turn(now_ms);
                 out.extend(turn.messages.into_iter().map(|(to, key, m)| (to, PeerMessage::Replica(key, m))));
                 node.broker.announce_leader_changes();
-                moved = true;
+                progressed = true;
             }
             let messages = node.broker.node().rpc.take_messages();
             out.extend(messages.into_iter().map(|(to, message)| (to, PeerMessage::Node(message))));
-            moved |= !out.is_empty();
+            progressed |= !out.is_empty();
             for (to, message) in out {
-                if self.cut.contains(&(id, to)) {
+                if self.cut_links.contains(&(id, to)) {
                     continue;
                 }
                 // Through the codec, as on a wire.
                 let bytes = Bytes::from(message.encode().concat());
                 let message = PeerMessage::decode(bytes).expect("own messages decode");
-                if let Some(held) = self.held.get_mut(&(id, to)) {
+                if let Some(held) = self.held_links.get_mut(&(id, to)) {
                     held.push_back(message);
                 } else if let Some(peer) = self.nodes.get_mut(&to) {
                     peer.inbox.push_back((id, message));
                 }
             }
         }
-        moved
+        progressed
     }
 
     fn poll_tasks(&mut self) -> bool {
-        let mut moved = false;
+        let mut progressed = false;
         let mut context = Context::from_waker(Waker::noop());
         let frozen = self.frozen.clone();
-        self.tasks.extend(self.shared.take_tasks());
+        self.tasks.extend(self.time.take_tasks());
         self.tasks.retain_mut(|(node, task)| {
             if frozen.contains(node) {
                 return true;
             }
             let done = task.as_mut().poll(&mut context).is_ready();
-            moved |= done;
+            progressed |= done;
             !done
         });
-        moved || self.shared.has_tasks()
+        progressed || self.time.has_tasks()
     }
 
-    fn live(&self) -> Vec<NodeId> {
+    fn active_nodes(&self) -> Vec<NodeId> {
         self.nodes.keys().copied().filter(|node| !self.frozen.contains(node)).collect()
     }
 }
@@ -481,43 +483,43 @@ impl TestNode {
     }
 
     /// Everything this node's broker has counted, by name.
-    pub fn counted(&self) -> BTreeMap<String, u64> {
-        let mut counted = BTreeMap::new();
-        self.counters.snapshot(&mut counted);
-        counted
+    pub fn counter_values(&self) -> BTreeMap<String, u64> {
+        let mut values = BTreeMap::new();
+        self.counters.snapshot(&mut values);
+        values
     }
 
     /// Votes this node refused because its disk is none of the cluster's.
     pub fn votes_rejected(&self) -> u64 {
-        self.gates.to_map()["votes_refused_unknown_directory"]
+        self.replica_counters.to_map()["votes_refused_unknown_directory"]
     }
 
     /// Rounds of the read gate this node has started.
     pub fn gate_rounds(&self) -> u64 {
-        self.gates.to_map()["read_gate_rounds"]
+        self.replica_counters.to_map()["read_gate_rounds"]
     }
 }
 
 fn start_node(
     id: NodeId,
-    all: &[NodeId],
-    shared: &Rc<SteppedTime>,
+    initial_members: &[NodeId],
+    time: &Rc<SteppedTime>,
     options: &Options,
     incarnation: u64,
     disk: MemDisk,
 ) -> TestNode {
-    try_start_node(id, all, shared, options, incarnation, disk).expect("metadata replica opens")
+    try_start_node(id, initial_members, time, options, incarnation, disk).expect("metadata replica opens")
 }
 
 fn try_start_node(
     id: NodeId,
-    all: &[NodeId],
-    shared: &Rc<SteppedTime>,
+    initial_members: &[NodeId],
+    time: &Rc<SteppedTime>,
     options: &Options,
     incarnation: u64,
     disk: MemDisk,
 ) -> Result<TestNode, ReplicaError> {
-    let gates = Arc::new(ReplicaCounters::default());
+    let replica_counters = Arc::new(ReplicaCounters::default());
     let counters = Arc::new(BrokerCounters::default());
     let mut host_config = HostConfig::for_test(id);
     host_config.incarnation = incarnation;
@@ -525,7 +527,7 @@ fn try_start_node(
         host_config.faults.gate = GateMode::Off;
     }
     let gate_cap_ms = host_config.gate_cap_ms;
-    let host = Host::new(host_config, Arc::new(disk.clone()), Arc::clone(&gates), Arc::new(|| ()));
+    let host = Host::new(host_config, Arc::new(disk.clone()), Arc::clone(&replica_counters), Arc::new(|| ()));
     let host = Rc::new(RefCell::new(host));
     let config = BrokerConfig {
         broker_config: options.config.clone(),
@@ -533,11 +535,11 @@ fn try_start_node(
         interceptions: Arc::clone(&options.interceptions),
         timeline: Some(Arc::default()),
         max_level: if options.old_nodes.contains(&id) { Level::V1 } else { Level::LATEST },
-        ..broker_config(id, all, incarnation, gate_cap_ms)
+        ..broker_config(id, initial_members, incarnation, gate_cap_ms)
     };
     let node = NodeState::new(config, Arc::clone(&counters), Arc::new(|| ()));
-    let broker = Broker::new(node, 0, shared.runtime(id), Hosts::single(Rc::clone(&host)))?;
-    Ok(TestNode { id, broker, host, gates, counters, disk, inbox: VecDeque::new() })
+    let broker = Broker::new(node, 0, time.runtime(id), Hosts::single(Rc::clone(&host)))?;
+    Ok(TestNode { id, broker, host, replica_counters, counters, disk, inbox: VecDeque::new() })
 }
 
 /// Runs a scenario as it is and then with a bug planted, when it must fail.

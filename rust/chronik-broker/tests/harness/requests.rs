@@ -4,7 +4,7 @@
 macro_rules! each_request {
     ($act:ident, $topic_id:expr) => {{
         use chronik_wire::messages::*;
-        use $crate::harness::client::{fetch_request, one, produce_request};
+        use $crate::harness::client::{fetch_request, produce_request, single_record};
         fn named<T>(item: T) -> Vec<T> {
             vec![item]
         }
@@ -49,7 +49,7 @@ macro_rules! each_request {
         });
         // Those with an error for everything that the request names.
         $act!({
-            let mut request = produce_request(TOPIC, 0, one("v"), -1, 1_000);
+            let mut request = produce_request(TOPIC, 0, single_record("v"), -1, 1_000);
             request.topic_data[0].topic_id = topic_id;
             request
         });

@@ -154,8 +154,8 @@ impl GroupsConfig {
             },
             consumer: consumer(&source),
             share: ShareConfig {
-                session_timeout_ms: Bounded::of(&source, "share.session.timeout.ms"),
-                heartbeat_interval_ms: Bounded::of(&source, "share.heartbeat.interval.ms"),
+                session_timeout_ms: Bounded::resolve(&source, "share.session.timeout.ms"),
+                heartbeat_interval_ms: Bounded::resolve(&source, "share.heartbeat.interval.ms"),
                 members_max: usize::try_from(source.number("group.share.max.size")).unwrap_or(0),
                 initialize_retry_ms: source.number("group.share.initialize.retry.interval.ms"),
             },
@@ -214,11 +214,11 @@ fn offers(source: &BrokerValues<'_>, protocol: &str) -> bool {
 fn streams(source: &BrokerValues<'_>) -> StreamsConfig {
     StreamsConfig {
         enabled: offers(source, "streams"),
-        session_timeout_ms: Bounded::of(source, "streams.session.timeout.ms"),
-        heartbeat_interval_ms: Bounded::of(source, "streams.heartbeat.interval.ms"),
-        initial_rebalance_delay_ms: Bounded::of(source, "streams.initial.rebalance.delay.ms"),
-        assignment_interval_ms: Bounded::of(source, "streams.assignment.interval.ms"),
-        standby_replicas: Bounded::of(source, "streams.num.standby.replicas"),
+        session_timeout_ms: Bounded::resolve(source, "streams.session.timeout.ms"),
+        heartbeat_interval_ms: Bounded::resolve(source, "streams.heartbeat.interval.ms"),
+        initial_rebalance_delay_ms: Bounded::resolve(source, "streams.initial.rebalance.delay.ms"),
+        assignment_interval_ms: Bounded::resolve(source, "streams.assignment.interval.ms"),
+        standby_replicas: Bounded::resolve(source, "streams.num.standby.replicas"),
         members_max: members(source, "group.streams.max.size"),
     }
 }
@@ -233,8 +233,8 @@ fn consumer(source: &BrokerValues<'_>) -> ConsumerConfig {
     }
     ConsumerConfig {
         enabled: offers(source, "consumer"),
-        session_timeout_ms: Bounded::of(source, "consumer.session.timeout.ms"),
-        heartbeat_interval_ms: Bounded::of(source, "consumer.heartbeat.interval.ms"),
+        session_timeout_ms: Bounded::resolve(source, "consumer.session.timeout.ms"),
+        heartbeat_interval_ms: Bounded::resolve(source, "consumer.heartbeat.interval.ms"),
         members_max: members(source, "group.consumer.max.size"),
         assignors,
         migration: MigrationPolicy::from_name(&source.text("group.consumer.migration.policy")),

@@ -87,7 +87,7 @@ impl Transactions {
         if decided.partitions.is_empty() {
             return self.complete(id, &decided, waiter, inputs);
         }
-        self.markers.order(id, &decided, waiter);
+        self.markers.request_markers(id, &decided, waiter);
         let output = self.put(id, decided, inputs);
         if waiter.is_some() {
             self.timers.set(id, Some(inputs.now_ms.saturating_add(self.config.end_wait_ms_max)));
@@ -183,7 +183,7 @@ impl Coordinator for Transactions {
                     coordinator.timers.set(id, Some(inputs.now_ms));
                 }
                 TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort => {
-                    coordinator.markers.order(id, transaction, None);
+                    coordinator.markers.request_markers(id, transaction, None);
                 }
                 _ => {
                     let since_ms = transaction.updated_ms.max(config.ages_from_ms.unwrap_or(i64::MIN));

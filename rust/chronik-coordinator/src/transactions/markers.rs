@@ -29,7 +29,12 @@ struct Ending {
 
 impl Markers {
     /// Orders the markers of a decided transaction. `waiter` is the EndTxn that decided, if it waits for them.
-    pub(crate) fn order(&mut self, id: &Arc<str>, decided: &Transaction, waiter: Option<RequestId>) {
+    pub(crate) fn request_markers(
+        &mut self,
+        id: &Arc<str>,
+        decided: &Transaction,
+        waiter: Option<RequestId>,
+    ) {
         self.orders.push(MarkerOrder {
             transactional_id: id.clone(),
             producer_id: decided.producer_id,

@@ -28,7 +28,7 @@ pub(crate) fn encode(transactional_id: &str, transaction: &Transaction) -> Coord
         transaction_status: transaction.status.number(),
         // Kafka's tools expect null here, and only here, while nothing was ever added.
         transaction_partitions: (transaction.status != TransactionStatus::Empty)
-            .then(|| by_topic(&transaction.partitions)),
+            .then(|| group_by_topic(&transaction.partitions)),
         transaction_last_update_timestamp_ms: transaction.updated_ms,
         transaction_start_timestamp_ms: transaction.started_ms,
         client_transaction_version: transaction.version,
@@ -95,7 +95,7 @@ fn read<M: Message>(
     Ok(message)
 }
 
-fn by_topic(partitions: &Partitions) -> Vec<PartitionsSchema> {
+fn group_by_topic(partitions: &Partitions) -> Vec<PartitionsSchema> {
     let mut topics: Vec<PartitionsSchema> = Vec::new();
     for (topic, partition) in partitions {
         match topics.last_mut() {

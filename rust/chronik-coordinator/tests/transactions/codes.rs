@@ -94,7 +94,7 @@ fn every_status_answers_every_request_as_kafka_does() {
             let (mut broker, _) = voter_status(row.status, KEEPING);
             let rejected = expected != 0 && name != "init" && name != "init_claim";
             let records = broker.records;
-            let actual = code(broker.call(request));
+            let actual = error_code(broker.call(request));
             assert_eq!(actual, ErrorCode(expected), "{name} while {:?}", row.status);
             assert!(
                 !rejected || broker.records == records,
@@ -123,7 +123,7 @@ fn an_end_that_raised_the_epoch_is_answered_again() {
         ] {
             let (mut broker, _) = voter_status(status, RAISING);
             let reply = broker.call(end(ID, producer, committed, RAISING));
-            assert_eq!(code(reply), ErrorCode(expected), "{producer:?} {committed} while {status:?}");
+            assert_eq!(error_code(reply), ErrorCode(expected), "{producer:?} {committed} while {status:?}");
         }
     }
 }
@@ -150,7 +150,7 @@ fn a_producer_of_another_id_or_epoch_is_refused_in_every_status() {
         ] {
             let (mut broker, _) = voter_status(row.status, KEEPING);
             let text = format!("{request:?} while {:?}", row.status);
-            assert_eq!(code(broker.call(request)), ErrorCode(expected), "{text}");
+            assert_eq!(error_code(broker.call(request)), ErrorCode(expected), "{text}");
         }
     }
 }
@@ -166,7 +166,7 @@ fn an_unknown_transactional_id_has_no_producer() {
         end(ID, producer, true, KEEPING),
         end(ID, producer, true, RAISING),
     ] {
-        assert_eq!(code(broker.call(request)), ErrorCode::INVALID_PRODUCER_ID_MAPPING);
+        assert_eq!(error_code(broker.call(request)), ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     }
     // Kafka gives a new producer id to whoever comes back to an id that has expired.
     assert_eq!(initialised(broker.call(init(ID, Some((12, 5))))), Ok((7_001, 0)));
@@ -186,7 +186,7 @@ fn malformed_requests_are_told_so() {
         end("", producer, true, KEEPING),
         end("", producer, true, RAISING),
     ] {
-        assert_eq!(code(broker.call(request)), ErrorCode::INVALID_REQUEST);
+        assert_eq!(error_code(broker.call(request)), ErrorCode::INVALID_REQUEST);
     }
     for timeout_ms in [0, -1, broker.config.timeout_ms_max + 1, i32::MAX] {
         let request = InitProducerIdRequest {
@@ -199,7 +199,7 @@ fn malformed_requests_are_told_so() {
             version: INIT,
             fresh_producer_id: None,
         };
-        assert_eq!(code(broker.call(request)), ErrorCode::INVALID_TRANSACTION_TIMEOUT);
+        assert_eq!(error_code(broker.call(request)), ErrorCode::INVALID_TRANSACTION_TIMEOUT);
     }
 }
 
@@ -209,11 +209,11 @@ fn old_requests_do_not_hear_of_fenced_producers() {
     let (mut broker, producer) = voter_status(TransactionStatus::Empty, KEEPING);
     let stale = (producer.0, producer.1 - 2);
     for (version, expected) in [(3, old), (4, new), (5, new)] {
-        assert_eq!(code(broker.call(init_at(ID, Some(stale), version))), expected);
+        assert_eq!(error_code(broker.call(init_at(ID, Some(stale), version))), expected);
     }
     for (version, expected) in [(0, old), (1, old), (2, new), (3, new)] {
-        assert_eq!(code(broker.call(add(ID, stale, &[("t", 0)], version))), expected);
-        assert_eq!(code(broker.call(add_offsets(ID, stale, version))), expected);
-        assert_eq!(code(broker.call(end(ID, stale, true, version))), expected);
+        assert_eq!(error_code(broker.call(add(ID, stale, &[("t", 0)], version))), expected);
+        assert_eq!(error_code(broker.call(add_offsets(ID, stale, version))), expected);
+        assert_eq!(error_code(broker.call(end(ID, stale, true, version))), expected);
     }
 }

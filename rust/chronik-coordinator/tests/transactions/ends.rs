@@ -9,7 +9,10 @@ use super::harness::*;
 /// A transaction over three partitions.
 fn open(broker: &mut TestBroker) -> Producer {
     let producer = broker.init();
-    assert_eq!(code(broker.call(add(ID, producer, &[("t", 0), ("t", 1), ("u", 0)], 3))), ErrorCode::NONE);
+    assert_eq!(
+        error_code(broker.call(add(ID, producer, &[("t", 0), ("t", 1), ("u", 0)], 3))),
+        ErrorCode::NONE
+    );
     producer
 }
 
@@ -19,7 +22,7 @@ fn the_answer_comes_when_every_marker_is_written() {
         let mut broker = TestBroker::new();
         let producer = open(&mut broker);
         let request_id = broker.send(end(ID, producer, commit, version));
-        let order = broker.orders.pop().expect("an order");
+        let order = broker.marker_requests.pop().expect("an order");
         assert_eq!((order.commit, order.partitions.len()), (commit, 3));
         for partition in &order.partitions {
             assert!(!broker.replies.contains_key(&request_id), "a marker is missing");
@@ -27,7 +30,7 @@ fn the_answer_comes_when_every_marker_is_written() {
             broker.report(&order, std::slice::from_ref(partition));
         }
         let reply = broker.replies.remove(&request_id).expect("the answer");
-        assert_eq!(code(reply), ErrorCode::NONE);
+        assert_eq!(error_code(reply), ErrorCode::NONE);
         let done = if commit { TransactionStatus::CompleteCommit } else { TransactionStatus::CompleteAbort };
         assert_eq!(broker.status(), Some(done));
         assert_eq!(broker.machine.take_markers(), []);
@@ -38,9 +41,10 @@ fn the_answer_comes_when_every_marker_is_written() {
 fn offsets_of_groups_get_a_marker_too() {
     let mut broker = TestBroker::new();
     let producer = broker.init();
-    assert_eq!(code(broker.call(add_offsets(ID, producer, 3))), ErrorCode::NONE);
+    assert_eq!(error_code(broker.call(add_offsets(ID, producer, 3))), ErrorCode::NONE);
     broker.send(end(ID, producer, true, KEEPING));
-    let partitions: Vec<_> = broker.orders[0].partitions.iter().map(|(topic, id)| (&**topic, id.0)).collect();
+    let partitions: Vec<_> =
+        broker.marker_requests[0].partitions.iter().map(|(topic, id)| (&**topic, id.0)).collect();
     assert_eq!(partitions, [("__consumer_offsets", 3)]);
 }
 
@@ -49,7 +53,7 @@ fn reports_about_other_transactions_are_ignored() {
     let mut broker = TestBroker::new();
     let producer = open(&mut broker);
     broker.send(end(ID, producer, true, RAISING));
-    let order = broker.orders.pop().expect("an order");
+    let order = broker.marker_requests.pop().expect("an order");
     let mut other = order.clone();
     other.producer_epoch -= 1;
     broker.report(&other, &order.partitions);
@@ -71,12 +75,12 @@ fn reports_about_other_transactions_are_ignored() {
 fn a_transaction_without_partitions_ends_at_once() {
     let mut broker = TestBroker::new();
     let producer = broker.init();
-    assert_eq!(code(broker.call(add(ID, producer, &[("t", 0)], 3))), ErrorCode::NONE);
+    assert_eq!(error_code(broker.call(add(ID, producer, &[("t", 0)], 3))), ErrorCode::NONE);
     broker.end(producer, true, KEEPING);
     let request_id = broker.send(end(ID, producer, false, RAISING));
     let next = initialised(broker.replies.remove(&request_id).expect("an answer at once"));
     assert_eq!(next, Ok((producer.0, 1)));
-    assert!(broker.orders.is_empty());
+    assert!(broker.marker_requests.is_empty());
     assert_eq!(broker.status(), Some(TransactionStatus::CompleteAbort));
 }
 
@@ -89,10 +93,10 @@ fn whoever_waits_too_long_is_told_to_come_again() {
     assert!(!broker.replies.contains_key(&request_id));
     broker.advance(1);
     let reply = broker.replies.remove(&request_id).expect("an answer in time");
-    assert_eq!(code(reply), ErrorCode::CONCURRENT_TRANSACTIONS);
+    assert_eq!(error_code(reply), ErrorCode::CONCURRENT_TRANSACTIONS);
     assert_eq!(broker.machine.next_deadline_ms(), None, "nothing else is due");
     broker.write_markers();
-    assert_eq!(code(broker.end(producer, true, KEEPING)), ErrorCode::NONE);
+    assert_eq!(error_code(broker.end(producer, true, KEEPING)), ErrorCode::NONE);
 }
 
 #[test]
@@ -100,8 +104,8 @@ fn a_partition_added_twice_leaves_one_record() {
     let mut broker = TestBroker::new();
     let producer = open(&mut broker);
     let records = broker.records;
-    assert_eq!(code(broker.call(add(ID, producer, &[("u", 0), ("t", 1)], 3))), ErrorCode::NONE);
+    assert_eq!(error_code(broker.call(add(ID, producer, &[("u", 0), ("t", 1)], 3))), ErrorCode::NONE);
     assert_eq!(broker.records, records);
-    assert_eq!(code(broker.call(add(ID, producer, &[("u", 1)], 3))), ErrorCode::NONE);
+    assert_eq!(error_code(broker.call(add(ID, producer, &[("u", 1)], 3))), ErrorCode::NONE);
     assert_eq!(broker.records, records + 1);
 }

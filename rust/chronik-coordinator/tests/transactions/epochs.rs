@@ -63,7 +63,7 @@ fn a_replaced_producer_does_not_take_the_end_of_its_successor_for_its_own() {
         let first = broker.init();
         let second = broker.init();
         broker.add(second);
-        assert_eq!(code(broker.end(second, commit, KEEPING)), ErrorCode::NONE);
+        assert_eq!(error_code(broker.end(second, commit, KEEPING)), ErrorCode::NONE);
         // Its epoch is one below that of the successor, as if its own end had raised it.
         assert_eq!(initialised(broker.end(first, commit, RAISING)), Err(ErrorCode::PRODUCER_FENCED));
     }
@@ -87,8 +87,8 @@ fn a_new_producer_aborts_the_open_transaction_first() {
     assert_eq!(initialised(broker.call(init(ID, None))), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
     assert_eq!(broker.status(), Some(TransactionStatus::PrepareAbort));
     assert_eq!(initialised(broker.call(init(ID, None))), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
-    let order = broker.orders.pop().expect("one order");
-    assert!(broker.orders.is_empty(), "asking again orders nothing");
+    let order = broker.marker_requests.pop().expect("one order");
+    assert!(broker.marker_requests.is_empty(), "asking again orders nothing");
     assert_eq!((order.producer_id, order.producer_epoch, order.commit), (first.0, 1, false));
     broker.report(&order, &order.partitions);
     assert_eq!(broker.status(), Some(TransactionStatus::CompleteAbort));
@@ -115,7 +115,7 @@ fn the_marker_carries_the_raised_epoch() {
         let producer = broker.init();
         broker.add(producer);
         broker.send(end(ID, producer, true, version));
-        let order = &broker.orders[0];
+        let order = &broker.marker_requests[0];
         assert_eq!((order.producer_epoch, order.transaction_version), expected);
     }
 }
@@ -166,7 +166,7 @@ fn the_old_end_keeps_the_last_epoch() {
     let mut broker = TestBroker::new();
     let last = at_last_epoch(&mut broker);
     broker.add(last);
-    assert_eq!(code(broker.end(last, true, KEEPING)), ErrorCode::NONE);
+    assert_eq!(error_code(broker.end(last, true, KEEPING)), ErrorCode::NONE);
     assert_eq!(broker.add(last), ErrorCode::NONE);
 }
 
@@ -176,7 +176,11 @@ fn nobody_is_given_the_epoch_kept_back_for_fencing() {
     let last = at_last_epoch(&mut broker);
     broker.add(last);
     broker.advance(i64::from(TIMEOUT_MS));
-    assert_eq!(broker.orders[0].producer_epoch, i16::MAX, "the marker still has an epoch to fence with");
+    assert_eq!(
+        broker.marker_requests[0].producer_epoch,
+        i16::MAX,
+        "the marker still has an epoch to fence with"
+    );
     broker.write_markers();
     // The producer learns of the abort by trying its own; it goes on under a new id, and may ask again.
     let next = initialised(broker.end(last, false, RAISING));

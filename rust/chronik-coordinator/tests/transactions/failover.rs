@@ -29,13 +29,13 @@ fn whoever_leads_carries_out_what_is_decided() {
             let producer = broker.init();
             let mut request_id = None;
             if steps >= 1 {
-                assert_eq!(code(broker.call(add(ID, producer, &PARTITIONS, 3))), ErrorCode::NONE);
+                assert_eq!(error_code(broker.call(add(ID, producer, &PARTITIONS, 3))), ErrorCode::NONE);
             }
             if steps >= 2 {
                 request_id = Some(broker.send(end(ID, producer, commit, version)));
             }
             if steps >= 3 {
-                let order = broker.orders[0].clone();
+                let order = broker.marker_requests[0].clone();
                 broker.report(&order, &order.partitions[..steps - 2]);
             }
             let replied = request_id.is_some_and(|request_id| broker.replies.contains_key(&request_id));
@@ -46,14 +46,14 @@ fn whoever_leads_carries_out_what_is_decided() {
             assert_eq!(broker.status(), before);
             match steps {
                 0 | 1 => {
-                    assert!(broker.orders.is_empty(), "nothing is decided");
-                    assert_eq!(code(broker.call(add(ID, producer, &PARTITIONS, 3))), ErrorCode::NONE);
+                    assert!(broker.marker_requests.is_empty(), "nothing is decided");
+                    assert_eq!(error_code(broker.call(add(ID, producer, &PARTITIONS, 3))), ErrorCode::NONE);
                 }
                 2..=4 => {
-                    let order = &broker.orders[0];
+                    let order = &broker.marker_requests[0];
                     assert_eq!((order.commit, order.partitions.len()), (commit, 3), "all are ordered again");
                 }
-                _ => assert!(broker.orders.is_empty(), "all is done"),
+                _ => assert!(broker.marker_requests.is_empty(), "all is done"),
             }
             let next = persist(&mut broker, &end(ID, producer, commit, version));
             let done =
@@ -74,9 +74,9 @@ fn an_abort_for_a_new_producer_goes_on_after_a_failover() {
     let mut broker = TestBroker::new();
     let first = broker.init();
     broker.add(first);
-    assert_eq!(code(broker.call(init(ID, None))), ErrorCode::CONCURRENT_TRANSACTIONS);
+    assert_eq!(error_code(broker.call(init(ID, None))), ErrorCode::CONCURRENT_TRANSACTIONS);
     broker.fail_over();
-    assert_eq!(code(broker.call(init(ID, None))), ErrorCode::CONCURRENT_TRANSACTIONS);
+    assert_eq!(error_code(broker.call(init(ID, None))), ErrorCode::CONCURRENT_TRANSACTIONS);
     broker.write_markers();
     assert_eq!(broker.init(), (first.0, 2));
 }
@@ -90,8 +90,8 @@ fn a_coordinator_that_was_never_heard_changes_nothing() {
     broker.send(end(ID, first, true, KEEPING));
     // Its record was not committed: the next coordinator begins before it.
     let mut next = TestBroker::with(state, broker.config, broker.now_ms);
-    assert!(next.orders.is_empty());
+    assert!(next.marker_requests.is_empty());
     assert_eq!(next.status(), Some(TransactionStatus::Ongoing));
-    assert_eq!(code(next.end(first, false, KEEPING)), ErrorCode::NONE);
+    assert_eq!(error_code(next.end(first, false, KEEPING)), ErrorCode::NONE);
     assert_eq!(next.status(), Some(TransactionStatus::CompleteAbort));
 }

@@ -38,7 +38,7 @@ pub(crate) struct TestBroker {
     pub(crate) follower: TransactionsState,
     pub(crate) config: TransactionsConfig,
     pub(crate) now_ms: i64,
-    pub(crate) orders: Vec<MarkerOrder>,
+    pub(crate) marker_requests: Vec<MarkerOrder>,
     pub(crate) replies: BTreeMap<RequestId, TransactionReply>,
     pub(crate) records: usize,
     last_request_id: u64,
@@ -52,13 +52,13 @@ impl TestBroker {
 
     pub(crate) fn with(state: TransactionsState, config: TransactionsConfig, now_ms: i64) -> TestBroker {
         let mut machine = Transactions::lead(state.clone(), config, inputs(now_ms));
-        let orders = machine.take_markers();
+        let marker_requests = machine.take_markers();
         TestBroker {
             machine,
             follower: state,
             config,
             now_ms,
-            orders,
+            marker_requests,
             replies: BTreeMap::new(),
             records: 0,
             last_request_id: 0,
@@ -84,7 +84,7 @@ impl TestBroker {
             }
         }
         assert_eq!(self.follower.snapshot(), self.machine.state().snapshot(), "the log says it all");
-        self.orders.extend(self.machine.take_markers());
+        self.marker_requests.extend(self.machine.take_markers());
         for (request_id, reply) in output.replies {
             assert!(request_id.0 <= self.last_request_id, "a request that was sent");
             assert_eq!(self.replies.insert(request_id, reply), None, "one answer for each request");
@@ -135,7 +135,7 @@ impl TestBroker {
 
     /// Carries out all orders.
     pub(crate) fn write_markers(&mut self) {
-        for order in std::mem::take(&mut self.orders) {
+        for order in std::mem::take(&mut self.marker_requests) {
             self.report(&order, &order.partitions);
         }
     }
@@ -171,7 +171,7 @@ impl TestBroker {
 
     /// Partition 0 of topic `t` joins the transaction.
     pub(crate) fn add(&mut self, producer: Producer) -> ErrorCode {
-        code(self.call(add(ID, producer, &[("t", 0)], 3)))
+        error_code(self.call(add(ID, producer, &[("t", 0)], 3)))
     }
 
     /// Asks for the end; the answer comes when the markers are written.
@@ -277,7 +277,7 @@ pub(crate) fn initialised(reply: TransactionReply) -> Result<Producer, ErrorCode
 }
 
 /// The one error code of a reply.
-pub(crate) fn code(reply: TransactionReply) -> ErrorCode {
+pub(crate) fn error_code(reply: TransactionReply) -> ErrorCode {
     match reply {
         TransactionReply::InitProducerId(reply) => reply.error_code,
         TransactionReply::AddOffsets(reply) => reply.error_code,

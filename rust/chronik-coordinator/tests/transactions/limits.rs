@@ -16,8 +16,8 @@ use super::harness::*;
 fn a_transactional_id_has_a_bounded_length() {
     let mut broker = TestBroker::new();
     let longest = "x".repeat(TRANSACTIONAL_ID_BYTES_MAX);
-    assert_eq!(code(broker.call(init(&longest, None))), ErrorCode::NONE);
-    assert_eq!(code(broker.call(init(&format!("{longest}x"), None))), ErrorCode::INVALID_REQUEST);
+    assert_eq!(error_code(broker.call(init(&longest, None))), ErrorCode::NONE);
+    assert_eq!(error_code(broker.call(init(&format!("{longest}x"), None))), ErrorCode::INVALID_REQUEST);
 }
 
 #[test]
@@ -25,10 +25,14 @@ fn a_transaction_has_a_bounded_number_of_partitions() {
     let mut broker = TestBroker::new();
     let producer = broker.init();
     let most: Vec<_> = (0..PARTITIONS_PER_TRANSACTION_MAX as i32).map(|id| ("t", id)).collect();
-    assert_eq!(code(broker.call(add(ID, producer, &most, 3))), ErrorCode::NONE);
-    assert_eq!(code(broker.call(add(ID, producer, &[("u", 0)], 3))), ErrorCode::POLICY_VIOLATION);
-    assert_eq!(code(broker.call(add(ID, producer, &[("t", 1)], 3))), ErrorCode::NONE, "one it has already");
-    assert_eq!(code(broker.end(producer, true, KEEPING)), ErrorCode::NONE);
+    assert_eq!(error_code(broker.call(add(ID, producer, &most, 3))), ErrorCode::NONE);
+    assert_eq!(error_code(broker.call(add(ID, producer, &[("u", 0)], 3))), ErrorCode::POLICY_VIOLATION);
+    assert_eq!(
+        error_code(broker.call(add(ID, producer, &[("t", 1)], 3))),
+        ErrorCode::NONE,
+        "one it has already"
+    );
+    assert_eq!(error_code(broker.end(producer, true, KEEPING)), ErrorCode::NONE);
 }
 
 #[test]
@@ -37,8 +41,8 @@ fn the_partitions_of_a_transaction_fit_a_record() {
     let producer = broker.init();
     let names: Vec<String> = (0..PARTITIONS_BYTES_MAX / 265 + 1).map(|i| format!("{i:0>249}")).collect();
     let all: Vec<_> = names.iter().map(|name| (name.as_str(), 0)).collect();
-    assert_eq!(code(broker.call(add(ID, producer, &all, 3))), ErrorCode::POLICY_VIOLATION);
-    assert_eq!(code(broker.call(add(ID, producer, &all[1..], 3))), ErrorCode::NONE);
+    assert_eq!(error_code(broker.call(add(ID, producer, &all, 3))), ErrorCode::POLICY_VIOLATION);
+    assert_eq!(error_code(broker.call(add(ID, producer, &all[1..], 3))), ErrorCode::NONE);
 }
 
 /// A machine that knows this many transactional ids, without the cost of a follower.
@@ -46,7 +50,7 @@ fn crowded(ids: usize) -> Transactions {
     let mut machine = Transactions::lead(TransactionsState::default(), Default::default(), inputs(1_000_000));
     for number in 0..ids {
         let reply = begin(&mut machine, number);
-        assert_eq!(code(reply), ErrorCode::NONE);
+        assert_eq!(error_code(reply), ErrorCode::NONE);
     }
     machine
 }
@@ -65,8 +69,8 @@ fn begin(machine: &mut Transactions, number: usize) -> TransactionReply {
 #[test]
 fn the_number_of_transactional_ids_is_bounded_and_expiry_makes_room() {
     let mut machine = crowded(TRANSACTIONAL_IDS_MAX);
-    assert_eq!(code(begin(&mut machine, TRANSACTIONAL_IDS_MAX)), ErrorCode::POLICY_VIOLATION);
-    assert_eq!(code(begin(&mut machine, 0)), ErrorCode::NONE, "one that is known");
+    assert_eq!(error_code(begin(&mut machine, TRANSACTIONAL_IDS_MAX)), ErrorCode::POLICY_VIOLATION);
+    assert_eq!(error_code(begin(&mut machine, 0)), ErrorCode::NONE, "one that is known");
     let later = inputs(machine.next_deadline_ms().expect("expiry"));
     let output = machine.on_time(later);
     let forgotten: usize = output.batches.iter().map(|batch| batch.records.len()).sum();
@@ -76,7 +80,7 @@ fn the_number_of_transactional_ids_is_bounded_and_expiry_makes_room() {
         assert!(bytes <= EXPIRY_BATCH_BYTES_MAX);
     }
     assert_eq!(machine.next_deadline_ms(), Some(later.now_ms), "the rest is due");
-    assert_eq!(code(begin(&mut machine, TRANSACTIONAL_IDS_MAX)), ErrorCode::NONE);
+    assert_eq!(error_code(begin(&mut machine, TRANSACTIONAL_IDS_MAX)), ErrorCode::NONE);
 }
 
 #[test]
@@ -85,7 +89,7 @@ fn long_names_expire_in_several_batches() {
     let count = EXPIRY_BATCH_BYTES_MAX / TRANSACTIONAL_ID_BYTES_MAX + 1;
     for number in 0..count {
         let id = format!("{number:0>width$}", width = TRANSACTIONAL_ID_BYTES_MAX);
-        assert_eq!(code(broker.call(init(&id, None))), ErrorCode::NONE);
+        assert_eq!(error_code(broker.call(init(&id, None))), ErrorCode::NONE);
     }
     broker.now_ms += broker.config.id_expiration_ms;
     let output = broker.machine.on_time(inputs(broker.now_ms));
@@ -100,10 +104,10 @@ fn at_the_size_limit_new_ids_are_rejected_and_known_ones_continue() {
     let producer = broker.init();
     broker.config.state_bytes_max = 100;
     broker.machine.configure(broker.config);
-    assert_eq!(code(broker.call(init("another", None))), ErrorCode::POLICY_VIOLATION);
+    assert_eq!(error_code(broker.call(init("another", None))), ErrorCode::POLICY_VIOLATION);
     assert!(broker.machine.take_rejection().is_some());
     let many: Vec<_> = (0..100).map(|id| ("t", id)).collect();
-    assert_eq!(code(broker.call(add(ID, producer, &many, 3))), ErrorCode::POLICY_VIOLATION);
-    assert_eq!(code(broker.call(add(ID, producer, &many[..10], 3))), ErrorCode::NONE);
-    assert_eq!(code(broker.end(producer, true, KEEPING)), ErrorCode::NONE);
+    assert_eq!(error_code(broker.call(add(ID, producer, &many, 3))), ErrorCode::POLICY_VIOLATION);
+    assert_eq!(error_code(broker.call(add(ID, producer, &many[..10], 3))), ErrorCode::NONE);
+    assert_eq!(error_code(broker.end(producer, true, KEEPING)), ErrorCode::NONE);
 }

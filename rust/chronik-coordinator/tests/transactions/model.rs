@@ -404,7 +404,7 @@ impl World {
             return self.send(client, request);
         }
         let stage = self.clients[client].stage.clone();
-        let error = code(reply.clone());
+        let error = error_code(reply.clone());
         let zombie = self.clients[client].replaced && stage != Stage::Fresh;
         assert!(!(zombie && error == ErrorCode::NONE), "{stage:?} of a fenced producer succeeded");
         self.clients[client].stage = match (stage, error) {

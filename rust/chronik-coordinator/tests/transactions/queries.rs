@@ -88,7 +88,7 @@ fn transactions_are_listed_by_state_producer_duration_and_pattern() {
     check(&pattern("l"), &[]);
     check(&pattern(""), &["idle", "old", "young"]);
     assert_eq!(
-        code(broker.call(TransactionRequest::List(pattern("(")))),
+        error_code(broker.call(TransactionRequest::List(pattern("(")))),
         ErrorCode::INVALID_REGULAR_EXPRESSION
     );
     let request = ListTransactionsRequest { state_filters: strings(&["Ongoing", "Lost", "Dead"]), ..all };

@@ -20,12 +20,12 @@ fn a_transaction_that_lasts_too_long_is_aborted_and_its_producer_fenced() {
     assert_eq!(broker.status(), Some(TransactionStatus::Ongoing));
     broker.advance(1);
     assert_eq!(broker.status(), Some(TransactionStatus::PrepareAbort));
-    let order = &broker.orders[0];
+    let order = &broker.marker_requests[0];
     assert_eq!((order.producer_epoch, order.commit, order.partitions.len()), (1, false, 2));
-    assert_eq!(code(broker.end(producer, true, KEEPING)), ErrorCode::PRODUCER_FENCED);
+    assert_eq!(error_code(broker.end(producer, true, KEEPING)), ErrorCode::PRODUCER_FENCED);
     broker.write_markers();
-    assert_eq!(code(broker.end(producer, true, KEEPING)), ErrorCode::PRODUCER_FENCED);
-    assert_eq!(code(broker.end(producer, true, RAISING)), ErrorCode::INVALID_TXN_STATE);
+    assert_eq!(error_code(broker.end(producer, true, KEEPING)), ErrorCode::PRODUCER_FENCED);
+    assert_eq!(error_code(broker.end(producer, true, RAISING)), ErrorCode::INVALID_TXN_STATE);
     // From version 5 on the producer can make the abort its own, and goes on with the epoch that fenced it.
     assert_eq!(initialised(broker.end(producer, false, RAISING)), Ok((producer.0, 1)));
     assert_eq!(broker.add((producer.0, 1)), ErrorCode::NONE);

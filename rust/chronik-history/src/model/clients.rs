@@ -153,7 +153,7 @@ impl Client {
         open: &mut Option<usize>,
     ) {
         let Some(present) = id.filter(|_| open.is_some() || world.random.chance(90)) else {
-            *id = Some(self.init(world));
+            *id = Some(self.init_producer(world));
             sequences.fill(0);
             return;
         };
@@ -177,7 +177,7 @@ impl Client {
     }
 
     /// Begins as a new producer, under an id of its own.
-    fn init(&mut self, world: &mut World) -> i64 {
+    fn init_producer(&mut self, world: &mut World) -> i64 {
         world.producer_ids += 1;
         let id = world.producer_ids;
         let args = InitArgs { transactional_id: Some(self.name.clone()), bound_ms: None };

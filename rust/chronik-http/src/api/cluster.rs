@@ -54,7 +54,7 @@ pub(super) async fn progress(context: &RequestContext<'_>, request: &Request) ->
             None => {}
         }
     }
-    all.retain(|work| work.topic.is_empty() || context.visibility.of_topic(&work.topic));
+    all.retain(|work| work.topic.is_empty() || context.visibility.may_describe_topic(&work.topic));
     let work = request.part_of(&all)?.iter().map(|work| {
         json!({
             "node": work.node,

@@ -26,7 +26,7 @@ pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Res
     let replicas =
         partitions::replicas(context, leaders.take(limits::COUNTED_PARTITIONS_MAX).collect()).await;
     // As with DescribeLogDirs.
-    let shows_sizes = context.visibility.of_cluster();
+    let shows_sizes = context.visibility.may_describe_cluster();
     let topics = shown.iter().map(|(topic, partitions)| {
         // A total is null if any partition is missing: a partial sum would look like lost records.
         let total = |amount: fn(&DescribeLogDirsPartition) -> i64| {
@@ -55,7 +55,7 @@ pub(super) async fn describe(context: &RequestContext<'_>, request: &Request) ->
         shown.iter().flat_map(|one| one.assignment.replicas.iter().map(|node| (*node, one.key)));
     let replicas = partitions::replicas(context, replica_keys.collect()).await;
     // As with DescribeLogDirs.
-    let shows_sizes = context.visibility.of_cluster();
+    let shows_sizes = context.visibility.may_describe_cluster();
     let partitions = shown.iter().map(|partition| {
         // A node of an earlier release tells no offsets.
         let replica = |node| replicas.get(&(node, partition.key)).filter(|replica| replica.high_watermark >= 0);

@@ -1,6 +1,6 @@
 //! What a node holds and leads at this moment, and what the controller knows of the whole.
 
-use chronik_broker::WorkKind;
+use chronik_broker::BackgroundTaskKind;
 use chronik_broker::inspection::Inventory;
 
 use super::exposition::{Exposition, Metric};
@@ -77,8 +77,8 @@ pub(super) async fn write(out: &mut Exposition, context: &RequestContext<'_>) {
         }
         None => context.state().background_tasks.progress(context.id(), &context.image),
     };
-    for kind in WorkKind::ALL {
-        let (count, done, total) = kind.sums(&work);
+    for kind in BackgroundTaskKind::ALL {
+        let (count, done, total) = kind.summarize(&work);
         out.add_with(WORK, &[("kind", kind.name())], &count);
         out.add_with(
             WORK_DONE,
@@ -121,7 +121,7 @@ fn write_inventory(out: &mut Exposition, context: &RequestContext<'_>, inventory
     let named = replicas
         .iter()
         .filter_map(|replica| Some((&*context.image.topic_by_id(replica.key.topic)?.name, replica)));
-    let mut named: Vec<_> = named.filter(|(topic, _)| context.visibility.of_topic(topic)).collect();
+    let mut named: Vec<_> = named.filter(|(topic, _)| context.visibility.may_describe_topic(topic)).collect();
     // The same ones in every scrape, and those of users before the cluster's own.
     named.sort_unstable_by_key(|(topic, replica)| (topic.starts_with("__"), *topic, replica.key.partition));
     out.left_out("partitions", named.len().saturating_sub(limits::PARTITION_SERIES_MAX));

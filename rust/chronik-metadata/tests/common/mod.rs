@@ -40,7 +40,7 @@ impl Rig {
     }
 
     /// Creates one topic and gives its outcome's error, if any.
-    pub(crate) fn create(&mut self, topic: NewTopic) -> Option<ItemError> {
+    pub(crate) fn create_topic(&mut self, topic: NewTopic) -> Option<ItemError> {
         match self.run(create(vec![topic])).body {
             ReplyBody::TopicsCreated(mut outcomes) => outcomes.pop().expect("one outcome").1.err(),
             other => panic!("not a creation: {other:?}"),

@@ -75,7 +75,7 @@ impl ListenerSecurity {
     ) -> Connection {
         match (&self.sasl, certificate_principal) {
             (Some(settings), _) => connection.with_sasl(Arc::clone(settings)),
-            (None, Some(principal)) => connection.of_principal(principal),
+            (None, Some(principal)) => connection.with_certificate_principal(principal),
             (None, None) => connection,
         }
     }

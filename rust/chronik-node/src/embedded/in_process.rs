@@ -1,6 +1,6 @@
 //! Kafka requests that a test sends to a node of its own cluster without a socket.
 //!
-//! They use [`Connection::of_the_process`], so listeners, authentication, ACLs, quotas and interceptions do not apply.
+//! They use [`Connection::in_process`], so listeners, authentication, ACLs, quotas and interceptions do not apply.
 //! Sending never blocks. The caller waits separately, for as long as it chooses, and may wait for the first of several
 //! responses.
 
@@ -141,7 +141,7 @@ impl Cluster {
             let broker = Rc::clone(&hosted.broker);
             // As a task of the node, the request stops when the node is frozen and ends when it is killed.
             hosted.scope.spawn(responder.run(async move {
-                let connection = Connection::of_the_process();
+                let connection = Connection::in_process();
                 let response = broker.handle(&connection, frame).await;
                 response
                     .map(|chunks| concat_chunks(chunks.unwrap_or_default()))

@@ -54,7 +54,7 @@ impl Cluster {
     /// Lets the timeline begin now: of the past it keeps who runs and who leads.
     pub fn restart_timeline(&self) {
         if let Some(timeline) = &self.context.timeline {
-            timeline.begin(self.context.clock.now_us());
+            timeline.reset(self.context.clock.now_us());
         }
     }
 

@@ -136,7 +136,7 @@ fn call_controller(shards: &Shards, subject_node: NodeId, action: Action) -> Res
             let broker = Rc::clone(&hosted.broker);
             let deadline_ms = shard.clock().now_ms() + limits::ADMIN_TIMEOUT.as_millis() as u64;
             drop(live_nodes);
-            Some(broker.controller_call(action, deadline_ms).await)
+            Some(broker.call_controller(action, deadline_ms).await)
         })
     })?;
     match reply {
@@ -166,7 +166,7 @@ fn removal_error(node: NodeId, error: RemovalError) -> ClusterError {
         RemovalError::Controller(error) => {
             membership_error(node, error.to_string(), ErrorCode::REQUEST_TIMED_OUT)
         }
-        RemovalError::Own(_) => ClusterError::NoLiveNode,
+        RemovalError::SelfRemoval(_) => ClusterError::NoLiveNode,
         RemovalError::Unfinished(progress) => timeout_error(
             &format!("the removal of node {node} ({progress})"),
             limits::DRAIN_TIMEOUT,

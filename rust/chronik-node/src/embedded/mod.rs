@@ -200,7 +200,7 @@ impl Cluster {
         }
         let ClusterContext { clock, producer_id_base, .. } = &self.context;
         clock.advance(snapshot.wall_ms.saturating_sub(clock.wall_ms()));
-        producer_id_base.begin_at(snapshot.next_producer_id);
+        producer_id_base.start_at(snapshot.next_producer_id);
         for (record, node_ports) in self.nodes.all().iter().zip(ports) {
             *record.run_state() = RunState::Down(Some(node_ports));
         }
@@ -263,7 +263,7 @@ impl Cluster {
     pub fn restore(&self, snapshot: &Snapshot) -> Result<(), ClusterError> {
         snapshot.check_nodes(&self.nodes.ids())?;
         self.runner.stop_all()?;
-        self.context.producer_id_base.move_on();
+        self.context.producer_id_base.skip_used_ids();
         let mut running = Vec::new();
         for record in self.nodes.all() {
             if snapshot.restore_node(&record)? {

@@ -35,7 +35,7 @@ pub(super) fn execute_request<R: Request>(
     let response_frame = shards.call(0, what, move |shard| {
         Box::pin(async move {
             let Some(hosted) = select_node(&shard) else { return Err(None) };
-            let connection = Connection::of_the_process();
+            let connection = Connection::in_process();
             let broker = Rc::clone(&hosted.broker);
             drop(hosted);
             broker.handle(&connection, frame).await.map_err(|reason| Some(reason.to_string()))

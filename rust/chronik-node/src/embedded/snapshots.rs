@@ -53,7 +53,7 @@ impl Snapshot {
             initial_members: (options.first_node_id, options.nodes),
             next_node_id: nodes.next_id(),
             wall_ms: context.clock.wall_ms(),
-            next_producer_id: context.producer_id_base.unused(),
+            next_producer_id: context.producer_id_base.first_unused(),
             config,
             nodes: images?,
         })

@@ -55,7 +55,7 @@ mod tests {
     use chronik_broker::NodeMessage;
 
     fn message(number: u64) -> PeerMessage {
-        PeerMessage::Node(NodeMessage::AwaitTopicsReply { call: number })
+        PeerMessage::Node(NodeMessage::AwaitTopicsReply { call_id: number })
     }
 
     #[test]
@@ -83,6 +83,6 @@ mod tests {
         assert!(!backlog.push(NodeId(1), message(u64::MAX)));
         assert_eq!(backlog.length, limits::BACKLOG_MESSAGES_MAX);
         let first = backlog.take_round().pop().unwrap().1;
-        assert!(matches!(first, PeerMessage::Node(NodeMessage::AwaitTopicsReply { call: 1 })));
+        assert!(matches!(first, PeerMessage::Node(NodeMessage::AwaitTopicsReply { call_id: 1 })));
     }
 }

@@ -81,13 +81,13 @@ mod tests {
     use chronik_broker::NodeMessage;
 
     fn numbered_message(from: i32, to: i32, number: u64) -> DelayedMessage {
-        let message = PeerMessage::Node(NodeMessage::AwaitTopicsReply { call: number });
+        let message = PeerMessage::Node(NodeMessage::AwaitTopicsReply { call_id: number });
         DelayedMessage { from: NodeId(from), to: NodeId(to), message }
     }
 
     fn number(delayed_message: &DelayedMessage) -> u64 {
         match &delayed_message.message {
-            PeerMessage::Node(NodeMessage::AwaitTopicsReply { call }) => *call,
+            PeerMessage::Node(NodeMessage::AwaitTopicsReply { call_id }) => *call_id,
             _ => unreachable!("only replies are sent here"),
         }
     }

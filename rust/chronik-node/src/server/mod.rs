@@ -255,7 +255,9 @@ impl NodeServer {
     /// Says in the log how far the node is with opening its logs. False if it is not at that.
     pub fn log_loading_progress(&self) -> bool {
         let background_tasks = &self.state.background_tasks;
-        let Some((open, all)) = background_tasks.opening().filter(|_| background_tasks.reads_logs()) else {
+        let Some((open, all)) =
+            background_tasks.opening_progress().filter(|_| background_tasks.is_reading_logs())
+        else {
             return false;
         };
         tracing::info!("node {} is still loading its logs: {open} of {all} replicas are open", self.node);
@@ -369,7 +371,7 @@ impl NodeServer {
     /// Waits until the node has to be stopped and started again: its peers turned out to be a cluster already, and it
     /// had begun to found one with them.
     pub async fn wait_restart_required(&self) {
-        self.state.membership.must_start_again().await;
+        self.state.membership.await_restart_required().await;
     }
 
     /// The nodes that belong to this one's cluster and that it cannot reach, since it has no Raft listener.

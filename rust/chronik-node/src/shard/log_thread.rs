@@ -6,7 +6,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, s
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use chronik_broker::LongWork;
+use chronik_broker::BackgroundTasks;
 use chronik_replica::LogTask;
 use chronik_wire::types::NodeId;
 
@@ -27,7 +27,7 @@ struct Worker {
     node: NodeId,
     incarnation: u64,
     port: Arc<ShardPort>,
-    background_tasks: Arc<LongWork>,
+    background_tasks: Arc<BackgroundTasks>,
     /// Nothing ever comes here: it tells when the owner has gone.
     keep_running: Receiver<()>,
 }
@@ -38,7 +38,7 @@ impl LogThread {
         node: NodeId,
         incarnation: u64,
         port: Arc<ShardPort>,
-        background_tasks: Arc<LongWork>,
+        background_tasks: Arc<BackgroundTasks>,
     ) -> std::io::Result<LogThread> {
         let (tasks, queue) = channel::<LogTask>();
         let (keep_running, keep_running_receiver) = sync_channel::<()>(1);

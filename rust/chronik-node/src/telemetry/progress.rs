@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use chronik_broker::{Broker, WorkKind};
+use chronik_broker::{BackgroundTaskKind, Broker};
 
 use crate::limits;
 
@@ -10,15 +10,15 @@ use crate::limits;
 /// with them.
 pub(crate) async fn log_progress_periodically(broker: Rc<Broker>) {
     let mut kinds = [
-        (WorkKind::Moving, "moving replicas", false),
-        (WorkKind::CatchingUp, "replicas catching up", false),
-        (WorkKind::Compacting, "compacting logs", false),
+        (BackgroundTaskKind::Moving, "moving replicas", false),
+        (BackgroundTaskKind::CatchingUp, "replicas catching up", false),
+        (BackgroundTaskKind::Compacting, "compacting logs", false),
     ];
     loop {
         tokio::time::sleep(limits::PROGRESS_LOG_INTERVAL).await;
         let progress = broker.progress().await;
         for (kind, description, was_active) in &mut kinds {
-            let (replicas, done, total) = kind.sums(&progress);
+            let (replicas, done, total) = kind.summarize(&progress);
             if replicas > 0 {
                 let percent = (100 * done).checked_div(total).unwrap_or(0);
                 tracing::info!(

@@ -71,7 +71,7 @@ pub trait Credentials {
         None
     }
     /// Passwords that were right before.
-    fn known_passwords(&self) -> &KnownPasswords;
+    fn password_cache(&self) -> &KnownPasswords;
     /// By what tokens are judged.
     fn token_rules(&self) -> Option<&TokenRules>;
     /// The time by the clock on the wall, in milliseconds since 1970.
@@ -156,7 +156,7 @@ impl Exchange {
     }
 
     /// Whether the client has shown a delegation token.
-    pub fn is_delegated(&self) -> bool {
+    pub fn used_delegation_token(&self) -> bool {
         matches!(&self.0, State::Scram(exchange) if exchange.token_expires_at_ms.is_some())
     }
 }
@@ -186,7 +186,7 @@ pub(crate) mod tests {
             self.keys.get(&(user.to_owned(), mechanism)).cloned()
         }
 
-        fn known_passwords(&self) -> &KnownPasswords {
+        fn password_cache(&self) -> &KnownPasswords {
             &self.known
         }
 

@@ -28,7 +28,7 @@ pub(super) fn check(token: &[u8], credentials: &dyn Credentials) -> Result<Step,
         None => [Mechanism::ScramSha256, Mechanism::ScramSha512].into_iter().any(|mechanism| {
             credentials.scram_credential(user, mechanism).is_some_and(|credential| {
                 let try_out = || fits(&credential, mechanism, password);
-                credentials.known_passwords().fits(user, &credential, password, try_out)
+                credentials.password_cache().fits(user, &credential, password, try_out)
             })
         }),
     };

@@ -17,7 +17,7 @@ use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use chronik_broker::stored::{metadata_on, partition_of_directory};
+use chronik_broker::stored::{partition_of_directory, read_metadata};
 use chronik_log::inspect::LogFiles;
 use chronik_log::{Disk, LogError, Offset};
 use chronik_metadata::MetaImage;
@@ -136,7 +136,7 @@ impl Dump<'_> {
     fn show(&mut self, path: &Path) -> Result<(), DumpError> {
         match input::find(path)? {
             DumpInput::DataDirectory(disk) if self.request.is_detailed() => {
-                let image = metadata_on(&disk)?;
+                let image = read_metadata(&disk)?;
                 for replica in self.select_replicas(&replicas(&disk, &image)?)? {
                     self.partition(replica, &LogFiles::open(&disk, &replica.dir)?)?;
                 }
@@ -210,6 +210,6 @@ fn replica(dir: String, image: &MetaImage) -> Option<Replica> {
 
 /// A directory that was named by itself; what lies beside it may tell the name of its topic.
 fn copied(disk: &Arc<dyn Disk>, dir: String) -> Result<Replica, DumpError> {
-    let known = replica(dir.clone(), &*metadata_on(disk)?);
+    let known = replica(dir.clone(), &*read_metadata(disk)?);
     Ok(known.unwrap_or_else(|| Replica { topic: dir.clone(), partition: 0, dir }))
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use chronik_broker::stored::metadata_on;
+use chronik_broker::stored::read_metadata;
 use chronik_log::inspect::LogFiles;
 use chronik_log::{Disk, LogError, read_identity, read_levels};
 use chronik_metadata::MetaImage;
@@ -28,7 +28,7 @@ const COLUMNS: [(&str, Align); 10] = [
 impl Dump<'_> {
     /// The whole data directory. Reads the ends of logs only, so that terabytes take no longer than kilobytes.
     pub(super) fn overview(&mut self, disk: &Arc<dyn Disk>) -> Result<(), DumpError> {
-        let image = metadata_on(disk)?;
+        let image = read_metadata(disk)?;
         match read_identity(&**disk) {
             Ok(Some((directory, members))) => {
                 let registered = image.brokers.values().find(|broker| broker.directory == directory);

@@ -18,7 +18,7 @@ pub trait ShareStateRequest: Request {
     fn into_partitions(self) -> (String, Vec<(TopicId, Self::PartitionRequest)>);
 
     /// The response with these results, in order.
-    fn respond(results: Vec<(TopicId, Self::Result)>) -> Self::Response;
+    fn build_response(results: Vec<(TopicId, Self::Result)>) -> Self::Response;
 
     /// The results of a response, in order.
     fn results(response: Self::Response) -> Vec<Self::Result>;
@@ -42,7 +42,7 @@ macro_rules! share_state_request {
                 (self.group_id, asked.collect())
             }
 
-            fn respond(results: Vec<($crate::types::TopicId, PartitionResult)>) -> $response {
+            fn build_response(results: Vec<($crate::types::TopicId, PartitionResult)>) -> $response {
                 let mut topics: Vec<$result> = Vec::new();
                 for (topic_id, result) in results {
                     match topics.last_mut().filter(|last| last.topic_id == topic_id) {
@@ -70,7 +70,7 @@ macro_rules! share_state_request {
                     (result.partition, result.error_code) = (asked.partition, error_code);
                     (topic_id, result)
                 };
-                Self::respond(self.into_partitions().1.into_iter().map(refused).collect())
+                Self::build_response(self.into_partitions().1.into_iter().map(refused).collect())
             }
         }
     };

@@ -53,10 +53,10 @@ fn keys_are_unique_sorted_and_found_again() {
 #[test]
 fn produce_alone_advertises_more_than_it_decodes() {
     for &api in ApiKey::ALL {
-        let same = api.versions() == api.layouts();
+        let same = api.versions() == api.decodable_versions();
         assert_eq!(same, api != ApiKey::Produce, "{api}");
     }
-    assert_eq!((ApiKey::Produce.versions(), ApiKey::Produce.layouts()), (0..=13, 3..=13));
+    assert_eq!((ApiKey::Produce.versions(), ApiKey::Produce.decodable_versions()), (0..=13, 3..=13));
 }
 
 #[test]

@@ -8,7 +8,7 @@ from typing import Any
 from kafka.protocol.metadata import MetadataRequest
 
 from ..broker import Broker, code
-from ..sasl import BEARER, attempt, bearer, log_in, log_in_bare, outcome, unsecured
+from ..sasl import BEARER, attempt, authenticate, bearer, log_in_bare, outcome, unsecured
 from ..secured import Operation, Resource, Session, acl, grant, listener, secured
 
 SETTINGS = secured(BEARER) | {"chronik.sasl.oauthbearer.unsecured": "true"}
@@ -63,8 +63,8 @@ def sessions(broker: Broker) -> Any:
 
     def again(token: str, at: str = "HOUR") -> Any:
         with Broker(listener(broker, at)) as client:
-            log_in(client, BEARER, bearer(unsecured()))
-            return outcome(client, log_in(client, BEARER, bearer(token)))
+            authenticate(client, BEARER, bearer(unsecured()))
+            return outcome(client, authenticate(client, BEARER, bearer(token)))
 
     return {
         "token_lasts_longer": again(unsecured()),

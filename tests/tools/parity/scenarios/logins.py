@@ -12,7 +12,7 @@ from kafka.protocol.sasl import SaslHandshakeRequest
 from chronik.testing import wait_for
 
 from ..broker import READY_SECONDS, Broker, code
-from ..sasl import PLAIN, SHA_256, SHA_512, Token, attempt, is_served, log_in, log_in_bare, outcome, plain, scram
+from ..sasl import PLAIN, SHA_256, SHA_512, Token, attempt, authenticate, is_served, log_in_bare, outcome, plain, scram
 from ..secured import BY_PASSWORD, PASSWORD, credential, listener, set_credentials
 
 SETTINGS = BY_PASSWORD
@@ -23,10 +23,10 @@ STEPS = {
     "versions": lambda client: code(client.ask(ApiVersionsRequest, 0)),
     "metadata": lambda client: "answered" if client.ask(MetadataRequest, topics=[]).brokers else "without brokers",
     "cluster": lambda client: code(client.ask(DescribeClusterRequest)),
-    "handshake": lambda client: log_in(client, PLAIN)[0],
-    "unknown_handshake": lambda client: log_in(client, "NO-SUCH")[0],
-    "token": lambda client: log_in(client, None, ALICE)[0],
-    "wrong_token": lambda client: log_in(client, None, plain("alice", "wrong"))[0],
+    "handshake": lambda client: authenticate(client, PLAIN)[0],
+    "unknown_handshake": lambda client: authenticate(client, "NO-SUCH")[0],
+    "token": lambda client: authenticate(client, None, ALICE)[0],
+    "wrong_token": lambda client: authenticate(client, None, plain("alice", "wrong"))[0],
 }
 
 
@@ -155,8 +155,8 @@ def second_logins(broker: Broker) -> Any:
 
     def again(mechanism: str | None, *tokens: Token, first: bytes = ALICE) -> Any:
         with Broker(at) as client:
-            log_in(client, PLAIN, first)
-            return outcome(client, log_in(client, mechanism, *tokens))
+            authenticate(client, PLAIN, first)
+            return outcome(client, authenticate(client, mechanism, *tokens))
 
     set_credentials(broker, credential("bob"))
     return {
@@ -178,7 +178,9 @@ def sessions_that_have_ended(broker: Broker) -> Any:
 
     def late(step: str) -> str:
         with Broker(at) as client, Broker(at) as younger:
-            assert log_in(client, PLAIN, ALICE) == log_in(younger, PLAIN, ALICE) == ["NONE", "NONE", "for 0 h"]
+            assert (
+                authenticate(client, PLAIN, ALICE) == authenticate(younger, PLAIN, ALICE) == ["NONE", "NONE", "for 0 h"]
+            )
             wait_for(lambda: not is_served(younger), READY_SECONDS, "the end of a session")
             return ", ".join(_run_steps(client, step))
 

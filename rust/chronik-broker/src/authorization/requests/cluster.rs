@@ -3,26 +3,26 @@
 use chronik_security::Operation;
 use chronik_wire::messages::*;
 
-use crate::authorization::permissions::{Allowed, Permissions};
-use crate::authorization::screen::Authorized;
+use crate::authorization::enforcement::AuthorizableRequest;
+use crate::authorization::permissions::{AuthorizationResult, Permissions};
 
 /// Anybody may ask.
-macro_rules! open_to_all {
-    ($($request:ident)*) => { $(impl Authorized for $request {})* };
+macro_rules! allow_any_client {
+    ($($request:ident)*) => { $(impl AuthorizableRequest for $request {})* };
 }
 
 /// Needs an operation on the cluster.
-macro_rules! of_the_cluster {
+macro_rules! authorize_on_cluster {
     ($($request:ident)*) => { $(
-        impl Authorized for $request {
-            fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
-                permissions.cluster()
+        impl AuthorizableRequest for $request {
+            fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
+                permissions.authorize_cluster()
             }
         }
     )* };
 }
 
-open_to_all! {
+allow_any_client! {
     ApiVersionsRequest SaslHandshakeRequest SaslAuthenticateRequest DescribeClusterRequest
     // Partition by partition, in their handlers.
     FetchRequest MetadataRequest
@@ -30,7 +30,7 @@ open_to_all! {
     CreateDelegationTokenRequest RenewDelegationTokenRequest ExpireDelegationTokenRequest DescribeDelegationTokenRequest
 }
 
-of_the_cluster! {
+authorize_on_cluster! {
     DescribeAclsRequest DescribeLogDirsRequest DescribeQuorumRequest DescribeUserScramCredentialsRequest
     ListPartitionReassignmentsRequest DescribeClientQuotasRequest ListConfigResourcesRequest
     AlterPartitionReassignmentsRequest AlterReplicaLogDirsRequest AlterUserScramCredentialsRequest CreateAclsRequest
@@ -39,11 +39,11 @@ of_the_cluster! {
     DeleteShareGroupStateRequest ReadShareGroupStateSummaryRequest
 }
 
-impl Authorized for WriteTxnMarkersRequest {
-    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
-        if permissions.include_cluster(Operation::Alter) {
+impl AuthorizableRequest for WriteTxnMarkersRequest {
+    fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
+        if permissions.allows_on_cluster(Operation::Alter) {
             return Ok(());
         }
-        permissions.cluster()
+        permissions.authorize_cluster()
     }
 }

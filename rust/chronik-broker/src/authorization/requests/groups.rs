@@ -5,31 +5,31 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::ErrorResponse;
 use chronik_wire::messages::*;
 
-use crate::authorization::permissions::{Allowed, Permissions};
-use crate::authorization::screen::{Authorized, DeniedItems, screen};
+use crate::authorization::enforcement::{AuthorizableRequest, DeniedItems, take_denied_items};
+use crate::authorization::permissions::{AuthorizationResult, Permissions};
 
 /// The first version with several keys in one request.
 const COORDINATOR_KEYS_FROM: i16 = 4;
 
 /// Needs to read, as a member, the group that it names.
-macro_rules! of_a_member {
+macro_rules! authorize_on_group {
     ($($request:ident)*) => { $(
-        impl Authorized for $request {
-            fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
-                permissions.group(&self.group_id)
+        impl AuthorizableRequest for $request {
+            fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
+                permissions.authorize_group(&self.group_id)
             }
         }
     )* };
 }
 
-of_a_member! { JoinGroupRequest SyncGroupRequest HeartbeatRequest LeaveGroupRequest }
+authorize_on_group! { JoinGroupRequest SyncGroupRequest HeartbeatRequest LeaveGroupRequest }
 
-impl Authorized for FindCoordinatorRequest {
-    fn check(&self, version: i16, permissions: &Permissions) -> Allowed {
+impl AuthorizableRequest for FindCoordinatorRequest {
+    fn authorize(&self, version: i16, permissions: &Permissions) -> AuthorizationResult {
         if version >= COORDINATOR_KEYS_FROM {
             Ok(())
         } else {
-            of_coordinator(permissions, self.key_type, &self.key)
+            authorize_coordinator_key(permissions, self.key_type, &self.key)
         }
     }
 
@@ -43,49 +43,54 @@ impl Authorized for FindCoordinatorRequest {
             let request = FindCoordinatorRequest { coordinator_keys, ..FindCoordinatorRequest::default() };
             request.error_response(version, code)
         };
-        screen(&mut self.coordinator_keys, |key| of_coordinator(permissions, kind, key), respond, Self::add)
+        take_denied_items(
+            &mut self.coordinator_keys,
+            |key| authorize_coordinator_key(permissions, kind, key),
+            respond,
+            Self::merge_denied,
+        )
     }
 
-    fn add(response: &mut FindCoordinatorResponse, denied: FindCoordinatorResponse) {
+    fn merge_denied(response: &mut FindCoordinatorResponse, denied: FindCoordinatorResponse) {
         response.coordinators.extend(denied.coordinators);
     }
 }
 
-fn of_coordinator(permissions: &Permissions, kind: i8, key: &str) -> Allowed {
+fn authorize_coordinator_key(permissions: &Permissions, kind: i8, key: &str) -> AuthorizationResult {
     match kind {
-        find_coordinator::GROUP => permissions.group(key),
-        find_coordinator::TRANSACTION => permissions.transactional_id(key),
-        _ => permissions.cluster(),
+        find_coordinator::GROUP => permissions.authorize_group(key),
+        find_coordinator::TRANSACTION => permissions.authorize_transactional_id(key),
+        _ => permissions.authorize_cluster(),
     }
 }
 
-impl Authorized for ListGroupsRequest {
-    fn hide(response: &mut ListGroupsResponse, permissions: &Permissions) {
-        if !permissions.include_cluster(Operation::Describe) {
-            let is_visible = |name: &str| permissions.include(Operation::Describe, ResourceType::Group, name);
+impl AuthorizableRequest for ListGroupsRequest {
+    fn filter_response(response: &mut ListGroupsResponse, permissions: &Permissions) {
+        if !permissions.allows_on_cluster(Operation::Describe) {
+            let is_visible = |name: &str| permissions.allows(Operation::Describe, ResourceType::Group, name);
             response.groups.retain(|group| is_visible(&group.group_id));
         }
     }
 }
 
-impl Authorized for DescribeGroupsRequest {
-    one_by_one!(groups => groups, |version, permissions, group| permissions.group(group));
+impl AuthorizableRequest for DescribeGroupsRequest {
+    authorize_each!(groups => groups, |version, permissions, group| permissions.authorize_group(group));
 }
 
-impl Authorized for DeleteGroupsRequest {
-    one_by_one!(groups_names => results, |version, permissions, group| permissions.group(group));
+impl AuthorizableRequest for DeleteGroupsRequest {
+    authorize_each!(groups_names => results, |version, permissions, group| permissions.authorize_group(group));
 }
 
 /// Describes groups; one whose members read a topic that the client may not see is refused, as its name would tell.
-macro_rules! describes_groups {
+macro_rules! authorize_group_describe {
     ($($request:ident => $response:ident, |$member:ident| $topics:expr;)*) => { $(
-        impl Authorized for $request {
-            one_by_one!(group_ids => groups, |version, permissions, group| permissions.group(group));
+        impl AuthorizableRequest for $request {
+            authorize_each!(group_ids => groups, |version, permissions, group| permissions.authorize_group(group));
 
-            fn hide(response: &mut $response, permissions: &Permissions) {
+            fn filter_response(response: &mut $response, permissions: &Permissions) {
                 for group in &mut response.groups {
                     let mut topics = group.members.iter().flat_map(|$member| $topics);
-                    if topics.any(|topic| permissions.describe_topic(topic).is_err()) {
+                    if topics.any(|topic| permissions.authorize_describe_topic(topic).is_err()) {
                         group.error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
                         group.error_message =
                             Some("The group has described topic(s) that the client is not authorized to describe.".to_owned());
@@ -97,7 +102,7 @@ macro_rules! describes_groups {
     )* };
 }
 
-describes_groups! {
+authorize_group_describe! {
     ConsumerGroupDescribeRequest => ConsumerGroupDescribeResponse, |member| {
         let assigned = member.assignment.topic_partitions.iter().chain(&member.target_assignment.topic_partitions);
         member.subscribed_topic_names.iter().chain(assigned.map(|topic| &topic.topic_name))
@@ -109,7 +114,7 @@ describes_groups! {
 }
 
 /// The names of all topics of a subtopology, which has different types in requests and responses.
-macro_rules! topics_of {
+macro_rules! subtopology_topics {
     ($part:ident) => {{
         let internal = $part.repartition_source_topics.iter().chain(&$part.state_changelog_topics);
         $part
@@ -120,14 +125,15 @@ macro_rules! topics_of {
     }};
 }
 
-impl Authorized for StreamsGroupDescribeRequest {
-    one_by_one!(group_ids => groups, |version, permissions, group| permissions.group(group));
+impl AuthorizableRequest for StreamsGroupDescribeRequest {
+    authorize_each!(group_ids => groups, |version, permissions, group| permissions.authorize_group(group));
 
-    fn hide(response: &mut StreamsGroupDescribeResponse, permissions: &Permissions) {
+    fn filter_response(response: &mut StreamsGroupDescribeResponse, permissions: &Permissions) {
         for group in &mut response.groups {
-            let parts = group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
-            let mut topics = parts.flat_map(|part| topics_of!(part));
-            if topics.any(|topic| permissions.describe_topic(topic).is_err()) {
+            let subtopologies =
+                group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
+            let mut topics = subtopologies.flat_map(|subtopology| subtopology_topics!(subtopology));
+            if topics.any(|topic| permissions.authorize_describe_topic(topic).is_err()) {
                 group.error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
                 group.error_message = Some(
                     "The described group uses topics that the client is not authorized to describe."
@@ -140,28 +146,34 @@ impl Authorized for StreamsGroupDescribeRequest {
 }
 
 /// A member of a group that tells which topics it reads.
-fn of_subscriber(permissions: &Permissions, group: &str, topics: Option<&Vec<String>>) -> Allowed {
-    permissions.group(group)?;
-    topics.into_iter().flatten().try_for_each(|topic| permissions.topic(topic))
+fn authorize_subscription(
+    permissions: &Permissions,
+    group: &str,
+    topics: Option<&Vec<String>>,
+) -> AuthorizationResult {
+    permissions.authorize_group(group)?;
+    topics.into_iter().flatten().try_for_each(|topic| permissions.authorize_topic(topic))
 }
 
-impl Authorized for ConsumerGroupHeartbeatRequest {
-    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
-        of_subscriber(permissions, &self.group_id, self.subscribed_topic_names.as_ref())
+impl AuthorizableRequest for ConsumerGroupHeartbeatRequest {
+    fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
+        authorize_subscription(permissions, &self.group_id, self.subscribed_topic_names.as_ref())
     }
 }
 
-impl Authorized for ShareGroupHeartbeatRequest {
-    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
-        of_subscriber(permissions, &self.group_id, self.subscribed_topic_names.as_ref())
+impl AuthorizableRequest for ShareGroupHeartbeatRequest {
+    fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
+        authorize_subscription(permissions, &self.group_id, self.subscribed_topic_names.as_ref())
     }
 }
 
-impl Authorized for StreamsGroupHeartbeatRequest {
-    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
-        permissions.group(&self.group_id)?;
-        let parts = self.topology.iter().flat_map(|topology| &topology.subtopologies);
+impl AuthorizableRequest for StreamsGroupHeartbeatRequest {
+    fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
+        permissions.authorize_group(&self.group_id)?;
+        let subtopologies = self.topology.iter().flat_map(|topology| &topology.subtopologies);
         // The handler checks CREATE whenever it finds an internal topic missing, which can be at any later heartbeat.
-        parts.flat_map(|part| topics_of!(part)).try_for_each(|topic| permissions.topic(topic))
+        subtopologies
+            .flat_map(|subtopology| subtopology_topics!(subtopology))
+            .try_for_each(|topic| permissions.authorize_topic(topic))
     }
 }

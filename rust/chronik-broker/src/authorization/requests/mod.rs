@@ -4,8 +4,8 @@
 //! and the others are served. Listings leave out what the client may not see.
 
 /// Asks about a list, one by one: `items => answers, |version, rights, item| what it needs`.
-macro_rules! one_by_one {
-    ($items:ident => $answers:ident, |$version:ident, $permissions:ident, $item:ident| $allowed:expr) => {
+macro_rules! authorize_each {
+    ($items:ident => $answers:ident, |$version:ident, $permissions:ident, $item:ident| $authorization:expr) => {
         #[allow(clippy::needless_update, reason = "some requests have nothing but their list")]
         fn take_denied(
             &mut self,
@@ -16,10 +16,10 @@ macro_rules! one_by_one {
                 let request = Self { $items: denied, ..Self::default() };
                 request.error_response($version, code)
             };
-            screen(&mut self.$items, |$item| $allowed, respond, Self::add)
+            take_denied_items(&mut self.$items, |$item| $authorization, respond, Self::merge_denied)
         }
 
-        fn add(response: &mut Self::Response, denied: Self::Response) {
+        fn merge_denied(response: &mut Self::Response, denied: Self::Response) {
             response.$answers.extend(denied.$answers);
         }
     };

@@ -4,37 +4,39 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::{ErrorResponse, TopicName};
 use chronik_wire::messages::*;
 
-use crate::authorization::permissions::{Allowed, Permissions};
-use crate::authorization::screen::{Authorized, DeniedItems, screen, split};
+use crate::authorization::enforcement::{
+    AuthorizableRequest, DeniedItems, extract_denied_by_error, take_denied_items,
+};
+use crate::authorization::permissions::{AuthorizationResult, Permissions};
 
 /// The first version that names topics by id.
 const COMMIT_BY_ID_FROM: i16 = 10;
 /// The first version with several groups in one request.
 const FETCH_GROUPS_FROM: i16 = 8;
 
-impl Authorized for OffsetCommitRequest {
-    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
-        permissions.group(&self.group_id)
+impl AuthorizableRequest for OffsetCommitRequest {
+    fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
+        permissions.authorize_group(&self.group_id)
     }
 
-    one_by_one!(topics => topics, |version, permissions, topic| {
+    authorize_each!(topics => topics, |version, permissions, topic| {
         let name = TopicName::new(version >= COMMIT_BY_ID_FROM, &topic.name, topic.topic_id);
-        permissions.topic_named(&name)
+        permissions.authorize_topic_name_or_id(&name)
     });
 }
 
-impl Authorized for TxnOffsetCommitRequest {
-    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
-        permissions.transactional_id(&self.transactional_id)?;
-        permissions.group(&self.group_id)
+impl AuthorizableRequest for TxnOffsetCommitRequest {
+    fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
+        permissions.authorize_transactional_id(&self.transactional_id)?;
+        permissions.authorize_group(&self.group_id)
     }
 
-    one_by_one!(topics => topics, |version, permissions, topic| permissions.topic(&topic.name));
+    authorize_each!(topics => topics, |version, permissions, topic| permissions.authorize_topic(&topic.name));
 }
 
-impl Authorized for OffsetFetchRequest {
-    fn check(&self, version: i16, permissions: &Permissions) -> Allowed {
-        if version >= FETCH_GROUPS_FROM { Ok(()) } else { permissions.group(&self.group_id) }
+impl AuthorizableRequest for OffsetFetchRequest {
+    fn authorize(&self, version: i16, permissions: &Permissions) -> AuthorizationResult {
+        if version >= FETCH_GROUPS_FROM { Ok(()) } else { permissions.authorize_group(&self.group_id) }
     }
 
     fn take_denied(
@@ -45,21 +47,23 @@ impl Authorized for OffsetFetchRequest {
         let respond = |groups, code| {
             OffsetFetchRequest { groups, ..OffsetFetchRequest::default() }.error_response(version, code)
         };
-        let of_group = |group: &offset_fetch::OffsetFetchRequestGroup| permissions.group(&group.group_id);
-        let denied = screen(&mut self.groups, of_group, respond, Self::add);
-        let (mut response, is_all) = match denied {
-            Some(denied) => (denied.response, denied.is_all),
+        let authorize_group =
+            |group: &offset_fetch::OffsetFetchRequestGroup| permissions.authorize_group(&group.group_id);
+        let denied = take_denied_items(&mut self.groups, authorize_group, respond, Self::merge_denied);
+        let (mut response, is_whole_request) = match denied {
+            Some(denied) => (denied.response, denied.is_whole_request),
             None => (OffsetFetchResponse::default(), false),
         };
         for group in &mut self.groups {
             let Some(topics) = &mut group.topics else { continue };
-            let of_topic = |topic: &offset_fetch::OffsetFetchRequestTopics| {
+            let authorize_topic = |topic: &offset_fetch::OffsetFetchRequestTopics| {
                 let name = TopicName::new(version >= COMMIT_BY_ID_FROM, &topic.name, topic.topic_id);
-                permissions.topic_named(&name)
+                permissions.authorize_topic_name_or_id(&name)
             };
-            let denied = split(topics, of_topic).into_iter().flat_map(|(code, topics)| {
-                topics.into_iter().map(move |topic| denied_topic_response(topic, code))
-            });
+            let denied =
+                extract_denied_by_error(topics, authorize_topic).into_iter().flat_map(|(code, topics)| {
+                    topics.into_iter().map(move |topic| denied_topic_response(topic, code))
+                });
             let topics: Vec<_> = denied.collect();
             if !topics.is_empty() {
                 let group_id = group.group_id.clone();
@@ -67,29 +71,41 @@ impl Authorized for OffsetFetchRequest {
                 response.groups.push(offset_fetch::OffsetFetchResponseGroup { group_id, topics, error_code });
             }
         }
-        let of_topic = |topic: &offset_fetch::OffsetFetchRequestTopic| permissions.topic(&topic.name);
-        for (code, topics) in self.topics.as_mut().map(|topics| split(topics, of_topic)).unwrap_or_default() {
+        let authorize_topic =
+            |topic: &offset_fetch::OffsetFetchRequestTopic| permissions.authorize_topic(&topic.name);
+        for (code, topics) in self
+            .topics
+            .as_mut()
+            .map(|topics| extract_denied_by_error(topics, authorize_topic))
+            .unwrap_or_default()
+        {
             let request = OffsetFetchRequest { topics: Some(topics), ..OffsetFetchRequest::default() };
             // The version that says it of each partition.
             response.topics.extend(request.error_response(1, code).topics);
         }
-        let nothing = response.groups.is_empty() && response.topics.is_empty();
-        (!nothing).then_some(DeniedItems { response, code: ErrorCode::TOPIC_AUTHORIZATION_FAILED, is_all })
+        let is_nothing_denied = response.groups.is_empty() && response.topics.is_empty();
+        (!is_nothing_denied).then_some(DeniedItems {
+            response,
+            code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+            is_whole_request,
+        })
     }
 
     /// A group with some of its topics refused is one group in the answer.
-    fn add(response: &mut OffsetFetchResponse, denied: OffsetFetchResponse) {
+    fn merge_denied(response: &mut OffsetFetchResponse, denied: OffsetFetchResponse) {
         response.topics.extend(denied.topics);
         for group in denied.groups {
-            match response.groups.iter_mut().find(|known| known.group_id == group.group_id) {
-                Some(known) if known.error_code == ErrorCode::NONE => known.topics.extend(group.topics),
+            match response.groups.iter_mut().find(|existing| existing.group_id == group.group_id) {
+                Some(existing) if existing.error_code == ErrorCode::NONE => {
+                    existing.topics.extend(group.topics)
+                }
                 Some(_) => {}
                 None => response.groups.push(group),
             }
         }
     }
 
-    fn hide(response: &mut OffsetFetchResponse, permissions: &Permissions) {
+    fn filter_response(response: &mut OffsetFetchResponse, permissions: &Permissions) {
         response.topics.retain(|topic| permissions.can_describe_topic(&topic.name));
         for group in &mut response.groups {
             group.topics.retain(|topic| {
@@ -119,9 +135,9 @@ fn denied_topic_response(
     }
 }
 
-impl Authorized for OffsetDeleteRequest {
-    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
-        permissions.group(&self.group_id)
+impl AuthorizableRequest for OffsetDeleteRequest {
+    fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
+        permissions.authorize_group(&self.group_id)
     }
 
     fn take_denied(
@@ -143,10 +159,15 @@ impl Authorized for OffsetDeleteRequest {
             let topics = topics.into_iter().map(topic).collect();
             OffsetDeleteResponse { topics, ..OffsetDeleteResponse::default() }
         };
-        screen(&mut self.topics, |topic| permissions.topic(&topic.name), respond, Self::add)
+        take_denied_items(
+            &mut self.topics,
+            |topic| permissions.authorize_topic(&topic.name),
+            respond,
+            Self::merge_denied,
+        )
     }
 
-    fn add(response: &mut OffsetDeleteResponse, denied: OffsetDeleteResponse) {
+    fn merge_denied(response: &mut OffsetDeleteResponse, denied: OffsetDeleteResponse) {
         response.topics.extend(denied.topics);
     }
 }

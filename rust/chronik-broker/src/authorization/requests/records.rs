@@ -5,29 +5,29 @@ use chronik_wire::batch::BatchHeader;
 use chronik_wire::error_response::{ErrorResponse, TopicName};
 use chronik_wire::messages::*;
 
-use crate::authorization::permissions::{Allowed, Permissions};
-use crate::authorization::screen::{Authorized, DeniedItems, screen};
+use crate::authorization::enforcement::{AuthorizableRequest, DeniedItems, take_denied_items};
+use crate::authorization::permissions::{AuthorizationResult, Permissions};
 
 /// The first version that names topics by id.
 const PRODUCE_BY_ID_FROM: i16 = 13;
 
-impl Authorized for ProduceRequest {
-    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
+impl AuthorizableRequest for ProduceRequest {
+    fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
         let Some(id) = &self.transactional_id else { return Ok(()) };
         // As in Kafka, the id matters only for transactional batches. The handler rejects any batch after the first.
         let partitions = self.topic_data.iter().flat_map(|topic| &topic.partition_data);
         let mut headers =
             partitions.filter_map(|partition| BatchHeader::parse(partition.records.as_ref()?).ok());
         if headers.any(|header| header.attributes.is_transactional()) {
-            permissions.transactional_id(id)
+            permissions.authorize_transactional_id(id)
         } else {
             Ok(())
         }
     }
 
-    one_by_one!(topic_data => responses, |version, permissions, topic| {
+    authorize_each!(topic_data => responses, |version, permissions, topic| {
         let name = TopicName::new(version >= PRODUCE_BY_ID_FROM, &topic.name, topic.topic_id);
-        permissions.topic_named(&name)
+        permissions.authorize_topic_name_or_id(&name)
     });
 
     fn expects_response(&self) -> bool {
@@ -35,23 +35,23 @@ impl Authorized for ProduceRequest {
     }
 }
 
-impl Authorized for ListOffsetsRequest {
-    one_by_one!(topics => topics, |version, permissions, topic| permissions.topic(&topic.name));
+impl AuthorizableRequest for ListOffsetsRequest {
+    authorize_each!(topics => topics, |version, permissions, topic| permissions.authorize_topic(&topic.name));
 }
 
-impl Authorized for OffsetForLeaderEpochRequest {
-    one_by_one!(topics => topics, |version, permissions, topic| {
-        if permissions.include_cluster(Operation::ClusterAction) {
+impl AuthorizableRequest for OffsetForLeaderEpochRequest {
+    authorize_each!(topics => topics, |version, permissions, topic| {
+        if permissions.allows_on_cluster(Operation::ClusterAction) {
             return Ok(());
         }
-        permissions.topic(&topic.topic)
+        permissions.authorize_topic(&topic.topic)
     });
 }
 
-impl Authorized for DeleteRecordsRequest {
-    one_by_one!(topics => topics, |version, permissions, topic| permissions.topic(&topic.name));
+impl AuthorizableRequest for DeleteRecordsRequest {
+    authorize_each!(topics => topics, |version, permissions, topic| permissions.authorize_topic(&topic.name));
 }
 
-impl Authorized for DescribeProducersRequest {
-    one_by_one!(topics => topics, |version, permissions, topic| permissions.topic(&topic.name));
+impl AuthorizableRequest for DescribeProducersRequest {
+    authorize_each!(topics => topics, |version, permissions, topic| permissions.authorize_topic(&topic.name));
 }

@@ -8,30 +8,35 @@ use chronik_wire::messages::describe_share_group_offsets::{
 };
 use chronik_wire::messages::*;
 
-use crate::authorization::permissions::{Allowed, Permissions};
-use crate::authorization::screen::{Authorized, DeniedItems, screen};
+use crate::authorization::enforcement::{AuthorizableRequest, DeniedItems, take_denied_items};
+use crate::authorization::permissions::{AuthorizationResult, Permissions};
 
 /// Reads records for a share group; the topics are checked in the handler, partition by partition.
-macro_rules! of_a_share_member {
+macro_rules! authorize_on_share_group {
     ($($request:ident)*) => { $(
-        impl Authorized for $request {
-            fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
-                permissions.group(self.group_id.as_deref().unwrap_or_default())
+        impl AuthorizableRequest for $request {
+            fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
+                permissions.authorize_group(self.group_id.as_deref().unwrap_or_default())
             }
         }
     )* };
 }
 
-of_a_share_member! { ShareFetchRequest ShareAcknowledgeRequest }
+authorize_on_share_group! { ShareFetchRequest ShareAcknowledgeRequest }
 
-impl Authorized for DescribeShareGroupOffsetsRequest {
+impl AuthorizableRequest for DescribeShareGroupOffsetsRequest {
     fn take_denied(
         &mut self,
         version: i16,
         permissions: &Permissions,
     ) -> Option<DeniedItems<Self::Response>> {
         let respond = |groups, code| Self { groups }.error_response(version, code);
-        let denied = screen(&mut self.groups, |group| permissions.group(&group.group_id), respond, Self::add);
+        let denied = take_denied_items(
+            &mut self.groups,
+            |group| permissions.authorize_group(&group.group_id),
+            respond,
+            Self::merge_denied,
+        );
         let mut response = denied.map(|denied| denied.response).unwrap_or_default();
         let code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
         let partition = |partition_index| DescribeShareGroupOffsetsResponsePartition {
@@ -42,7 +47,8 @@ impl Authorized for DescribeShareGroupOffsetsRequest {
         };
         for group in &mut self.groups {
             let Some(topics) = &mut group.topics else { continue };
-            let denied = topics.extract_if(.., |topic| permissions.topic(&topic.topic_name).is_err());
+            let denied =
+                topics.extract_if(.., |topic| permissions.authorize_topic(&topic.topic_name).is_err());
             let topics = denied.map(|topic| DescribeShareGroupOffsetsResponseTopic {
                 topic_name: topic.topic_name,
                 partitions: topic.partitions.into_iter().map(partition).collect(),
@@ -60,30 +66,30 @@ impl Authorized for DescribeShareGroupOffsetsRequest {
         (!response.groups.is_empty()).then_some(DeniedItems {
             response,
             code,
-            is_all: self.groups.is_empty(),
+            is_whole_request: self.groups.is_empty(),
         })
     }
 
     /// A group with some of its topics refused is one group in the answer.
-    fn add(response: &mut Self::Response, denied: Self::Response) {
+    fn merge_denied(response: &mut Self::Response, denied: Self::Response) {
         for group in denied.groups {
-            match response.groups.iter_mut().find(|known| known.group_id == group.group_id) {
-                Some(known) => known.topics.extend(group.topics),
+            match response.groups.iter_mut().find(|existing| existing.group_id == group.group_id) {
+                Some(existing) => existing.topics.extend(group.topics),
                 None => response.groups.push(group),
             }
         }
     }
 
-    fn hide(response: &mut DescribeShareGroupOffsetsResponse, permissions: &Permissions) {
+    fn filter_response(response: &mut DescribeShareGroupOffsetsResponse, permissions: &Permissions) {
         for group in &mut response.groups {
             group.topics.retain(|topic| permissions.can_describe_topic(&topic.topic_name));
         }
     }
 }
 
-impl Authorized for AlterShareGroupOffsetsRequest {
-    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
-        permissions.group(&self.group_id)
+impl AuthorizableRequest for AlterShareGroupOffsetsRequest {
+    fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
+        permissions.authorize_group(&self.group_id)
     }
 
     fn take_denied(
@@ -112,17 +118,22 @@ impl Authorized for AlterShareGroupOffsetsRequest {
             let responses = topics.into_iter().map(topic).collect();
             AlterShareGroupOffsetsResponse { responses, ..AlterShareGroupOffsetsResponse::default() }
         };
-        screen(&mut self.topics, |topic| permissions.topic(&topic.topic_name), respond, Self::add)
+        take_denied_items(
+            &mut self.topics,
+            |topic| permissions.authorize_topic(&topic.topic_name),
+            respond,
+            Self::merge_denied,
+        )
     }
 
-    fn add(response: &mut AlterShareGroupOffsetsResponse, denied: AlterShareGroupOffsetsResponse) {
+    fn merge_denied(response: &mut AlterShareGroupOffsetsResponse, denied: AlterShareGroupOffsetsResponse) {
         response.responses.extend(denied.responses);
     }
 }
 
-impl Authorized for DeleteShareGroupOffsetsRequest {
-    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
-        permissions.group(&self.group_id)
+impl AuthorizableRequest for DeleteShareGroupOffsetsRequest {
+    fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
+        permissions.authorize_group(&self.group_id)
     }
 
     fn take_denied(
@@ -142,10 +153,15 @@ impl Authorized for DeleteShareGroupOffsetsRequest {
             let responses = topics.into_iter().map(topic).collect();
             DeleteShareGroupOffsetsResponse { responses, ..DeleteShareGroupOffsetsResponse::default() }
         };
-        screen(&mut self.topics, |topic| permissions.topic(&topic.topic_name), respond, Self::add)
+        take_denied_items(
+            &mut self.topics,
+            |topic| permissions.authorize_topic(&topic.topic_name),
+            respond,
+            Self::merge_denied,
+        )
     }
 
-    fn add(response: &mut DeleteShareGroupOffsetsResponse, denied: DeleteShareGroupOffsetsResponse) {
+    fn merge_denied(response: &mut DeleteShareGroupOffsetsResponse, denied: DeleteShareGroupOffsetsResponse) {
         response.responses.extend(denied.responses);
     }
 }

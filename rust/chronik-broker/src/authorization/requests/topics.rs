@@ -5,59 +5,62 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::{ErrorResponse, TopicName};
 use chronik_wire::messages::*;
 
+use crate::authorization::enforcement::{AuthorizableRequest, DeniedItems, take_denied_items};
 use crate::authorization::permissions::Permissions;
-use crate::authorization::screen::{Authorized, DeniedItems, screen};
 
-impl Authorized for CreateTopicsRequest {
-    one_by_one!(topics => topics, |version, permissions, topic| permissions.create_topic(&topic.name));
+impl AuthorizableRequest for CreateTopicsRequest {
+    authorize_each!(topics => topics, |version, permissions, topic| permissions.authorize_create_topic(&topic.name));
 
-    fn hide(response: &mut CreateTopicsResponse, permissions: &Permissions) {
-        let hidden = |topic: &&mut create_topics::CreatableTopicResult| {
+    fn filter_response(response: &mut CreateTopicsResponse, permissions: &Permissions) {
+        let must_hide_configs = |topic: &&mut create_topics::CreatableTopicResult| {
             topic.error_code == ErrorCode::NONE
-                && !permissions.include(Operation::DescribeConfigs, ResourceType::Topic, &topic.name)
+                && !permissions.allows(Operation::DescribeConfigs, ResourceType::Topic, &topic.name)
         };
-        for topic in response.topics.iter_mut().filter(hidden) {
+        for topic in response.topics.iter_mut().filter(must_hide_configs) {
             topic.topic_config_error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
             (topic.num_partitions, topic.replication_factor, topic.configs) = (-1, -1, None);
         }
     }
 }
 
-impl Authorized for CreatePartitionsRequest {
-    one_by_one!(topics => results, |version, permissions, topic| permissions.topic(&topic.name));
+impl AuthorizableRequest for CreatePartitionsRequest {
+    authorize_each!(topics => results, |version, permissions, topic| permissions.authorize_topic(&topic.name));
 }
 
-impl Authorized for DeleteTopicsRequest {
+impl AuthorizableRequest for DeleteTopicsRequest {
     fn take_denied(
         &mut self,
         version: i16,
         permissions: &Permissions,
     ) -> Option<DeniedItems<DeleteTopicsResponse>> {
-        if permissions.include_cluster(Operation::Delete) {
+        if permissions.allows_on_cluster(Operation::Delete) {
             return None;
         }
-        let by_name = |names, code| {
+        let respond_to_names = |names, code| {
             let request = DeleteTopicsRequest { topic_names: names, ..DeleteTopicsRequest::default() };
             request.error_response(version, code)
         };
-        let by_state = |topics, code| {
+        let respond_to_states = |topics, code| {
             DeleteTopicsRequest { topics, ..DeleteTopicsRequest::default() }.error_response(version, code)
         };
-        let named = |name: &String| permissions.delete_topic(name);
-        let stated = |topic: &delete_topics::DeleteTopicState| match &topic.name {
-            Some(name) => named(name),
-            None => permissions.topic_named(&TopicName::Id(topic.topic_id)),
+        let authorize_name = |name: &String| permissions.authorize_delete_topic(name);
+        let authorize_state = |topic: &delete_topics::DeleteTopicState| match &topic.name {
+            Some(name) => authorize_name(name),
+            None => permissions.authorize_topic_name_or_id(&TopicName::Id(topic.topic_id)),
         };
         // A version has one of the two lists.
-        let names = screen(&mut self.topic_names, named, by_name, Self::add);
-        names.or_else(|| screen(&mut self.topics, stated, by_state, Self::add))
+        let names =
+            take_denied_items(&mut self.topic_names, authorize_name, respond_to_names, Self::merge_denied);
+        names.or_else(|| {
+            take_denied_items(&mut self.topics, authorize_state, respond_to_states, Self::merge_denied)
+        })
     }
 
-    fn add(response: &mut DeleteTopicsResponse, denied: DeleteTopicsResponse) {
+    fn merge_denied(response: &mut DeleteTopicsResponse, denied: DeleteTopicsResponse) {
         response.responses.extend(denied.responses);
     }
 }
 
-impl Authorized for DescribeTopicPartitionsRequest {
-    one_by_one!(topics => topics, |version, permissions, topic| permissions.topic(&topic.name));
+impl AuthorizableRequest for DescribeTopicPartitionsRequest {
+    authorize_each!(topics => topics, |version, permissions, topic| permissions.authorize_topic(&topic.name));
 }

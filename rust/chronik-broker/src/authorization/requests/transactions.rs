@@ -5,27 +5,27 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::ErrorResponse;
 use chronik_wire::messages::*;
 
-use crate::authorization::permissions::{Allowed, Permissions};
-use crate::authorization::screen::{Authorized, DeniedItems, screen};
+use crate::authorization::enforcement::{AuthorizableRequest, DeniedItems, take_denied_items};
+use crate::authorization::permissions::{AuthorizationResult, Permissions};
 
 /// The first version of AddPartitionsToTxn that only brokers send.
 const TRANSACTIONS_FROM: i16 = 4;
 
-impl Authorized for InitProducerIdRequest {
-    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
+impl AuthorizableRequest for InitProducerIdRequest {
+    fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
         match &self.transactional_id {
-            Some(id) => permissions.transactional_id(id),
-            None => permissions.idempotent_write(),
+            Some(id) => permissions.authorize_transactional_id(id),
+            None => permissions.authorize_idempotent_write(),
         }
     }
 }
 
-impl Authorized for AddPartitionsToTxnRequest {
-    fn check(&self, version: i16, permissions: &Permissions) -> Allowed {
+impl AuthorizableRequest for AddPartitionsToTxnRequest {
+    fn authorize(&self, version: i16, permissions: &Permissions) -> AuthorizationResult {
         if version >= TRANSACTIONS_FROM {
-            return permissions.cluster();
+            return permissions.authorize_cluster();
         }
-        permissions.transactional_id(&self.v3_and_below_transactional_id)
+        permissions.authorize_transactional_id(&self.v3_and_below_transactional_id)
     }
 
     /// One that is refused keeps the others out of the transaction as well.
@@ -39,46 +39,50 @@ impl Authorized for AddPartitionsToTxnRequest {
             request.error_response(version, code)
         };
         let topics = &mut self.v3_and_below_topics;
-        let allowed = |topic: &add_partitions_to_txn::AddPartitionsToTxnTopic| permissions.topic(&topic.name);
-        let mut denied = screen(topics, allowed, respond, Self::add)?;
-        Self::add(&mut denied.response, respond(std::mem::take(topics), ErrorCode::OPERATION_NOT_ATTEMPTED));
-        Some(DeniedItems { is_all: true, ..denied })
+        let authorize_topic =
+            |topic: &add_partitions_to_txn::AddPartitionsToTxnTopic| permissions.authorize_topic(&topic.name);
+        let mut denied = take_denied_items(topics, authorize_topic, respond, Self::merge_denied)?;
+        Self::merge_denied(
+            &mut denied.response,
+            respond(std::mem::take(topics), ErrorCode::OPERATION_NOT_ATTEMPTED),
+        );
+        Some(DeniedItems { is_whole_request: true, ..denied })
     }
 
-    fn add(response: &mut AddPartitionsToTxnResponse, denied: AddPartitionsToTxnResponse) {
+    fn merge_denied(response: &mut AddPartitionsToTxnResponse, denied: AddPartitionsToTxnResponse) {
         response.results_by_topic_v3_and_below.extend(denied.results_by_topic_v3_and_below);
     }
 }
 
-impl Authorized for AddOffsetsToTxnRequest {
-    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
-        permissions.transactional_id(&self.transactional_id)?;
-        permissions.group(&self.group_id)
+impl AuthorizableRequest for AddOffsetsToTxnRequest {
+    fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
+        permissions.authorize_transactional_id(&self.transactional_id)?;
+        permissions.authorize_group(&self.group_id)
     }
 }
 
-impl Authorized for EndTxnRequest {
-    fn check(&self, _version: i16, permissions: &Permissions) -> Allowed {
-        permissions.transactional_id(&self.transactional_id)
+impl AuthorizableRequest for EndTxnRequest {
+    fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
+        permissions.authorize_transactional_id(&self.transactional_id)
     }
 }
 
-impl Authorized for DescribeTransactionsRequest {
-    one_by_one!(transactional_ids => transaction_states, |version, permissions, id| {
-        permissions.transactional_id(id)
+impl AuthorizableRequest for DescribeTransactionsRequest {
+    authorize_each!(transactional_ids => transaction_states, |version, permissions, id| {
+        permissions.authorize_transactional_id(id)
     });
 
-    fn hide(response: &mut DescribeTransactionsResponse, permissions: &Permissions) {
+    fn filter_response(response: &mut DescribeTransactionsResponse, permissions: &Permissions) {
         for state in &mut response.transaction_states {
             state.topics.retain(|topic| permissions.can_describe_topic(&topic.topic));
         }
     }
 }
 
-impl Authorized for ListTransactionsRequest {
-    fn hide(response: &mut ListTransactionsResponse, permissions: &Permissions) {
+impl AuthorizableRequest for ListTransactionsRequest {
+    fn filter_response(response: &mut ListTransactionsResponse, permissions: &Permissions) {
         let is_visible =
-            |id: &str| permissions.include(Operation::Describe, ResourceType::TransactionalId, id);
+            |id: &str| permissions.allows(Operation::Describe, ResourceType::TransactionalId, id);
         response.transaction_states.retain(|state| is_visible(&state.transactional_id));
     }
 }

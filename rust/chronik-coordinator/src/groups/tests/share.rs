@@ -17,7 +17,7 @@ fn heartbeat(id: &str, epoch: i32, topics: Option<&[&str]>) -> ShareGroupHeartbe
     }
 }
 
-fn given(response: &ShareGroupHeartbeatResponse) -> Vec<(u128, i32)> {
+fn assigned_partitions(response: &ShareGroupHeartbeatResponse) -> Vec<(u128, i32)> {
     let assignment = response.assignment.as_ref().expect("told what it has");
     let lists = &assignment.topic_partitions;
     lists.iter().flat_map(|list| list.partitions.iter().map(|one| (list.topic_id.0, *one))).collect()
@@ -96,7 +96,7 @@ impl TestBroker {
         }
     }
 
-    fn delete(&mut self) -> ErrorCode {
+    fn delete_group(&mut self) -> ErrorCode {
         match self.call(GroupCall::DeleteGroup { group_id: GROUP.to_owned() }, 2) {
             GroupReply::DeleteGroup(error) => error,
             other => panic!("{other:?}"),
@@ -110,12 +110,12 @@ fn partitions_are_initialized_before_members_get_them() {
     let (response, begin) = broker.share_heartbeat(heartbeat("a", 0, Some(&["t", "does not exist"])));
     assert_eq!((response.error_code, response.member_epoch), (ErrorCode::NONE, 1));
     assert_eq!(response.heartbeat_interval_ms, 5_000);
-    assert_eq!(given(&response), [], "nothing has a state yet");
+    assert_eq!(assigned_partitions(&response), [], "nothing has a state yet");
     let begin = begin.expect("states to begin");
     assert_eq!((begin.state_epoch, all_of(&begin.topics)), (1, t(0..4)));
     assert_eq!(broker.states(), []);
     let response = broker.report("a", &begin, true);
-    assert_eq!((response.member_epoch, given(&response)), (2, t(0..4)));
+    assert_eq!((response.member_epoch, assigned_partitions(&response)), (2, t(0..4)));
     assert_eq!(broker.states(), t(0..4));
     let batches = broker.batches;
     let (response, begin) = broker.share_heartbeat(heartbeat("a", 2, None));
@@ -127,11 +127,11 @@ fn partitions_are_initialized_before_members_get_them() {
 #[test]
 fn members_divide_and_share() {
     let mut broker = TestBroker::new();
-    assert_eq!(given(&broker.share_join("a", &["t"])), t(0..4));
+    assert_eq!(assigned_partitions(&broker.share_join("a", &["t"])), t(0..4));
     let b = broker.share_join("b", &["t"]);
-    assert_eq!((b.member_epoch, given(&b).len()), (3, 2));
+    assert_eq!((b.member_epoch, assigned_partitions(&b).len()), (3, 2));
     let (a, _) = broker.share_heartbeat(heartbeat("a", 2, None));
-    assert_eq!((a.member_epoch, given(&a).len()), (3, 2), "nobody waits for anybody");
+    assert_eq!((a.member_epoch, assigned_partitions(&a).len()), (3, 2), "nobody waits for anybody");
     for id in ["c", "d", "e"] {
         broker.share_join(id, &["t"]);
     }
@@ -139,7 +139,7 @@ fn members_divide_and_share() {
     assert_eq!((&*described.group_state, &*described.assignor_name), ("Stable", "simple"));
     assert_eq!(described.members.len(), 5);
     let (e, _) = broker.share_heartbeat(heartbeat("e", 0, Some(&["t"])));
-    assert!(!given(&e).is_empty(), "with more members than partitions they share");
+    assert!(!assigned_partitions(&e).is_empty(), "with more members than partitions they share");
 }
 
 #[test]
@@ -157,10 +157,10 @@ fn states_that_nobody_reports_are_ordered_again() {
     let again = broker.share_heartbeat(heartbeat("a", 2, None)).1.expect("ordered again");
     assert_eq!(all_of(&again.topics).len(), 6);
     let failed = broker.report("a", &again, false);
-    assert_eq!((failed.error_code, given(&failed)), (ErrorCode::NONE, vec![]));
+    assert_eq!((failed.error_code, assigned_partitions(&failed)), (ErrorCode::NONE, vec![]));
     let once_more =
         broker.share_heartbeat(heartbeat("a", failed.member_epoch, None)).1.expect("at once after a failure");
-    assert_eq!(given(&broker.report("a", &once_more, true)).len(), 2, "half of what both want");
+    assert_eq!(assigned_partitions(&broker.report("a", &once_more, true)).len(), 2, "half of what both want");
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn a_new_leader_orders_what_was_not_reported_and_keeps_the_rest() {
 #[test]
 fn a_topic_that_comes_later_is_read_and_one_that_goes_is_forgotten() {
     let mut broker = TestBroker::new();
-    assert_eq!(given(&broker.share_join("a", &["late", "u"])), [(2, 0), (2, 1)]);
+    assert_eq!(assigned_partitions(&broker.share_join("a", &["late", "u"])), [(2, 0), (2, 1)]);
     let image = |topics_now: &[(&str, u128, usize)], offset| {
         let mut image = MetaImage::clone(&topics(topics_now));
         image.offset = Offset(offset);
@@ -195,10 +195,10 @@ fn a_topic_that_comes_later_is_read_and_one_that_goes_is_forgotten() {
     let begin = begin.expect("new partitions");
     assert_eq!(all_of(&begin.topics), [(2, 2), (7, 0), (7, 1)], "of grown topics too");
     let response = broker.report("a", &begin, response.error_code.is_none());
-    assert_eq!(given(&response), [(2, 0), (2, 1), (2, 2), (7, 0), (7, 1)]);
+    assert_eq!(assigned_partitions(&response), [(2, 0), (2, 1), (2, 2), (7, 0), (7, 1)]);
     broker.configure(image(&[("late", 7, 2)], 9));
     let (response, _) = broker.share_heartbeat(heartbeat("a", response.member_epoch, None));
-    assert_eq!(given(&response), [(7, 0), (7, 1)]);
+    assert_eq!(assigned_partitions(&response), [(7, 0), (7, 1)]);
     broker.advance(limits::DELETED_TOPICS_DELAY_MS);
     assert_eq!(broker.states(), [(7, 0), (7, 1)], "a topic that is gone has no states");
 }
@@ -316,14 +316,14 @@ fn a_group_is_listed_described_and_deleted() {
     assert_eq!(member.subscribed_topic_names, ["t", "u"]);
     let names: Vec<_> = member.assignment.topic_partitions.iter().map(|list| &*list.topic_name).collect();
     assert_eq!(names, ["t", "u"]);
-    assert_eq!(broker.delete(), ErrorCode::NON_EMPTY_GROUP);
+    assert_eq!(broker.delete_group(), ErrorCode::NON_EMPTY_GROUP);
     assert_eq!(broker.forget(None), Err(ErrorCode::NON_EMPTY_GROUP));
     let (left, _) = broker.share_heartbeat(heartbeat("a", -1, None));
     assert_eq!((left.error_code, left.member_epoch), (ErrorCode::NONE, -1));
     broker.advance(8 * 24 * 3_600_000);
     assert_eq!(broker.describe_share().group_state, "Empty", "it stays until somebody deletes it");
     assert_eq!(broker.forget(None), Ok([t(0..4), vec![(2, 0), (2, 1)]].concat()));
-    assert_eq!(broker.delete(), ErrorCode::NONE);
+    assert_eq!(broker.delete_group(), ErrorCode::NONE);
     assert_eq!(list(&mut broker, &[]), []);
     assert_eq!(broker.log, GroupsState::default(), "nothing is left of it");
 }
@@ -349,7 +349,7 @@ fn states_are_moved_and_deleted_while_nobody_reads() {
     assert_eq!(broker.move_to(1, "t", &[1]), Ok(2), "a higher epoch each time");
     assert_eq!(broker.states(), t(0..1));
     report(&mut broker);
-    assert_eq!(given(&broker.share_join("a", &["t"])), t(0..4));
+    assert_eq!(assigned_partitions(&broker.share_join("a", &["t"])), t(0..4));
     assert_eq!(broker.move_to(1, "t", &[0]), Err(ErrorCode::NON_EMPTY_GROUP));
     broker.share_heartbeat(heartbeat("a", -1, None));
     assert_eq!(broker.forget(Some(vec![TopicId(2)])), Ok(vec![]));

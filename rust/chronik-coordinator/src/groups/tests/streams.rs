@@ -81,7 +81,7 @@ fn tasks(of: &str, partitions: std::ops::Range<i32>) -> TaskList {
     partitions.map(|partition| (of.to_owned(), partition)).collect()
 }
 
-fn codes(response: &StreamsGroupHeartbeatResponse) -> Vec<i8> {
+fn status_codes(response: &StreamsGroupHeartbeatResponse) -> Vec<i8> {
     response.status.iter().flatten().map(|status| status.status_code).collect()
 }
 
@@ -153,7 +153,7 @@ fn internal_topics_come_before_tasks() {
     assert_eq!((broker.batches, broker.log.group(GROUP)), (0, None), "nothing happens before they are there");
     // They cannot be created: the member is told, and has no tasks.
     let (response, create) = broker.call_streams_heartbeat(joining("a", counting()), Some("c: no room"));
-    assert_eq!((codes(&response), create), (vec![status::MISSING_INTERNAL_TOPICS], None));
+    assert_eq!((status_codes(&response), create), (vec![status::MISSING_INTERNAL_TOPICS], None));
     let detail = &response.status.as_ref().unwrap()[0].status_detail;
     assert_eq!(detail, "Internal topics are missing: c, r; creation errors: c: no room");
     assert_eq!((response.member_epoch, flatten_tasks(response.active_tasks.as_ref())), (2, vec![]));
@@ -161,7 +161,7 @@ fn internal_topics_come_before_tasks() {
     // Now they are there, and the next heartbeat finds them.
     broker.configure(settings(&[], true));
     let response = broker.streams_heartbeat(heartbeat("a", 2));
-    assert_eq!((codes(&response), response.member_epoch), (vec![], 3));
+    assert_eq!((status_codes(&response), response.member_epoch), (vec![], 3));
     let all = [tasks("0", 0..4), tasks("1", 0..4)].concat();
     assert_eq!(flatten_tasks(response.active_tasks.as_ref()), all);
     assert_eq!(response.heartbeat_interval_ms, 5_000);
@@ -187,19 +187,22 @@ fn internal_topics_come_before_tasks() {
 fn topics_that_are_missing_or_do_not_fit_are_told_until_they_do() {
     let mut broker = TestBroker::with_config(settings(&[], false));
     let response = broker.streams_heartbeat(joining("a", reading(&["t", "z"])));
-    assert_eq!(codes(&response), [status::MISSING_SOURCE_TOPICS]);
+    assert_eq!(status_codes(&response), [status::MISSING_SOURCE_TOPICS]);
     let detail = &response.status.as_ref().unwrap()[0].status_detail;
     assert_eq!(detail, "Source topics z are missing.");
     let mut there = settings(&[], false);
     there.topics = topics(&[("t", 1, 4), ("z", 9, 6)]);
     broker.configure(there.clone());
     let response = broker.streams_heartbeat(heartbeat("a", response.member_epoch));
-    assert_eq!((codes(&response), flatten_tasks(response.active_tasks.as_ref())), (vec![], tasks("0", 0..6)));
+    assert_eq!(
+        (status_codes(&response), flatten_tasks(response.active_tasks.as_ref())),
+        (vec![], tasks("0", 0..6))
+    );
     // One is deleted: its readers stop, and go on when it is back.
     there.topics = topics(&[("t", 1, 4)]);
     broker.configure(there);
     let response = broker.streams_heartbeat(heartbeat("a", response.member_epoch));
-    assert_eq!(codes(&response), [status::MISSING_SOURCE_TOPICS]);
+    assert_eq!(status_codes(&response), [status::MISSING_SOURCE_TOPICS]);
     assert_eq!(flatten_tasks(response.active_tasks.as_ref()), []);
 
     let mut broker = TestBroker::with_config(settings(&[], false));
@@ -207,7 +210,7 @@ fn topics_that_are_missing_or_do_not_fit_are_told_until_they_do() {
     joined.subtopologies[0].copartition_groups =
         vec![CopartitionGroup { source_topics: vec![0, 1], ..Default::default() }];
     let response = broker.streams_heartbeat(joining("a", joined));
-    assert_eq!(codes(&response), [status::INCORRECTLY_PARTITIONED_TOPICS], "4 and 2 partitions");
+    assert_eq!(status_codes(&response), [status::INCORRECTLY_PARTITIONED_TOPICS], "4 and 2 partitions");
 }
 
 #[test]
@@ -259,17 +262,20 @@ fn an_empty_group_waits_for_more_members() {
     let mut broker =
         TestBroker::with_config(settings(&[("group.streams.initial.rebalance.delay.ms", "3000")], true));
     let first = broker.streams_heartbeat(joining("a", reading(&["t"])));
-    assert_eq!((codes(&first), first.member_epoch), (vec![status::ASSIGNMENT_DELAYED], 1));
+    assert_eq!((status_codes(&first), first.member_epoch), (vec![status::ASSIGNMENT_DELAYED], 1));
     assert_eq!(flatten_tasks(first.active_tasks.as_ref()), []);
     let second = broker.streams_heartbeat(joining("b", reading(&["t"])));
-    assert_eq!(codes(&second), [status::ASSIGNMENT_DELAYED]);
+    assert_eq!(status_codes(&second), [status::ASSIGNMENT_DELAYED]);
     broker.advance(2_999);
-    assert_eq!(codes(&broker.streams_heartbeat(heartbeat("a", 1))), [status::ASSIGNMENT_DELAYED]);
+    assert_eq!(status_codes(&broker.streams_heartbeat(heartbeat("a", 1))), [status::ASSIGNMENT_DELAYED]);
     broker.advance(1);
     let mut all = TaskList::new();
     for id in ["a", "b"] {
         let response = broker.streams_heartbeat(heartbeat(id, 1));
-        assert_eq!((codes(&response), flatten_tasks(response.active_tasks.as_ref()).len()), (vec![], 2));
+        assert_eq!(
+            (status_codes(&response), flatten_tasks(response.active_tasks.as_ref()).len()),
+            (vec![], 2)
+        );
         all.extend(flatten_tasks(response.active_tasks.as_ref()));
     }
     all.sort();
@@ -282,10 +288,13 @@ fn assignments_keep_their_distance() {
         TestBroker::with_config(settings(&[("group.streams.assignment.interval.ms", "1000")], true));
     broker.streams_heartbeat(joining("a", reading(&["t"])));
     let second = broker.streams_heartbeat(joining("b", reading(&["t"])));
-    assert_eq!((codes(&second), second.member_epoch), (vec![status::ASSIGNMENT_DELAYED], 2));
+    assert_eq!((status_codes(&second), second.member_epoch), (vec![status::ASSIGNMENT_DELAYED], 2));
     broker.advance(1_000);
     assert_eq!(
-        (codes(&broker.streams_heartbeat(heartbeat("b", 2))), broker.describe_streams().assignment_epoch),
+        (
+            status_codes(&broker.streams_heartbeat(heartbeat("b", 2))),
+            broker.describe_streams().assignment_epoch
+        ),
         (vec![], 3)
     );
 }
@@ -349,10 +358,10 @@ fn one_member_can_stop_the_application() {
     let leaving = StreamsGroupHeartbeatRequest { shutdown_application: true, ..heartbeat("a", -1) };
     let response = broker.streams_heartbeat(leaving);
     assert_eq!((response.member_id.as_str(), response.member_epoch), ("a", -1));
-    assert_eq!(codes(&broker.streams_heartbeat(heartbeat("b", 3))), [status::SHUTDOWN_APPLICATION]);
+    assert_eq!(status_codes(&broker.streams_heartbeat(heartbeat("b", 3))), [status::SHUTDOWN_APPLICATION]);
     broker.streams_heartbeat(heartbeat("b", -1));
     let response = broker.streams_heartbeat(joining("c", reading(&["t"])));
-    assert_eq!(codes(&response), [], "the next start is a new one");
+    assert_eq!(status_codes(&response), [], "the next start is a new one");
 }
 
 #[test]

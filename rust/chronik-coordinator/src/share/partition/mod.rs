@@ -156,8 +156,8 @@ impl SharePartition {
 
     /// The write under way is done, or could not be done. What was to count with it counts, or is with its members
     /// again; their time goes on. Says whether there may be more to be had than before.
-    pub fn on_written(&mut self, written: bool) -> bool {
-        self.writes.on_written(&mut self.window, written)
+    pub fn on_write_complete(&mut self, written: bool) -> bool {
+        self.writes.on_write_complete(&mut self.window, written)
     }
 
     /// The number of the write under way.

@@ -62,7 +62,7 @@ impl SharePartition {
     /// Writes what there is to write.
     fn write(&mut self) -> StateWrite {
         let write = self.take_write().expect("something to write");
-        self.on_written(true);
+        self.on_write_complete(true);
         write
     }
 }
@@ -105,7 +105,7 @@ fn what_is_accepted_counts_once_it_is_written_and_moves_the_start() {
     assert_eq!(of_another, Err(ErrorCode::INVALID_RECORD_STATE));
     assert_eq!(share.ack("one", all(7, 8, AcknowledgeType::Reject), 0), Ok(Accepted::WithWrite(2)));
     assert_eq!(share.take_write(), None, "one write at a time");
-    share.on_written(true);
+    share.on_write_complete(true);
     assert_eq!(share.start(), Offset(5));
     let write = share.write();
     let rejected = batch(7, 8, DeliveryState::Archived, 1);
@@ -166,7 +166,7 @@ fn what_could_not_be_written_is_with_its_member_again() {
     share.take_write().expect("the acknowledgement");
     // Its time runs on, and has no effect while the write is under way.
     assert!(!share.on_time(&RULES, 30_000));
-    share.on_written(false);
+    share.on_write_complete(false);
     assert_eq!((share.start(), share.take_write()), (Offset(0), None));
     assert_eq!(share.next_deadline_ms(), Some(30_000));
     assert!(share.on_time(&RULES, 30_000));
@@ -475,7 +475,7 @@ impl Play {
                 "the state says as much as the write"
             );
         }
-        self.share.on_written(success_reported);
+        self.share.on_write_complete(success_reported);
         let settled: Vec<i64> =
             self.table.settling.iter().filter(|(_, of)| of.0 == write.number).map(|of| *of.0).collect();
         for offset in settled {

@@ -72,7 +72,7 @@ impl Writes {
 
     /// The write under way is done, or could not be done. What was to count with it counts, or is with its members
     /// again; their time goes on. Says whether there may be more to be had than before.
-    pub(super) fn on_written(&mut self, window: &mut Window, written: bool) -> bool {
+    pub(super) fn on_write_complete(&mut self, window: &mut Window, written: bool) -> bool {
         let Some((number, start)) = self.in_flight.take() else { return false };
         let mut free = false;
         window.update(window.start()..window.end(), |run| match (&run.hold, run.saved) {

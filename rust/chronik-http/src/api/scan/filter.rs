@@ -18,7 +18,7 @@ pub(super) struct Filter {
 
 impl Filter {
     /// Reads the query parameters `search` and `in`.
-    pub(super) fn of(request: &Request) -> Result<Filter, HttpError> {
+    pub(super) fn from_request(request: &Request) -> Result<Filter, HttpError> {
         let (in_key, in_value) = match request.text("in").as_deref() {
             None | Some("") => (true, true),
             Some("key") => (true, false),

@@ -37,7 +37,7 @@ struct Log {
 
 pub(super) async fn page(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
     let topic = context.topic(&request.required("topic")?)?;
-    let (order, filter) = (order(request)?, Filter::of(request)?);
+    let (order, filter) = (order(request)?, Filter::from_request(request)?);
     let resumed = request.text("cursor").filter(|text| !text.is_empty());
     let resumed = resumed.map(|text| cursor::decode(&text)).transpose()?;
     let (offset, timestamp) = (request.number("offset")?, request.number("timestamp")?);

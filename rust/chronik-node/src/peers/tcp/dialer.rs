@@ -260,7 +260,7 @@ mod tests {
             let exchange_messages = async {
                 loop {
                     outbound.on_bytes_received();
-                    let message = NodeMessage::ForwardReply { call: 1, frame: frame.clone() };
+                    let message = NodeMessage::ForwardReply { call_id: 1, frame: frame.clone() };
                     node.peers.send(PEER, PeerMessage::Node(message), crate::peers::SendMode::Immediate);
                     tokio::time::sleep(INACTIVITY_TIMEOUT / 10).await;
                 }

@@ -195,7 +195,7 @@ mod tests {
 
     fn large() -> PeerMessage {
         PeerMessage::Node(NodeMessage::ForwardRequest {
-            call: 1,
+            call_id: 1,
             client: None,
             frame: Bytes::from(vec![7; 200 << 10]),
         })

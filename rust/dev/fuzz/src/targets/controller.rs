@@ -46,7 +46,7 @@ fn apply(controller: &mut Controller, bytes: &Bytes, at: Offset) -> bool {
     };
     assert_eq!(command.encode().as_ref(), Ok(bytes), "a command has one encoding");
     let known = controller.reply(command.id).cloned();
-    let foreseen = controller.check(&command.action);
+    let foreseen = controller.dry_run(&command.action);
     let mut twin = controller.clone();
     let reply = controller.apply(&command, at);
     assert_eq!(twin.apply_bytes(bytes, at), Ok(reply.clone()), "two replicas differ");

@@ -30,7 +30,8 @@ struct Additions<'a> {
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let Some(api) = input.one_of(ApiKey::ALL) else { return FuzzOutcome::Rejected };
-    let flexible: Vec<i16> = api.layouts().filter(|version| *version >= api.flexible_from()).collect();
+    let flexible: Vec<i16> =
+        api.decodable_versions().filter(|version| *version >= api.flexible_from()).collect();
     let Some(version) = input.one_of(&flexible) else { return FuzzOutcome::Rejected };
     let too_many = input.byte() == 0xff;
     let additions = Additions {

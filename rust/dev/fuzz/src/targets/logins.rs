@@ -62,7 +62,7 @@ struct Users {
     delegated: DelegationToken,
     issuer: TokenIssuer,
     settings: SaslSettings,
-    known_passwords: KnownPasswords,
+    password_cache: KnownPasswords,
 }
 
 fn users() -> &'static Users {
@@ -89,7 +89,7 @@ fn users() -> &'static Users {
             },
             issuer,
             settings,
-            known_passwords: KnownPasswords::default(),
+            password_cache: KnownPasswords::default(),
         }
     })
 }
@@ -108,8 +108,8 @@ impl Credentials for Users {
         (id == USER).then_some(&self.delegated)
     }
 
-    fn known_passwords(&self) -> &KnownPasswords {
-        &self.known_passwords
+    fn password_cache(&self) -> &KnownPasswords {
+        &self.password_cache
     }
 
     fn token_rules(&self) -> Option<&TokenRules> {

@@ -46,12 +46,12 @@ pub fn seeds() -> Vec<Vec<u8>> {
         NodeMessage::Heartbeat { incarnation: 5, leadership_version: 6, levels: None },
         NodeMessage::LeadershipRequest,
         NodeMessage::Leadership { from_version: 1, to_version: 2, changes: vec![change.clone(), change] },
-        NodeMessage::ControllerCall { call: 1, command: bytes.clone() },
-        NodeMessage::ControllerReply { call: 1, reply: Some(bytes.clone()) },
-        NodeMessage::AwaitTopics { call: 1, applied: Offset(3), topics: vec![TopicId(1), TopicId(2)] },
-        NodeMessage::AwaitTopicsReply { call: 1 },
-        NodeMessage::ForwardRequest { call: 1, client: None, frame: bytes.clone() },
-        NodeMessage::ForwardReply { call: 1, frame: None },
+        NodeMessage::ControllerCall { call_id: 1, command: bytes.clone() },
+        NodeMessage::ControllerReply { call_id: 1, reply: Some(bytes.clone()) },
+        NodeMessage::AwaitTopics { call_id: 1, applied: Offset(3), topics: vec![TopicId(1), TopicId(2)] },
+        NodeMessage::AwaitTopicsReply { call_id: 1 },
+        NodeMessage::ForwardRequest { call_id: 1, client: None, frame: bytes.clone() },
+        NodeMessage::ForwardReply { call_id: 1, frame: None },
     ];
     let position =
         PrefixPosition { up_to: Offset(300), tombstones_below: Offset(7), file: 1, position: 1 << 20 };

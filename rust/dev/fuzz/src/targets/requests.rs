@@ -24,7 +24,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         Ok((header, reader)) => {
             let accepted = body(&header, reader, data.len());
             assert!(
-                header.api.layouts().contains(&header.version),
+                header.api.decodable_versions().contains(&header.version),
                 "{} version {}",
                 header.api,
                 header.version
@@ -68,7 +68,7 @@ fn typed_body<R: Request>(header: &RequestHeader, reader: Reader, frame_bytes: u
 fn check_header_error(error: HeaderError) {
     match error {
         HeaderError::UnsupportedVersion { api: ApiKey::ApiVersions, version, correlation_id } => {
-            assert!(!ApiKey::ApiVersions.layouts().contains(&version));
+            assert!(!ApiKey::ApiVersions.decodable_versions().contains(&version));
             let chunks =
                 unsupported_version_chunks(correlation_id, Vec::new()).expect("an empty table encodes");
             let response = decode_response::<ApiVersionsRequest>(Bytes::from(chunks.concat()), 0);
@@ -76,7 +76,7 @@ fn check_header_error(error: HeaderError) {
             assert_eq!((echoed, response.error_code.0), (correlation_id, 35));
         }
         HeaderError::UnsupportedVersion { api, version, .. } => {
-            assert!(!api.layouts().contains(&version), "{api} version {version}");
+            assert!(!api.decodable_versions().contains(&version), "{api} version {version}");
         }
         HeaderError::UnknownApi { key, .. } => assert_eq!(ApiKey::from_i16(key), None),
         HeaderError::Malformed(error) => {

@@ -156,7 +156,7 @@ fn go_on(mut share: SharePartition) {
         }
         assert!(share.start() <= share.end());
         if share.take_write().is_some() {
-            share.on_written(round % 2 == 0);
+            share.on_write_complete(round % 2 == 0);
         }
     }
     share.on_log_start(Offset(7));

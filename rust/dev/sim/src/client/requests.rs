@@ -136,26 +136,26 @@ pub(super) fn records_of(data: &PartitionData, offset: i64) -> (Vec<Record>, Opt
 /// Which producers' transactions were aborted, at the present place of an answer.
 struct Aborted {
     /// First offset and producer id, the earliest last.
-    to_come: Vec<(i64, i64)>,
+    upcoming: Vec<(i64, i64)>,
     producers: BTreeSet<i64>,
 }
 
 impl Aborted {
     fn new(data: &PartitionData) -> Aborted {
         let list = data.aborted_transactions.iter().flatten();
-        let mut to_come: Vec<_> = list.map(|aborted| (aborted.first_offset, aborted.producer_id)).collect();
-        to_come.sort_unstable_by(|one, other| other.cmp(one));
-        Aborted { to_come, producers: BTreeSet::new() }
+        let mut upcoming: Vec<_> = list.map(|aborted| (aborted.first_offset, aborted.producer_id)).collect();
+        upcoming.sort_unstable_by(|one, other| other.cmp(one));
+        Aborted { upcoming, producers: BTreeSet::new() }
     }
 
     /// Whether an application does not see the batch that comes next.
     fn hides(&mut self, batch: &BatchView) -> bool {
         let header = batch.header();
-        while let Some((first_offset, producer)) = self.to_come.last().copied() {
+        while let Some((first_offset, producer)) = self.upcoming.last().copied() {
             if first_offset >= header.next_offset().0 {
                 break;
             }
-            self.to_come.pop();
+            self.upcoming.pop();
             self.producers.insert(producer);
         }
         if let Some(end) = EndTransaction::read(batch) {

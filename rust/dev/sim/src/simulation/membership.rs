@@ -384,9 +384,9 @@ impl Changes {
         action: impl FnOnce(Vec<NodeId>) -> Action,
     ) {
         self.call(attempt, servers, |broker, deadline_ms| {
-            let action = action(broker.node().view(|view| view.live()));
+            let action = action(broker.node().view(|view| view.live_nodes()));
             async move {
-                match broker.controller_call(action, deadline_ms).await {
+                match broker.call_controller(action, deadline_ms).await {
                     Ok(reply) if is_rejected(&reply.body) => Attempt::Rejected,
                     Ok(_) => Attempt::Accepted,
                     Err(_) => Attempt::None,

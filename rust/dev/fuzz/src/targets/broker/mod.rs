@@ -35,7 +35,7 @@ const PARTITIONS_MAX: i32 = 32;
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let mut node = Node::start();
-    node.create(TOPIC);
+    node.create_topic(TOPIC);
     let mut accepted = false;
     for _ in 0..REQUESTS_MAX {
         if input.is_empty() {
@@ -135,7 +135,7 @@ fn is_readable(header: &RequestHeader, response: Bytes) {
 
 /// Whatever came before, a new topic can be written to and read from, and no replica has stopped.
 fn serves_on(node: &mut Node) {
-    node.create("afterwards");
+    node.create_topic("afterwards");
     let produced = node.call(9, &produce("afterwards"));
     let error = &produced.responses[0].partition_responses[0];
     assert_eq!(error.error_code, ErrorCode::NONE, "{error:?}");

@@ -64,7 +64,7 @@ impl Node {
     }
 
     /// Creates a topic of one partition.
-    pub(super) fn create(&mut self, name: &str) {
+    pub(super) fn create_topic(&mut self, name: &str) {
         let topic = NewTopic {
             name: name.to_owned(),
             id: TopicId::ZERO,

@@ -177,7 +177,7 @@ impl Cluster {
     }
 
     /// Has a node write the end of a transaction; one that is down loses it.
-    pub(super) fn end(&mut self, node: usize, end: TransactionEnd) {
+    pub(super) fn write_marker(&mut self, node: usize, end: TransactionEnd) {
         let deadline_ms = self.now_ms + TIMEOUT_MS;
         let marker = EndMarker {
             producer: transactional_id(end.producer),

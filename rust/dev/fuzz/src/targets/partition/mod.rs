@@ -106,10 +106,10 @@ fn operate_transaction(operation: u8, input: &mut Input<'_>, cluster: &mut Clust
                 cluster.produce(node, batch);
             }
         }
-        2 => cluster.end(node, model.transactions.end(producer, operands & 4 == 0)),
+        2 => cluster.write_marker(node, model.transactions.end(producer, operands & 4 == 0)),
         _ => {
             if let Some(end) = model.transactions.repeat(producer) {
-                cluster.end(node, end);
+                cluster.write_marker(node, end);
             }
         }
     }
@@ -157,7 +157,7 @@ fn ends_transactions(cluster: &mut Cluster, model: &mut Model, give_up_ms: u64) 
         let mut end = model.transactions.end(producer, false);
         while !model.transactions.has_ended(end) {
             if let Some(leader) = cluster.leader() {
-                cluster.end(leader, end);
+                cluster.write_marker(leader, end);
             }
             cluster.ticks(1);
             collect(cluster, model);
@@ -240,7 +240,7 @@ mod tests {
             collect(&mut cluster, &mut model);
             assert_eq!(cluster.view(1, model.knowledge()).committed.len(), records, "it is open");
             let end = model.transactions.end(producer, commit);
-            cluster.end(leader, end);
+            cluster.write_marker(leader, end);
             cluster.settle();
             collect(&mut cluster, &mut model);
             assert!(model.transactions.has_ended(end));

@@ -1,6 +1,6 @@
 //! A node whose disk was wiped follows without a vote; a cluster is bootstrapped once, by all of its nodes.
 
-use crate::harness::client::{PRODUCE_VERSION, one, produce_request, values};
+use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record, values};
 use crate::harness::{Options, TestCluster};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
@@ -24,11 +24,11 @@ fn wipe_and_restart(cluster: &mut TestCluster, node: NodeId) {
     cluster.restart(node);
 }
 
-fn catches_up(cluster: &mut TestCluster, node: NodeId, next_offset: i64) {
+fn assert_catches_up(cluster: &mut TestCluster, node: NodeId, next_offset: i64) {
     cluster.wait_for("the wiped node to host the topic", |cluster| {
         cluster.node(node).broker.node().image().topic("t").is_some()
     });
-    cluster.pass_ms(500);
+    cluster.advance_ms(500);
     let served = cluster.node(node).served_as_follower();
     let data = cluster.fetch(node, "t", 0, 1_000);
     assert_eq!((data.error_code, data.high_watermark), (ErrorCode::NONE, next_offset));
@@ -43,9 +43,9 @@ fn a_wiped_node_catches_up_and_serves_reads_without_a_vote() {
     let wiped = NodeId(3);
     wipe_and_restart(&mut cluster, wiped);
     assert_eq!(cluster.send("t", "1"), 1);
-    catches_up(&mut cluster, wiped, 2);
-    assert!(!cluster.node(wiped).broker.node().membership.is_member());
-    assert!(cluster.node(NodeId(1)).broker.node().membership.is_member());
+    assert_catches_up(&mut cluster, wiped, 2);
+    assert!(!cluster.node(wiped).broker.node().membership.is_initial_member());
+    assert!(cluster.node(NodeId(1)).broker.node().membership.is_initial_member());
     let image = cluster.node(NodeId(1)).broker.node().image();
     let known: Vec<(NodeId, bool)> = image.brokers.values().map(|broker| (broker.id, broker.votes)).collect();
     assert_eq!(known, [(NodeId(1), true), (NodeId(2), true), (NodeId(3), false)]);
@@ -57,42 +57,42 @@ fn a_wiped_node_catches_up_and_serves_reads_without_a_vote() {
     cluster.kill(wiped);
     assert_eq!(cluster.send("t", "2"), 2);
     cluster.restart(wiped);
-    catches_up(&mut cluster, wiped, 3);
-    assert!(!cluster.node(wiped).broker.node().membership.is_member());
+    assert_catches_up(&mut cluster, wiped, 3);
+    assert!(!cluster.node(wiped).broker.node().membership.is_initial_member());
 }
 
 #[test]
-fn what_only_a_dead_node_holds_is_not_elected_away_by_a_wiped_one() {
+fn wiped_node_does_not_help_elect_a_leader_that_lacks_acknowledged_records() {
     let mut cluster = cluster();
-    let (leader, behind, wiped) = (NodeId(2), NodeId(1), NodeId(3));
+    let (leader, lagging, wiped) = (NodeId(2), NodeId(1), NodeId(3));
     let key = cluster.key("t", 0);
     // Node 1 hears nothing of it: nodes 2 and 3 acknowledge.
-    cluster.cut(leader, behind);
+    cluster.cut_link(leader, lagging);
     assert_eq!(cluster.send("t", "1"), 1);
     cluster.kill(wiped);
     cluster.wipe(wiped);
     cluster.kill(leader);
-    cluster.recover();
+    cluster.heal_links();
     cluster.restart(wiped);
-    cluster.pass_ms(LONG_MS);
+    cluster.advance_ms(LONG_MS);
     assert_eq!(cluster.leader(key), None, "a node without the record leads");
     assert_eq!(cluster.leader(PartitionKey::META), None, "one member of three decides about the metadata");
     assert!(cluster.node(wiped).votes_rejected() > 0, "nobody asked for a vote");
-    let rejected = cluster.produce(behind, "t", one("lost"));
+    let rejected = cluster.produce(lagging, "t", single_record("lost"));
     assert_ne!(rejected.error_code, ErrorCode::NONE);
 
     cluster.restart(leader);
     cluster.wait_for("a leader", |cluster| cluster.leader(key).is_some());
     assert_eq!(cluster.leader(key), Some(leader), "only it may lead");
     assert_eq!(cluster.send("t", "2"), 2);
-    catches_up(&mut cluster, wiped, 3);
+    assert_catches_up(&mut cluster, wiped, 3);
     // The others go on without each other's help as before, as long as two members run.
-    let data = cluster.fetch(behind, "t", 0, 1_000);
+    let data = cluster.fetch(lagging, "t", 0, 1_000);
     assert_eq!((data.error_code, data.high_watermark), (ErrorCode::NONE, 3));
 }
 
 #[test]
-fn every_node_in_turn_may_lose_its_disk_the_designated_one_included() {
+fn any_one_node_can_lose_its_disk_including_the_designated_leader() {
     for wiped in [1, 2, 3].map(NodeId) {
         let mut cluster = cluster();
         let key = cluster.key("t", 0);
@@ -104,22 +104,22 @@ fn every_node_in_turn_may_lose_its_disk_the_designated_one_included() {
         });
         let (leader, _) =
             cluster.node(members[0]).broker.node().view(|view| view.leader(key)).expect("a leader");
-        let produced = cluster.produce(leader, "t", one("1"));
+        let produced = cluster.produce(leader, "t", single_record("1"));
         assert_eq!((produced.error_code, produced.base_offset), (ErrorCode::NONE, 1));
-        catches_up(&mut cluster, wiped, 2);
-        assert!(!cluster.node(wiped).broker.node().membership.is_member(), "node {wiped}");
+        assert_catches_up(&mut cluster, wiped, 2);
+        assert!(!cluster.node(wiped).broker.node().membership.is_initial_member(), "node {wiped}");
     }
 }
 
 #[test]
-fn a_wiped_node_makes_no_quorum() {
+fn wiped_node_does_not_count_toward_a_quorum() {
     let mut cluster = cluster();
     let (leader, wiped) = (NodeId(2), NodeId(3));
     let key = cluster.key("t", 0);
     wipe_and_restart(&mut cluster, wiped);
-    catches_up(&mut cluster, wiped, 1);
+    assert_catches_up(&mut cluster, wiped, 1);
     cluster.kill(NodeId(1));
-    let request = produce_request("t", 0, one("1"), -1, 1_000);
+    let request = produce_request("t", 0, single_record("1"), -1, 1_000);
     let response = cluster.call(leader, PRODUCE_VERSION, &request);
     let error = response.responses[0].partition_responses[0].error_code;
     assert_ne!(error, ErrorCode::NONE, "the leader and a wiped node acknowledged");
@@ -131,19 +131,19 @@ fn a_wiped_node_makes_no_quorum() {
 }
 
 #[test]
-fn two_of_three_new_nodes_found_nothing_and_the_third_completes_them() {
+fn bootstrap_waits_for_all_three_initial_nodes() {
     for late in [1, 2, 3].map(NodeId) {
         let mut cluster = TestCluster::boot(3, &Options::default(), &[late]);
-        cluster.pass_ms(LONG_MS);
+        cluster.advance_ms(LONG_MS);
         assert!(
-            cluster.nodes.values().all(|node| !node.broker.node().membership.is_member()),
+            cluster.nodes.values().all(|node| !node.broker.node().membership.is_initial_member()),
             "without node {late}"
         );
         cluster.restart(late);
         cluster.wait_for("every node to know all nodes", |cluster| {
             cluster.nodes.values().all(|node| node.broker.node().image().brokers.len() == 3)
         });
-        assert!(cluster.nodes.values().all(|node| node.broker.node().membership.is_member()));
+        assert!(cluster.nodes.values().all(|node| node.broker.node().membership.is_initial_member()));
     }
 }
 
@@ -153,16 +153,16 @@ fn nodes_that_die_during_the_bootstrap_complete_it_when_they_return() {
     for kill_after_ms in (0..60).step_by(5) {
         for victim in [1, 2, 3].map(NodeId) {
             let mut cluster = TestCluster::boot(3, &Options::default(), &[]);
-            cluster.hold(NodeId(1), NodeId(3));
-            cluster.pass_ms(kill_after_ms);
+            cluster.hold_link(NodeId(1), NodeId(3));
+            cluster.advance_ms(kill_after_ms);
             cluster.kill(victim);
-            cluster.pass_ms(200);
+            cluster.advance_ms(200);
             cluster.restart(victim);
-            cluster.release(NodeId(1), NodeId(3));
+            cluster.release_link(NodeId(1), NodeId(3));
             cluster.wait_for("every node to know all nodes", |cluster| {
                 cluster.nodes.values().all(|node| node.broker.node().image().brokers.len() == 3)
             });
-            assert!(cluster.nodes.values().all(|node| node.broker.node().membership.is_member()));
+            assert!(cluster.nodes.values().all(|node| node.broker.node().membership.is_initial_member()));
         }
     }
 }
@@ -176,7 +176,7 @@ fn the_scenarios_above_kill_their_bugs() {
 
     assert_mutant_killed(
         Mutant::WipedDiskVotes,
-        what_only_a_dead_node_holds_is_not_elected_away_by_a_wiped_one,
+        wiped_node_does_not_help_elect_a_leader_that_lacks_acknowledged_records,
     );
-    assert_mutant_killed(Mutant::WipedDiskVotes, a_wiped_node_makes_no_quorum);
+    assert_mutant_killed(Mutant::WipedDiskVotes, wiped_node_does_not_count_toward_a_quorum);
 }

@@ -1,7 +1,9 @@
 //! Requests over several partitions: each fails alone, none waits for another longer than it must, and limits hold
 //! over all of them.
 
-use crate::harness::client::{FETCH_VERSION, PRODUCE_VERSION, fetch_request, one, produce_request, values};
+use crate::harness::client::{
+    FETCH_VERSION, PRODUCE_VERSION, fetch_request, produce_request, single_record, values,
+};
 use crate::harness::{Options, TestCluster};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, PartitionData};
@@ -24,12 +26,12 @@ fn cluster(configs: &[(&str, &str)]) -> TestCluster {
     cluster
 }
 
-fn cut_both_ways(cluster: &mut TestCluster, one: NodeId, other: NodeId) {
-    cluster.cut(one, other);
-    cluster.cut(other, one);
+fn cut_both_ways(cluster: &mut TestCluster, first: NodeId, second: NodeId) {
+    cluster.cut_link(first, second);
+    cluster.cut_link(second, first);
 }
 
-fn fetch_of(topics: &[(&str, i64)], wait_ms: i32) -> FetchRequest {
+fn multi_fetch_request(topics: &[(&str, i64)], wait_ms: i32) -> FetchRequest {
     let topic = |(name, offset): &(&str, i64)| fetch_request(name, *offset, wait_ms).topics.remove(0);
     FetchRequest { topics: topics.iter().map(topic).collect(), ..fetch_request("", 0, wait_ms) }
 }
@@ -47,11 +49,11 @@ fn fetch(cluster: &mut TestCluster, node: NodeId, request: &FetchRequest) -> Vec
 }
 
 #[test]
-fn a_hint_does_not_wait_for_a_gate_that_cannot_be_passed() {
+fn preferred_replica_hint_is_not_delayed_by_another_partitions_stuck_read_gate() {
     let mut cluster = cluster(&[]);
-    cluster.pass_ms(200);
+    cluster.advance_ms(200);
     cut_both_ways(&mut cluster, ONE, TWO);
-    let mut request = fetch_of(&[("a", 0), ("b", 0)], 5_000);
+    let mut request = multi_fetch_request(&[("a", 0), ("b", 0)], 5_000);
     request.rack_id = "rack-3".to_owned();
     let started_ms = cluster.now_ms();
     let responses = fetch(&mut cluster, ONE, &request);
@@ -61,26 +63,26 @@ fn a_hint_does_not_wait_for_a_gate_that_cannot_be_passed() {
 }
 
 #[test]
-fn records_that_needed_no_gate_wait_for_a_straggler_no_longer_than_others() {
+fn tail_mode_records_are_not_delayed_by_another_partitions_stuck_read_gate() {
     let mut cluster = cluster(&[("chronik.read.consistency", "tail")]);
     cluster.send("a", "v");
-    cluster.pass_ms(200);
+    cluster.advance_ms(200);
     cut_both_ways(&mut cluster, ONE, TWO);
     let started_ms = cluster.now_ms();
-    let responses = fetch(&mut cluster, ONE, &fetch_of(&[("a", 0), ("b", 0)], 5_000));
+    let responses = fetch(&mut cluster, ONE, &multi_fetch_request(&[("a", 0), ("b", 0)], 5_000));
     assert_eq!(values(partition_data(&responses, "a")), vec!["v".to_owned()]);
     assert_eq!(partition_data(&responses, "b").error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
     assert!(cluster.now_ms() - started_ms <= 300, "answered after {} ms", cluster.now_ms() - started_ms);
 }
 
 #[test]
-fn records_of_one_partition_do_not_answer_for_another_at_its_gate() {
+fn partition_still_at_its_read_gate_gets_an_error_when_another_has_records() {
     let mut cluster = cluster(&[]);
     cluster.send("a", "v");
     cluster.send("b", "v");
-    cluster.pass_ms(200);
+    cluster.advance_ms(200);
     cut_both_ways(&mut cluster, ONE, TWO);
-    let responses = fetch(&mut cluster, ONE, &fetch_of(&[("a", 0), ("b", 1)], 5_000));
+    let responses = fetch(&mut cluster, ONE, &multi_fetch_request(&[("a", 0), ("b", 1)], 5_000));
     assert_eq!(values(partition_data(&responses, "a")), vec!["v".to_owned()]);
     assert_eq!(partition_data(&responses, "b").error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
 }
@@ -89,9 +91,9 @@ fn records_of_one_partition_do_not_answer_for_another_at_its_gate() {
 fn a_failed_gate_in_tail_mode_does_not_lift_the_size_limit() {
     let mut cluster = cluster(&[("chronik.read.consistency", "tail")]);
     cluster.send("b", "first");
-    cluster.pass_ms(50);
+    cluster.advance_ms(50);
     // Node 1 hears its leader and is not heard: records come, answers to barriers do not.
-    cluster.cut(ONE, TWO);
+    cluster.cut_link(ONE, TWO);
     let mut request = fetch_request("b", 1, 300);
     request.max_bytes = 1_000;
     let mut fetch = Box::pin(cluster.start_request(ONE, false, FETCH_VERSION, &request));
@@ -109,13 +111,13 @@ fn a_failed_gate_in_tail_mode_does_not_lift_the_size_limit() {
 }
 
 #[test]
-fn a_session_serves_every_partition_though_one_fills_most_of_each_answer() {
+fn fetch_session_rotates_partitions_when_one_fills_most_of_each_response() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 2, &[]);
     for partition in 0..2 {
         for _ in 0..4 {
             let leader = cluster.leader(cluster.key("t", partition)).expect("a leader");
-            let request = produce_request("t", partition, one(&"x".repeat(600)), -1, 1_000);
+            let request = produce_request("t", partition, single_record(&"x".repeat(600)), -1, 1_000);
             let response = cluster.call(leader, PRODUCE_VERSION, &request);
             assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
         }
@@ -148,28 +150,30 @@ fn a_session_serves_every_partition_though_one_fills_most_of_each_answer() {
 }
 
 #[test]
-fn a_topic_that_cannot_be_looked_up_spoils_no_other() {
+fn failed_topic_lookup_does_not_affect_other_topics_in_the_request() {
     let mut cluster = cluster(&[]);
     cluster.send("b", "v");
-    cluster.pass_ms(200);
+    cluster.advance_ms(200);
     // Node 2 leads its topic with node 3 and cannot reach the leader of the metadata.
     cut_both_ways(&mut cluster, ONE, TWO);
-    let mut request = produce_request("b", 0, one("w"), -1, 2_000);
-    request.topic_data.push(produce_request("unknown", 0, one("w"), -1, 2_000).topic_data.remove(0));
+    let mut request = produce_request("b", 0, single_record("w"), -1, 2_000);
+    request
+        .topic_data
+        .push(produce_request("unknown", 0, single_record("w"), -1, 2_000).topic_data.remove(0));
     let response = cluster.call(TWO, PRODUCE_VERSION, &request);
     let code = |topic: usize| response.responses[topic].partition_responses[0].error_code;
     assert_eq!((code(0), code(1)), (ErrorCode::NONE, ErrorCode::NOT_LEADER_OR_FOLLOWER));
-    let responses = fetch(&mut cluster, TWO, &fetch_of(&[("b", 1), ("unknown", 0)], 0));
+    let responses = fetch(&mut cluster, TWO, &multi_fetch_request(&[("b", 1), ("unknown", 0)], 0));
     assert_eq!(values(partition_data(&responses, "b")), vec!["w".to_owned()]);
     assert_eq!(partition_data(&responses, "unknown").error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
 }
 
 #[test]
-fn a_produce_that_names_an_unknown_topic_keeps_its_place_in_the_pipeline() {
+fn produce_that_includes_an_unknown_topic_keeps_its_pipeline_order() {
     let mut cluster = cluster(&[]);
-    let mut first = produce_request("b", 0, one("first").producer(9_000, 0, 0), -1, 2_000);
-    first.topic_data.push(produce_request("unknown", 0, one("x"), -1, 2_000).topic_data.remove(0));
-    let second = produce_request("b", 0, one("second").producer(9_000, 0, 1), -1, 2_000);
+    let mut first = produce_request("b", 0, single_record("first").producer(9_000, 0, 0), -1, 2_000);
+    first.topic_data.push(produce_request("unknown", 0, single_record("x"), -1, 2_000).topic_data.remove(0));
+    let second = produce_request("b", 0, single_record("second").producer(9_000, 0, 1), -1, 2_000);
     let requests =
         [first, second].map(|request| cluster.start_request(TWO, false, PRODUCE_VERSION, &request));
     let responses = cluster.run_all(requests.into());
@@ -181,23 +185,23 @@ fn a_produce_that_names_an_unknown_topic_keeps_its_place_in_the_pipeline() {
     assert_eq!(results.collect::<Vec<_>>(), [(ErrorCode::NONE, 0), (ErrorCode::NONE, 1)]);
 }
 
-const MANY: i32 = 200;
+const PARTITION_COUNT: i32 = 200;
 
 #[test]
-fn questions_about_many_partitions_share_one_deadline() {
+fn offset_queries_for_many_partitions_share_one_deadline() {
     let mut cluster = TestCluster::start(3, &Options::default());
-    cluster.create_topic("t", MANY, &[]);
+    cluster.create_topic("t", PARTITION_COUNT, &[]);
     cluster.isolate(TWO);
-    cluster.pass_ms(400);
+    cluster.advance_ms(400);
     let cap_ms = cluster.node(TWO).broker.node().config.gate_cap_ms;
-    let partitions = || 0..MANY;
+    let partitions = || 0..PARTITION_COUNT;
     let query = |partition| OffsetForLeaderPartition { partition, ..OffsetForLeaderPartition::default() };
     let topics =
         vec![OffsetForLeaderTopic { topic: "t".to_owned(), partitions: partitions().map(query).collect() }];
     let epochs = OffsetForLeaderEpochRequest { topics, ..OffsetForLeaderEpochRequest::default() };
     let started_ms = cluster.now_ms();
     let response = cluster.call(TWO, 3, &epochs);
-    assert_eq!(response.topics[0].partitions.len(), MANY as usize);
+    assert_eq!(response.topics[0].partitions.len(), PARTITION_COUNT as usize);
     assert_ne!(response.topics[0].partitions[0].error_code, ErrorCode::NONE);
     let took_ms = cluster.now_ms() - started_ms;
     assert!(took_ms <= cap_ms + 100, "epochs answered after {took_ms} ms");
@@ -214,7 +218,7 @@ fn questions_about_many_partitions_share_one_deadline() {
 }
 
 #[test]
-fn on_the_pinned_address_nobody_is_sent_elsewhere() {
+fn pinned_address_returns_no_current_leader_hint() {
     let mut cluster =
         TestCluster::start(3, &Options { followers_reject_fetches: true, ..Options::default() });
     cluster.create_topic("t", 1, &[]);
@@ -239,6 +243,6 @@ fn the_scenarios_above_kill_their_bugs() {
 
     assert_mutant_killed(
         Mutant::PendingGateSkipped,
-        records_of_one_partition_do_not_answer_for_another_at_its_gate,
+        partition_still_at_its_read_gate_gets_an_error_when_another_has_records,
     );
 }

@@ -10,11 +10,11 @@ use tokio::sync::oneshot;
 
 use super::leader::ShareLeaders;
 use super::leader_requests::ShareLeaderRequest;
-use super::sessions::{ShareMember, SharedPartition};
+use super::sessions::{SessionPartition, ShareMember};
 use crate::counters::count;
 
 /// What is said of the records of one partition.
-pub(crate) type PartitionAcknowledgements = (SharedPartition, Vec<AcknowledgementBatch>);
+pub(crate) type PartitionAcknowledgements = (SessionPartition, Vec<AcknowledgementBatch>);
 
 impl ShareLeaders {
     /// Has the leaders take what a member says, and waits until it is written down. The codes are in the order of the
@@ -27,7 +27,7 @@ impl ShareLeaders {
     ) -> Vec<ErrorCode> {
         let mut pending_replies = Vec::with_capacity(acknowledgements.len());
         for (partition, batches) in acknowledgements {
-            pending_replies.push(match understood(&batches, may_renew) {
+            pending_replies.push(match parse_acknowledgements(&batches, may_renew) {
                 Ok(acknowledgements) => self.send_to_leader(&member, partition, acknowledgements).await,
                 Err(code) => Err(code),
             });
@@ -52,28 +52,28 @@ impl ShareLeaders {
     async fn send_to_leader(
         &self,
         share_member: &ShareMember,
-        (topic, partition): SharedPartition,
+        (topic, partition): SessionPartition,
         acknowledgements: Vec<Acknowledgement>,
     ) -> Result<oneshot::Receiver<ErrorCode>, ErrorCode> {
         let key = PartitionKey::new(topic, PartitionIndex(partition));
-        let absent = || self.absent_leader(key);
-        let handle = self.share.handle(&share_member.group, key).ok_or_else(absent)?;
+        let no_leader_error = || self.missing_leader_error(key);
+        let handle = self.share.handle(&share_member.group, key).ok_or_else(no_leader_error)?;
         let (reply, pending_reply) = oneshot::channel();
         let member = Arc::clone(&share_member.member);
         let request = ShareLeaderRequest::Acknowledge { member, acknowledgements, reply };
-        handle.inbox.send(request).await.map_err(|_| absent())?;
+        handle.inbox.send(request).await.map_err(|_| no_leader_error())?;
         Ok(pending_reply)
     }
 
     /// Why there is no leader of a share-partition here: the partition is led elsewhere or nowhere, or nothing of it
     /// has been handed out since it came here.
-    fn absent_leader(&self, key: PartitionKey) -> ErrorCode {
+    fn missing_leader_error(&self, key: PartitionKey) -> ErrorCode {
         let image = self.metadata.image();
         let Some(topic) = image.topic_by_id(key.topic) else { return ErrorCode::UNKNOWN_TOPIC_ID };
         if usize::try_from(key.partition.0).is_ok_and(|index| index >= topic.partitions.len()) {
             return ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
         }
-        match self.coordinators.node_of(key) {
+        match self.coordinators.leader_of(key) {
             Some(node) if node == self.config.node => ErrorCode::INVALID_RECORD_STATE,
             _ => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         }
@@ -85,16 +85,20 @@ impl ShareLeaders {
 /// # Errors
 /// INVALID_REQUEST: ranges that are empty or out of order, unknown types, another number of types than of records, or a
 /// renewal in a request that does not say that it has any.
-fn understood(batches: &[AcknowledgementBatch], may_renew: bool) -> Result<Vec<Acknowledgement>, ErrorCode> {
+fn parse_acknowledgements(
+    batches: &[AcknowledgementBatch],
+    may_renew: bool,
+) -> Result<Vec<Acknowledgement>, ErrorCode> {
     let mut end = i64::MIN;
     let mut acknowledgements = Vec::with_capacity(batches.len());
     for batch in batches {
         let length =
             batch.last_offset.checked_sub(batch.first_offset).and_then(|length| length.checked_add(1));
-        let fits = |length: i64| {
+        let has_matching_types = |length: i64| {
             batch.acknowledge_types.len() == 1 || i64::try_from(batch.acknowledge_types.len()) == Ok(length)
         };
-        if !length.is_some_and(|length| length > 0 && fits(length)) || batch.first_offset < end {
+        if !length.is_some_and(|length| length > 0 && has_matching_types(length)) || batch.first_offset < end
+        {
             return Err(ErrorCode::INVALID_REQUEST);
         }
         end = batch.last_offset;
@@ -120,11 +124,12 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
-        let ok = |batches: &[AcknowledgementBatch], may_renew| understood(batches, may_renew).is_ok();
+    fn invalid_acknowledgement_batches_are_rejected() {
+        let ok =
+            |batches: &[AcknowledgementBatch], may_renew| parse_acknowledgements(batches, may_renew).is_ok();
         assert!(ok(&[batch(0, 2, &[1]), batch(3, 4, &[0, 3])], false));
         assert!(ok(&[batch(0, 0, &[4])], true));
-        for wrong in [
+        for invalid in [
             vec![batch(2, 1, &[1])],
             vec![batch(0, 2, &[])],
             vec![batch(0, 2, &[1, 1])],
@@ -134,7 +139,11 @@ mod tests {
             vec![batch(3, 4, &[1]), batch(0, 2, &[1])],
             vec![batch(i64::MIN, i64::MAX, &[1])],
         ] {
-            assert_eq!(understood(&wrong, false), Err(ErrorCode::INVALID_REQUEST), "{wrong:?}");
+            assert_eq!(
+                parse_acknowledgements(&invalid, false),
+                Err(ErrorCode::INVALID_REQUEST),
+                "{invalid:?}"
+            );
         }
     }
 }

@@ -8,15 +8,15 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::ErrorResponse;
 
-use super::permissions::{Allowed, Permissions};
+use super::permissions::{AuthorizationResult, Permissions};
 use crate::admin::features;
 use crate::connection::CloseReason;
 use crate::request::{Context, HandlerResult};
 
 /// A request, and what its client needs for it.
-pub(crate) trait Authorized: ErrorResponse {
+pub(crate) trait AuthorizableRequest: ErrorResponse {
     /// What the request as a whole needs.
-    fn check(&self, _version: i16, _permissions: &Permissions) -> Allowed {
+    fn authorize(&self, _version: i16, _permissions: &Permissions) -> AuthorizationResult {
         Ok(())
     }
 
@@ -30,10 +30,10 @@ pub(crate) trait Authorized: ErrorResponse {
     }
 
     /// Adds the answer to what was taken out.
-    fn add(_response: &mut Self::Response, _denied: Self::Response) {}
+    fn merge_denied(_response: &mut Self::Response, _denied: Self::Response) {}
 
     /// Takes out of an answer what the client may not see.
-    fn hide(_response: &mut Self::Response, _permissions: &Permissions) {}
+    fn filter_response(_response: &mut Self::Response, _permissions: &Permissions) {}
 
     /// Whether the client hears anything but a closed connection.
     fn expects_response(&self) -> bool {
@@ -48,7 +48,7 @@ pub(crate) struct DeniedItems<R> {
     /// The error of the first.
     pub(super) code: ErrorCode,
     /// Nothing is left to be done.
-    pub(super) is_all: bool,
+    pub(super) is_whole_request: bool,
 }
 
 /// Has a request served as far as its client has the right to it.
@@ -58,7 +58,7 @@ pub(crate) async fn authorize_and_handle<Q, F>(
     handler: impl FnOnce(Context, Q) -> F,
 ) -> HandlerResult<Q::Response>
 where
-    Q: Authorized,
+    Q: AuthorizableRequest,
     F: Future<Output = HandlerResult<Q::Response>>,
 {
     let (permissions, version, expects_response) =
@@ -68,8 +68,8 @@ where
         return Ok(Some(request.error_response(version, ErrorCode::UNSUPPORTED_VERSION)));
     }
     let mut denied = None;
-    if !permissions.are_full() {
-        if let Err(code) = request.check(version, &permissions) {
+    if !permissions.is_unrestricted() {
+        if let Err(code) = request.authorize(version, &permissions) {
             let response = request.error_response(version, code);
             return if expects_response { Ok(Some(response)) } else { Err(unacknowledged_failure(code)) };
         }
@@ -77,13 +77,13 @@ where
         #[cfg(feature = "mutants")]
         if is_injected(Mutant::RejectedRequestServed)
             && let Some(denied) = request.clone().take_denied(version, &permissions)
-            && denied.is_all
+            && denied.is_whole_request
         {
             handler(context, request).await?;
             return Ok(Some(denied.response));
         }
         denied = request.take_denied(version, &permissions);
-        if let Some(denied) = denied.take_if(|denied| denied.is_all) {
+        if let Some(denied) = denied.take_if(|denied| denied.is_whole_request) {
             return if expects_response {
                 Ok(Some(denied.response))
             } else {
@@ -92,11 +92,11 @@ where
         }
     }
     let mut response = handler(context, request).await?;
-    if let Some(response) = response.as_mut().filter(|_| !permissions.are_full()) {
-        Q::hide(response, &permissions);
+    if let Some(response) = response.as_mut().filter(|_| !permissions.is_unrestricted()) {
+        Q::filter_response(response, &permissions);
     }
     match (&mut response, denied) {
-        (Some(response), Some(denied)) => Q::add(response, denied.response),
+        (Some(response), Some(denied)) => Q::merge_denied(response, denied.response),
         (None, Some(denied)) => return Err(unacknowledged_failure(denied.code)),
         (_, None) => {}
     }
@@ -108,13 +108,16 @@ fn unacknowledged_failure(code: ErrorCode) -> CloseReason {
 }
 
 /// Takes the items out of a list that are refused, by their error.
-pub(super) fn split<T>(items: &mut Vec<T>, allowed: impl Fn(&T) -> Allowed) -> Vec<(ErrorCode, Vec<T>)> {
+pub(super) fn extract_denied_by_error<T>(
+    items: &mut Vec<T>,
+    authorize: impl Fn(&T) -> AuthorizationResult,
+) -> Vec<(ErrorCode, Vec<T>)> {
     let mut denied: Vec<(ErrorCode, Vec<T>)> = Vec::new();
     for item in std::mem::take(items) {
-        match allowed(&item) {
+        match authorize(&item) {
             Ok(()) => items.push(item),
-            Err(code) => match denied.iter_mut().find(|(known, _)| *known == code) {
-                Some((_, with_it)) => with_it.push(item),
+            Err(code) => match denied.iter_mut().find(|(existing_code, _)| *existing_code == code) {
+                Some((_, group)) => group.push(item),
                 None => denied.push((code, vec![item])),
             },
         }
@@ -123,15 +126,15 @@ pub(super) fn split<T>(items: &mut Vec<T>, allowed: impl Fn(&T) -> Allowed) -> V
 }
 
 /// Takes refused items out of a request; `respond` answers those with one error, `add` puts two answers together.
-pub(super) fn screen<T, R>(
+pub(super) fn take_denied_items<T, R>(
     items: &mut Vec<T>,
-    allowed: impl Fn(&T) -> Allowed,
+    authorize: impl Fn(&T) -> AuthorizationResult,
     respond: impl Fn(Vec<T>, ErrorCode) -> R,
-    add: fn(&mut R, R),
+    merge: fn(&mut R, R),
 ) -> Option<DeniedItems<R>> {
-    let mut denied = split(items, allowed).into_iter();
+    let mut denied = extract_denied_by_error(items, authorize).into_iter();
     let (code, first) = denied.next()?;
     let mut response = respond(first, code);
-    denied.for_each(|(code, more)| add(&mut response, respond(more, code)));
-    Some(DeniedItems { response, code, is_all: items.is_empty() })
+    denied.for_each(|(code, more)| merge(&mut response, respond(more, code)));
+    Some(DeniedItems { response, code, is_whole_request: items.is_empty() })
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::harness::client::{fetch_request, one};
+use crate::harness::client::{fetch_request, single_record};
 use crate::harness::{Options, TestCluster};
 use chronik_log::{DiskFault, FaultPlan, FileScope};
 use chronik_replica::{LogTask, LogTaskKind};
@@ -16,26 +16,26 @@ const HOUR_MS: i64 = 3_600_000;
 const COMPACTED: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("internal.segment.bytes", "2000")];
 const FETCH_VERSION: i16 = 12;
 
-type Table = BTreeMap<String, Option<String>>;
+type KeyValueTable = BTreeMap<String, Option<String>>;
 
-fn keyed(key: &str, value: Option<&str>) -> BatchBuilder {
+fn keyed_record(key: &str, value: Option<&str>) -> BatchBuilder {
     BatchBuilder::new().record(NOW_MS, Some(key.as_bytes()), value.map(str::as_bytes))
 }
 
-fn fill(cluster: &mut TestCluster, from: usize, count: usize) -> Table {
+fn produce_keyed_records(cluster: &mut TestCluster, from: usize, count: usize) -> KeyValueTable {
     let leader = cluster.leader(cluster.key("t", 0)).expect("a leader");
-    let mut written = Table::new();
+    let mut written = KeyValueTable::new();
     for number in from..from + count {
         let key = format!("key {}", number % 9);
         let value = (number % 4 != 3).then(|| format!("value {number} {}", "x".repeat(60)));
-        let result = cluster.produce(leader, "t", keyed(&key, value.as_deref()));
+        let result = cluster.produce(leader, "t", keyed_record(&key, value.as_deref()));
         assert_eq!(result.error_code, ErrorCode::NONE, "{result:?}");
         written.insert(key, value);
     }
     written
 }
 
-fn note(table: &mut Table, data: &PartitionData) -> Option<i64> {
+fn apply_records(table: &mut KeyValueTable, data: &PartitionData) -> Option<i64> {
     let mut next = None;
     for batch in split_batches(data.records.to_bytes()) {
         let batch = batch.expect("whole batches");
@@ -51,15 +51,15 @@ fn note(table: &mut Table, data: &PartitionData) -> Option<i64> {
 }
 
 /// What a reader from the beginning to the end believes, read a little at a time, and how many fetches that took.
-fn read_table(cluster: &mut TestCluster, node: NodeId) -> (Table, usize) {
-    let (mut table, mut offset, mut fetches) = (Table::new(), 0, 0);
+fn read_table(cluster: &mut TestCluster, node: NodeId) -> (KeyValueTable, usize) {
+    let (mut table, mut offset, mut fetches) = (KeyValueTable::new(), 0, 0);
     loop {
         let mut request = fetch_request("t", offset, 0);
         request.topics[0].partitions[0].partition_max_bytes = 700;
         let data = cluster.fetch_version(node, FETCH_VERSION, request);
         assert_eq!(data.error_code, ErrorCode::NONE, "{data:?}");
         fetches += 1;
-        match note(&mut table, &data) {
+        match apply_records(&mut table, &data) {
             Some(next) => {
                 assert!(next > offset, "a reader at {offset} moves on");
                 offset = next;
@@ -76,11 +76,11 @@ fn run_retention(cluster: &mut TestCluster, wall_ms: i64) {
     for node in cluster.nodes.values() {
         node.host.borrow_mut().run_retention(wall_ms);
     }
-    cluster.pass_ms(100);
+    cluster.advance_ms(100);
 }
 
 /// The tombstones aside, whose time may have come.
-fn living(table: &Table) -> Table {
+fn without_tombstones(table: &KeyValueTable) -> KeyValueTable {
     table
         .iter()
         .filter(|(_, value)| value.is_some())
@@ -92,7 +92,7 @@ fn living(table: &Table) -> Table {
 fn readers_at_leader_and_followers_see_every_key_while_the_log_is_compacted() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &COMPACTED);
-    let mut written = fill(&mut cluster, 0, 150);
+    let mut written = produce_keyed_records(&mut cluster, 0, 150);
     let nodes: Vec<NodeId> = cluster.nodes.keys().copied().collect();
     let (_, fetches_before) = read_table(&mut cluster, nodes[1]);
     run_retention(&mut cluster, NOW_MS + HOUR_MS);
@@ -113,18 +113,18 @@ fn readers_at_leader_and_followers_see_every_key_while_the_log_is_compacted() {
             cluster.node(node).host.borrow_mut().on_log_task_done(report);
         }
         // Written meanwhile, too.
-        written.extend(fill(&mut cluster, 150 + rounds * 2, 2));
+        written.extend(produce_keyed_records(&mut cluster, 150 + rounds * 2, 2));
         for node in &nodes {
             assert_eq!(
-                living(&read_table(&mut cluster, *node).0),
-                living(&written),
+                without_tombstones(&read_table(&mut cluster, *node).0),
+                without_tombstones(&written),
                 "at {node:?} in round {rounds}"
             );
         }
     }
     assert!(rounds > 5, "reads went on during {rounds} rounds");
     for node in &nodes {
-        assert_eq!(cluster.node(*node).gates.to_map()["compactions"], 1);
+        assert_eq!(cluster.node(*node).replica_counters.to_map()["compactions"], 1);
         let (table, fetches) = read_table(&mut cluster, *node);
         assert_eq!(table, written, "tombstones are still there");
         assert!(fetches < fetches_before / 2, "{fetches} fetches instead of {fetches_before}");
@@ -135,7 +135,7 @@ fn readers_at_leader_and_followers_see_every_key_while_the_log_is_compacted() {
 }
 
 #[test]
-fn offsets_by_time_are_found_in_a_compacted_log() {
+fn timestamp_lookup_works_in_a_compacted_log() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &COMPACTED);
     let leader = cluster.leader(cluster.key("t", 0)).expect("a leader");
@@ -167,10 +167,10 @@ fn offsets_by_time_are_found_in_a_compacted_log() {
 }
 
 #[test]
-fn retention_goes_by_the_largest_timestamp_of_a_segment_and_by_size() {
+fn retention_uses_the_largest_timestamp_of_a_segment_and_the_log_size() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[("retention.ms", "60000"), ("internal.segment.bytes", "2000")]);
-    fill(&mut cluster, 0, 60);
+    produce_keyed_records(&mut cluster, 0, 60);
     let log_start = |cluster: &mut TestCluster, node| cluster.list_offset(node, "t", -2).1;
     let nodes: Vec<NodeId> = cluster.nodes.keys().copied().collect();
     run_retention(&mut cluster, NOW_MS + 60_000);
@@ -187,7 +187,7 @@ fn retention_goes_by_the_largest_timestamp_of_a_segment_and_by_size() {
     cluster.create_topic("u", 1, &[("retention.ms", "-1"), ("internal.segment.bytes", "2000")]);
     let leader = cluster.leader(cluster.key("u", 0)).expect("a leader");
     for _ in 0..40 {
-        cluster.produce(leader, "u", one(&"x".repeat(100)));
+        cluster.produce(leader, "u", single_record(&"x".repeat(100)));
     }
     run_retention(&mut cluster, NOW_MS + 1_000 * HOUR_MS);
     assert_eq!(cluster.list_offset(nodes[0], "u", -2), (ErrorCode::NONE, 0), "-1 keeps everything");
@@ -195,7 +195,7 @@ fn retention_goes_by_the_largest_timestamp_of_a_segment_and_by_size() {
     cluster.create_topic("v", 1, &[("retention.bytes", "4000"), ("internal.segment.bytes", "2000")]);
     let leader = cluster.leader(cluster.key("v", 0)).expect("a leader");
     for _ in 0..60 {
-        cluster.produce(leader, "v", one(&"x".repeat(100)));
+        cluster.produce(leader, "v", single_record(&"x".repeat(100)));
     }
     run_retention(&mut cluster, NOW_MS);
     let start = cluster.list_offset(nodes[2], "v", -2).1;
@@ -203,7 +203,7 @@ fn retention_goes_by_the_largest_timestamp_of_a_segment_and_by_size() {
 }
 
 #[test]
-fn append_time_decides_about_lookups_and_retention() {
+fn log_append_time_is_used_for_lookups_and_retention() {
     let mut cluster = TestCluster::start(1, &Options::default());
     let configs = [
         ("message.timestamp.type", "LogAppendTime"),
@@ -216,7 +216,7 @@ fn append_time_decides_about_lookups_and_retention() {
         // The producer's clock is a year behind.
         let batch = BatchBuilder::new().record(NOW_MS - 365 * 24 * HOUR_MS, Some(b"k"), Some(b"v"));
         assert_eq!(cluster.produce(NodeId(1), "t", batch).error_code, ErrorCode::NONE);
-        cluster.pass_ms(100);
+        cluster.advance_ms(100);
     }
     assert_eq!(cluster.list_offset(NodeId(1), "t", began_ms), (ErrorCode::NONE, 0));
     assert_eq!(cluster.list_offset(NodeId(1), "t", began_ms + 500).1, 5);
@@ -226,17 +226,17 @@ fn append_time_decides_about_lookups_and_retention() {
 }
 
 #[test]
-fn what_is_not_in_memory_is_fetched_from_the_disk_before_it_is_served() {
+fn uncached_records_are_served_after_a_cold_read() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
-    fill(&mut cluster, 0, 5);
+    produce_keyed_records(&mut cluster, 0, 5);
     // The group falls asleep, and its log keeps nothing in memory.
-    cluster.pass_ms(3_000);
+    cluster.advance_ms(3_000);
     let leader = cluster.leader(cluster.key("t", 0)).expect("a leader");
     let scope = FileScope::everywhere().with_suffix(".log");
     let cold = FaultPlan { fault: DiskFault::ColdRead, scope, skip: 0, times: 3 };
     cluster.node(leader).disk.inject(cold);
     let (_, fetches) = read_table(&mut cluster, leader);
     assert!(fetches > 0);
-    assert_eq!(cluster.node(leader).counted()["cold_reads"], 3);
+    assert_eq!(cluster.node(leader).counter_values()["cold_reads"], 3);
 }
