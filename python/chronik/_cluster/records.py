@@ -225,7 +225,7 @@ class Records:
         with self._call() as brokers:
             reader = TopicReader(brokers, topic, level, _partition(partition))
             if not brokers.retry(reader.read) and not missing_ok:
-                raise brokers.unknown_topic(topic, "create it with create_topic(), or pass missing_ok=True")
+                raise brokers.unknown_topic_error(topic, "create it with create_topic(), or pass missing_ok=True")
             return reader.all_records()
 
     def wait_for_records(
@@ -339,7 +339,7 @@ class Records:
             topics = topics_of(state) if topic is None else {topic}
             progress = brokers.retry(lambda: read_progress(brokers, state, topics))
             if topic is not None and not progress:
-                raise brokers.unknown_topic(topic)
+                raise brokers.unknown_topic_error(topic)
         return sum(partition.lag for partition in progress.values())
 
     @contextlib.contextmanager

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::harness::{Options, TestCluster};
-use chronik_metadata::{Action, AlterConfigs, Change, ConfigChange, ConfigResource, ReplyBody};
+use chronik_metadata::{Action, AlterConfigs, ConfigChange, ConfigResource, ConfigUpdate, ReplyBody};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResult,
@@ -144,7 +144,7 @@ fn isolated_node_does_not_describe_topic_configs() {
 fn override_broker(cluster: &mut TestCluster, broker: Option<NodeId>, name: &str, value: &str) {
     let change = ConfigChange {
         resource: ConfigResource::Broker(broker),
-        change: Change::Replace(vec![(name.to_owned(), Some(value.to_owned()))]),
+        change: ConfigUpdate::Replace(vec![(name.to_owned(), Some(value.to_owned()))]),
     };
     let action = Action::AlterConfigs(AlterConfigs::new(vec![change]));
     let broker = cluster.node(NodeId(1)).broker.clone();

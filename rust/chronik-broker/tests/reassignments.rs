@@ -62,7 +62,7 @@ fn await_reassignment(cluster: &mut TestCluster) {
         let nodes = cluster.nodes.values().filter(|node| !newest.is_draining(node.id));
         nodes
             .map(|node| node.broker.node().image())
-            .all(|image| image.topic("t").is_some_and(|topic| !topic.partitions[0].is_moving()))
+            .all(|image| image.topic("t").is_some_and(|topic| !topic.partitions[0].is_reassigning()))
     });
 }
 
@@ -251,7 +251,7 @@ fn a_node_that_was_down_when_its_replica_moved_away_cleans_up() {
     cluster.kill(three);
     cluster.advance_ms(500);
     assert_eq!(reassign(&mut cluster, "t", Some(&[1, 2, 4])), ErrorCode::NONE);
-    cluster.wait_for("the end of the reassignment", |cluster| !assignment(cluster).is_moving());
+    cluster.wait_for("the end of the reassignment", |cluster| !assignment(cluster).is_reassigning());
     cluster.restart(three);
     cluster.wait_for("node 3 to let go of it", |cluster| {
         let remaining = cluster.node(three).host.borrow().directories().expect("the disk works");

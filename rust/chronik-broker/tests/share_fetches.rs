@@ -10,7 +10,7 @@ use crate::harness::{Options, TestCluster, connection};
 use chronik_broker::Connection;
 use chronik_coordinator::share::ShareKey;
 use chronik_metadata::{
-    Action, AlterConfigs, Change, ConfigChange, ConfigOp, ConfigResource, OpKind, ReplyBody,
+    Action, AlterConfigs, ConfigChange, ConfigOp, ConfigOpKind, ConfigResource, ConfigUpdate, ReplyBody,
 };
 use chronik_wire::batch::{BatchBuilder, split_batches};
 use chronik_wire::error_code::ErrorCode;
@@ -111,9 +111,9 @@ fn acquired_values(data: &PartitionData) -> Vec<(i64, String, i16)> {
 
 impl TestCluster {
     fn set_group_config(&mut self, name: &str, value: &str) {
-        let op = ConfigOp { name: name.to_owned(), kind: OpKind::Set, value: Some(value.to_owned()) };
+        let op = ConfigOp { name: name.to_owned(), kind: ConfigOpKind::Set, value: Some(value.to_owned()) };
         let resource = ConfigResource::Group(GROUP.to_owned());
-        let changes = vec![ConfigChange { resource, change: Change::Incremental(vec![op]) }];
+        let changes = vec![ConfigChange { resource, change: ConfigUpdate::Incremental(vec![op]) }];
         let action = Action::AlterConfigs(AlterConfigs::new(changes));
         let ReplyBody::ConfigsAltered(altered) = self.call_controller(NodeId(1), action) else {
             panic!("altered")

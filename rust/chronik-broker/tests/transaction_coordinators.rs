@@ -228,7 +228,7 @@ fn no_marker_is_written_before_the_decision_is_committed() {
     cluster.wait_for("the coordinator to hold the partition alone", |cluster| {
         let image = cluster.node(node).broker.node().image();
         let leads = cluster.node(node).broker.node().view(|view| view.leader(key)).map(|(leader, _)| leader);
-        image.assignment(key).is_some_and(|now| now.replicas == [node] && !now.is_moving())
+        image.assignment(key).is_some_and(|now| now.replicas == [node] && !now.is_reassigning())
             && leads == Some(node)
     });
     assert_eq!(cluster.add_partitions(&producer, &[0]), ErrorCode::NONE);

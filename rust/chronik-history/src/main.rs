@@ -93,7 +93,8 @@ fn draw(file: &Path, output: Option<PathBuf>) -> Result<PathBuf, String> {
     let history = read(file).map_err(|error| format!("{}: {error}", file.display()))?;
     let began_ns = history.events.iter().map(|event| event.invoked_ns).min().unwrap_or(0);
     let header = serde_json::json!({"kind": "timeline", "title": file.to_string_lossy()});
-    let page = timeline::page(&header.to_string(), &[(&history, began_ns.try_into().unwrap_or(i64::MAX))]);
+    let page =
+        timeline::render_page(&header.to_string(), &[(&history, began_ns.try_into().unwrap_or(i64::MAX))]);
     let output = output.unwrap_or_else(|| format!("{}.html", file.display()).into());
     match fs::write(&output, page) {
         Ok(()) => Ok(output),

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use chronik_history::limits::TIMELINE_OPERATIONS_MAX;
-use chronik_history::timeline::page;
+use chronik_history::timeline::render_page;
 use chronik_history::{History, model};
 use serde_json::{Value, json};
 
@@ -23,7 +23,7 @@ fn events(page: &str, kind: &str) -> Vec<Value> {
 
 #[test]
 fn an_anomaly_stands_where_its_proof_is_complete() {
-    let found = &events(&page("", &[(&stale(), 500_000)]), "anomaly")[0];
+    let found = &events(&render_page("", &[(&stale(), 500_000)]), "anomaly")[0];
     assert_eq!(found["rule"], "stale-read");
     assert_eq!(found["at_us"], 7_500);
     assert_eq!([&found["proof"][0]["number"], &found["proof"][1]["number"]], [3, 4]);
@@ -32,7 +32,7 @@ fn an_anomaly_stands_where_its_proof_is_complete() {
 #[test]
 fn a_history_fills_the_lanes_only_where_events_hold_no_request() {
     let counts = |given| {
-        let page = page(given, &[(&stale(), 0)]);
+        let page = render_page(given, &[(&stale(), 0)]);
         ["request", "fault", "leader", "anomaly"].map(|kind| events(&page, kind).len())
     };
     assert_eq!(counts(""), [1, 1, 4, 2]);
@@ -42,13 +42,13 @@ fn a_history_fills_the_lanes_only_where_events_hold_no_request() {
 
 #[test]
 fn a_history_that_ended_before_the_timeline_is_not_shown() {
-    assert!(events(&page("", &[(&stale(), 9_000_000)]), "anomaly").is_empty());
+    assert!(events(&render_page("", &[(&stale(), 9_000_000)]), "anomaly").is_empty());
 }
 
 #[test]
 fn a_long_history_is_thinned_out_and_keeps_its_errors() {
     let history = model::generate(&model::Options { events: 32_000, ..model::Options::default() });
-    let page = page("", &[(&history, 0)]);
+    let page = render_page("", &[(&history, 0)]);
     let requests = events(&page, "request");
     assert_eq!(requests.len(), TIMELINE_OPERATIONS_MAX);
     assert_ne!(events(&page, "history")[0]["operations_left_out"], 0);
@@ -60,7 +60,7 @@ fn a_long_history_is_thinned_out_and_keeps_its_errors() {
 #[test]
 fn no_text_ends_the_events_or_is_taken_for_a_placeholder() {
     let mark = json!({"kind": "mark", "text": "</script><!-- script -->\\<"});
-    assert_eq!(events(&page(&mark.to_string(), &[]), "mark"), [mark]);
+    assert_eq!(events(&render_page(&mark.to_string(), &[]), "mark"), [mark]);
 }
 
 #[test]
@@ -81,5 +81,5 @@ fn the_command_writes_the_page_or_says_why_not() {
 fn a_wrong_error_code_stands_where_it_came() {
     let lines = include_bytes!("../corpus/bad/wrong-code-not-leader-but-stored.jsonl");
     let history = History::read(&lines[..]).expect("a history");
-    assert_eq!(events(&page("", &[(&history, 0)]), "anomaly")[0]["at_us"], 2_000);
+    assert_eq!(events(&render_page("", &[(&history, 0)]), "anomaly")[0]["at_us"], 2_000);
 }

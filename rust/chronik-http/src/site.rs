@@ -96,7 +96,7 @@ impl Site {
             }
         }
         origin::check(request, &self.hosts)?;
-        if node.state().settings().connections.most_from(address) == 0 {
+        if node.state().settings().connections.max_connections_from(address) == 0 {
             let text =
                 format!("connections from {address} are not allowed; see max.connections.per.ip.overrides");
             return Err(Status::FORBIDDEN.because(text));

@@ -31,13 +31,13 @@ coded_struct!(Member { node: NodeId, generation: u32, directory: DirectoryId });
 /// A replica that the removal of its broker took from a partition. The record lets a cancellation return the replica,
 /// and without a successor it is a vacancy, which keeps the partition's replication factor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Displaced {
+pub(crate) struct DisplacedReplica {
     /// The broker that is being removed, or was.
     pub(crate) from: NodeId,
     /// The target replica that takes its place.
     pub(crate) successor: Option<NodeId>,
 }
-coded_struct!(Displaced { from: NodeId, successor: Option<NodeId> });
+coded_struct!(DisplacedReplica { from: NodeId, successor: Option<NodeId> });
 
 /// Where one partition lives.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,7 +60,7 @@ pub struct Assignment {
     /// Replicas that a reassignment removes.
     pub removing: Vec<NodeId>,
     /// Replicas that removals of brokers took. Always empty at level 1.
-    pub(crate) displaced: Vec<Displaced>,
+    pub(crate) displaced: Vec<DisplacedReplica>,
 }
 
 /// The form of level 1. A snapshot stores the displaced replicas separately.
@@ -99,7 +99,7 @@ impl Assignment {
     /// `replicas` is empty.
     pub fn initial(replicas: Vec<NodeId>, brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>) -> Assignment {
         let designated = *replicas.first().expect("the caller has checked that there is a replica");
-        let members = replicas.iter().map(|node| member(*node, 0, brokers)).collect();
+        let members = replicas.iter().map(|node| new_member(*node, 0, brokers)).collect();
         Assignment {
             initial_members: replicas.clone(),
             replicas,
@@ -123,12 +123,12 @@ impl Assignment {
     }
 
     /// Whether a reassignment is under way.
-    pub fn is_moving(&self) -> bool {
+    pub fn is_reassigning(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
     /// The replicas before the reassignment under way, or as they are.
-    pub fn original(&self) -> Vec<NodeId> {
+    pub fn original_replicas(&self) -> Vec<NodeId> {
         self.replicas.iter().copied().filter(|node| !self.adding.contains(node)).collect()
     }
 
@@ -156,7 +156,7 @@ impl Assignment {
     pub(crate) fn displace(&mut self, from: NodeId, successor: Option<NodeId>) {
         // If `from` succeeded an earlier broker, the new record replaces the old one: a replica has at most one.
         self.displaced.retain(|replica| replica.successor != Some(from));
-        self.displaced.push(Displaced { from, successor });
+        self.displaced.push(DisplacedReplica { from, successor });
     }
 
     /// Adds a replica on `node` if the partition has a vacancy and no replica there.
@@ -170,11 +170,11 @@ impl Assignment {
         vacancy.successor = Some(node);
         let mut target = self.target_nodes();
         target.push(node);
-        self.retarget(&target, brokers);
+        self.set_target(&target, brokers);
     }
 
     /// Returns the replica that the removal of `node` took. False if it took none.
-    pub(crate) fn give_back(
+    pub(crate) fn restore_displaced(
         &mut self,
         node: NodeId,
         brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>,
@@ -186,32 +186,32 @@ impl Assignment {
         let Some(replica) = self.displaced.iter_mut().find(|replica| replica.from == node) else {
             return false;
         };
-        match target.iter_mut().find(|known| Some(**known) == replica.successor) {
+        match target.iter_mut().find(|existing| Some(**existing) == replica.successor) {
             Some(successor) => *successor = node,
             None => target.push(node),
         }
         replica.successor = Some(node);
-        self.retarget(&target, brokers);
-        self.forget_displaced(|from| from != node);
+        self.set_target(&target, brokers);
+        self.prune_displaced(|from| from != node);
         true
     }
 
     /// Drops the records of displaced replicas that have a successor, once the partition has stopped moving and the
     /// removal can no longer be cancelled.
-    pub(crate) fn forget_displaced(&mut self, is_draining: impl Fn(NodeId) -> bool) {
-        if !self.is_moving() {
+    pub(crate) fn prune_displaced(&mut self, is_draining: impl Fn(NodeId) -> bool) {
+        if !self.is_reassigning() {
             self.displaced.retain(|replica| replica.successor.is_none() || is_draining(replica.from));
         }
     }
 
     /// Begins to move to `target`, which replaces the target of a reassignment under way. Replicas that were there
     /// before and are still there stay the members they are.
-    pub(crate) fn retarget(
+    pub(crate) fn set_target(
         &mut self,
         target: &[NodeId],
         brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>,
     ) {
-        let original = self.original();
+        let original = self.original_replicas();
         let is_not_in_target = |node: &NodeId| !target.contains(node);
         let added = target.iter().copied().filter(|node| !original.contains(node));
         let dropped = self.adding.iter().copied().filter(is_not_in_target);
@@ -220,10 +220,10 @@ impl Assignment {
         let replicas: Vec<NodeId> = target.iter().chain(&removing).copied().collect();
         let mut members = Vec::with_capacity(replicas.len());
         for node in &replicas {
-            let known = self.member(*node).copied();
-            members.push(known.unwrap_or_else(|| {
+            let existing = self.member(*node).copied();
+            members.push(existing.unwrap_or_else(|| {
                 self.last_generation += 1;
-                member(*node, self.last_generation, brokers)
+                new_member(*node, self.last_generation, brokers)
             }));
         }
         (self.replicas, self.members, self.adding, self.removing) = (replicas, members, adding, removing);
@@ -232,8 +232,8 @@ impl Assignment {
 
     /// Goes back to the replicas before the reassignment under way. Over when those that it added have left again.
     pub(crate) fn cancel(&mut self, brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>) {
-        let original = self.original();
-        self.retarget(&original, brokers);
+        let original = self.original_replicas();
+        self.set_target(&original, brokers);
         for replica in &mut self.displaced {
             replica.successor.take_if(|successor| !original.contains(successor));
         }
@@ -255,21 +255,21 @@ impl Assignment {
         brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>,
     ) -> bool {
         let registered = brokers.get(&node).map_or(DirectoryId(0), |broker| broker.directory);
-        let known = self.member(node).filter(|known| known.directory != registered).copied();
-        known.is_some_and(|known| self.replace(node, known.generation, brokers))
+        let existing = self.member(node).filter(|existing| existing.directory != registered).copied();
+        existing.is_some_and(|existing| self.replace_member(node, existing.generation, brokers))
     }
 
     /// Makes the replica on `node` a new member, if it is the member of this generation.
-    pub(crate) fn replace(
+    pub(crate) fn replace_member(
         &mut self,
         node: NodeId,
         generation: u32,
         brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>,
     ) -> bool {
-        let next = member(node, self.last_generation + 1, brokers);
-        let of = |known: &&mut Member| known.node == node && known.generation == generation;
-        let Some(known) = self.members.iter_mut().find(of) else { return false };
-        *known = next;
+        let next = new_member(node, self.last_generation + 1, brokers);
+        let is_match = |existing: &&mut Member| existing.node == node && existing.generation == generation;
+        let Some(existing) = self.members.iter_mut().find(is_match) else { return false };
+        *existing = next;
         self.last_generation = next.generation;
         true
     }
@@ -278,17 +278,17 @@ impl Assignment {
     pub(crate) fn is_consistent(&self) -> bool {
         let nodes = self.members.iter().map(|member| member.node);
         let newest = self.members.iter().map(|member| member.generation).max().unwrap_or(0);
-        let here = |nodes: &[NodeId]| nodes.iter().all(|node| self.replicas.contains(node));
+        let are_replicas = |nodes: &[NodeId]| nodes.iter().all(|node| self.replicas.contains(node));
         nodes.eq(self.replicas.iter().copied())
             && newest <= self.last_generation
-            && here(&[self.designated])
-            && here(&self.adding)
-            && here(&self.removing)
+            && are_replicas(&[self.designated])
+            && are_replicas(&self.adding)
+            && are_replicas(&self.removing)
             && !self.initial_members.is_empty()
     }
 }
 
-fn member(node: NodeId, generation: u32, brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>) -> Member {
+fn new_member(node: NodeId, generation: u32, brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>) -> Member {
     let directory = brokers.get(&node).map_or(DirectoryId(0), |broker| broker.directory);
     Member { node, generation, directory }
 }
@@ -306,41 +306,44 @@ mod tests {
     }
 
     #[test]
-    fn a_reassignment_shows_who_comes_and_who_goes_and_ends() {
+    fn reassignment_tracks_adding_and_removing_replicas_until_completion() {
         let brokers = BTreeMap::new();
         let mut assignment = Assignment::initial(nodes(&[1, 2, 3]), &brokers);
-        assignment.retarget(&nodes(&[4, 2, 1]), &brokers);
+        assignment.set_target(&nodes(&[4, 2, 1]), &brokers);
         assert_eq!(assignment.replicas, nodes(&[4, 2, 1, 3]));
         assert_eq!((&assignment.adding, &assignment.removing), (&nodes(&[4]), &nodes(&[3])));
         assert_eq!(target(&assignment), [(4, 1), (2, 0), (1, 0)]);
-        assert!(assignment.is_moving() && assignment.is_consistent());
+        assert!(assignment.is_reassigning() && assignment.is_consistent());
         assignment.complete();
         assert_eq!(assignment.replicas, nodes(&[4, 2, 1]));
         assert_eq!(assignment.initial_members, nodes(&[1, 2, 3]), "a new replica replays from there");
-        assert!(!assignment.is_moving() && assignment.is_consistent());
+        assert!(!assignment.is_reassigning() && assignment.is_consistent());
     }
 
     #[test]
-    fn a_new_target_and_a_cancellation_count_from_the_original_replicas() {
+    fn new_target_and_cancellation_are_relative_to_original_replicas() {
         let brokers = BTreeMap::new();
         let mut assignment = Assignment::initial(nodes(&[1, 2, 3]), &brokers);
-        assignment.retarget(&nodes(&[1, 2, 4]), &brokers);
-        assignment.retarget(&nodes(&[1, 2, 5]), &brokers);
+        assignment.set_target(&nodes(&[1, 2, 4]), &brokers);
+        assignment.set_target(&nodes(&[1, 2, 5]), &brokers);
         assert_eq!(assignment.replicas, nodes(&[1, 2, 5, 4, 3]), "4 may have a vote and goes like 3");
         assert_eq!((&assignment.adding, &assignment.removing), (&nodes(&[5, 4]), &nodes(&[4, 3])));
-        assert_eq!(assignment.original(), nodes(&[1, 2, 3]));
+        assert_eq!(assignment.original_replicas(), nodes(&[1, 2, 3]));
         assert!(assignment.is_consistent());
         assignment.cancel(&brokers);
         assert_eq!(target(&assignment), [(1, 0), (2, 0), (3, 0)], "3 stays the member it was");
         assert_eq!(assignment.member(NodeId(4)).map(|member| member.generation), Some(1));
-        assert!(assignment.is_moving() && assignment.is_consistent(), "until 4 and 5 have left the group");
+        assert!(
+            assignment.is_reassigning() && assignment.is_consistent(),
+            "until 4 and 5 have left the group"
+        );
         assignment.complete();
         assert_eq!(assignment.replicas, nodes(&[1, 2, 3]));
-        assert!(!assignment.is_moving());
+        assert!(!assignment.is_reassigning());
         // Whoever comes back after it was gone is somebody else.
-        assignment.retarget(&nodes(&[1, 2]), &brokers);
+        assignment.set_target(&nodes(&[1, 2]), &brokers);
         assignment.complete();
-        assignment.retarget(&nodes(&[1, 2, 3]), &brokers);
+        assignment.set_target(&nodes(&[1, 2, 3]), &brokers);
         assert_eq!(target(&assignment), [(1, 0), (2, 0), (3, 3)]);
         assert!(assignment.is_consistent());
     }

@@ -342,12 +342,12 @@ pub(crate) fn encoded_bytes(value: &impl Coded) -> usize {
 pub fn decode_versioned<T: Coded>(
     bytes: &Bytes,
     version: u8,
-    what: &'static str,
+    label: &'static str,
     bytes_max: usize,
 ) -> Result<T, DecodeError> {
-    check_size(what, bytes.len(), bytes_max)?;
+    check_size(label, bytes.len(), bytes_max)?;
     let mut reader = Reader::new(bytes.clone());
-    reader.at(what);
+    reader.at(label);
     let found = reader.read_u8()?;
     if found != version {
         return Err(reader.error(DecodeErrorKind::UnsupportedVersion { version: found.into() }));
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn level_support_keeps_its_bytes() {
+    fn level_support_encoding_is_stable() {
         let release = ReleaseVersion { major: 4, minor: 5, patch: 6 };
         let support = LevelSupport { release, min: Level(1), max: Level(3) };
         let mut out = Vec::new();
@@ -400,14 +400,14 @@ mod tests {
     }
 
     #[test]
-    fn a_list_longer_than_the_input_is_refused_before_it_is_allocated() {
+    fn list_longer_than_input_is_rejected_before_allocation() {
         let bytes = Bytes::from_static(&[0xff, 0xff, 0xff, 0xff, 1, 2, 3]);
         let error = Vec::<u64>::get(&mut Reader::new(bytes)).expect_err("impossible length");
         assert!(matches!(error.kind, DecodeErrorKind::ArrayTooLong { remaining: 3, .. }));
     }
 
     #[test]
-    fn maps_out_of_order_are_refused() {
+    fn map_with_unordered_keys_is_rejected() {
         let mut out = Vec::new();
         vec![(2_u8, 0_u8), (1, 0)].put(&mut out);
         let error = <BTreeMap<u8, u8> as Coded>::get(&mut Reader::new(out.into())).unwrap_err();
@@ -415,14 +415,14 @@ mod tests {
     }
 
     #[test]
-    fn strings_above_the_bound_are_refused() {
-        let there_and_back = |length| {
+    fn string_above_size_limit_is_rejected() {
+        let encode_and_decode = |length| {
             let mut out = Vec::new();
             "x".repeat(length).put(&mut out);
             String::get(&mut Reader::new(out.into()))
         };
-        assert!(there_and_back(limits::STRING_BYTES_MAX).is_ok());
-        let error = there_and_back(limits::STRING_BYTES_MAX + 1).unwrap_err();
+        assert!(encode_and_decode(limits::STRING_BYTES_MAX).is_ok());
+        let error = encode_and_decode(limits::STRING_BYTES_MAX + 1).unwrap_err();
         assert!(matches!(error.kind, DecodeErrorKind::TooLarge { .. }));
     }
 }

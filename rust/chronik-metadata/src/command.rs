@@ -23,7 +23,7 @@ mod scram;
 pub use acls::{Acl, AclFilter};
 pub use delegation_tokens::{CreateDelegationToken, DelegationToken};
 pub use partitions::{CreatePartitions, MorePartitions};
-pub use quotas::{AlterQuotas, EntityKind, QuotaChange, QuotaEntity, QuotaValue};
+pub use quotas::{AlterQuotas, QuotaChange, QuotaEntity, QuotaEntityKind, QuotaValue};
 pub use reassignment::{
     AlterReassignment, AlterReassignments, ArrivedPartition, DamagedReplica, DrainBroker,
 };
@@ -313,7 +313,7 @@ impl Coded for Action {
             2 => Action::UnregisterBroker { id: Coded::get(from)? },
             3 => Action::CreateTopics(Coded::get(from)?),
             4 => Action::DeleteTopics(Coded::get(from)?),
-            5 => altered_by(ConfigRules::First, from)?,
+            5 => decode_alter_configs(ConfigRules::First, from)?,
             6 => Action::AllocateProducerIds { broker: Coded::get(from)? },
             7 => Action::AlterReassignments(Coded::get(from)?),
             8 => Action::CompleteReassignments { arrived: Coded::get(from)? },
@@ -325,7 +325,7 @@ impl Coded for Action {
             14 => Action::DeleteAcls { filters: Coded::get(from)? },
             15 => Action::ReplaceReplicas { broker: Coded::get(from)?, replicas: Coded::get(from)? },
             16 => Action::NameListeners(Coded::get(from)?),
-            17 => altered_by(ConfigRules::Connections, from)?,
+            17 => decode_alter_configs(ConfigRules::Connections, from)?,
             18 => Action::AlterScramCredentials(Coded::get(from)?),
             19 => Action::CreateDelegationToken(Coded::get(from)?),
             20 => Action::ExpireDelegationToken { id: Coded::get(from)?, at_ms: Coded::get(from)? },
@@ -336,7 +336,7 @@ impl Coded for Action {
     }
 }
 
-fn altered_by(rules: ConfigRules, from: &mut Reader) -> Result<Action, DecodeError> {
+fn decode_alter_configs(rules: ConfigRules, from: &mut Reader) -> Result<Action, DecodeError> {
     Ok(Action::AlterConfigs(AlterConfigs { resources: Coded::get(from)?, rules }))
 }
 
@@ -519,9 +519,9 @@ pub struct ConfigChange {
     /// Whose.
     pub resource: ConfigResource,
     /// How.
-    pub change: Change,
+    pub change: ConfigUpdate,
 }
-coded_struct!(ConfigChange { resource: ConfigResource, change: Change });
+coded_struct!(ConfigChange { resource: ConfigResource, change: ConfigUpdate });
 
 /// Something with a configuration of its own.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -566,34 +566,34 @@ impl Coded for ConfigResource {
 
 /// How a configuration changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Change {
+pub enum ConfigUpdate {
     /// These are all the overrides from now on (AlterConfigs).
     Replace(Vec<(String, Option<String>)>),
     /// These operations one by one (IncrementalAlterConfigs).
     Incremental(Vec<ConfigOp>),
 }
 
-impl Change {
+impl ConfigUpdate {
     /// The settings it is about.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         let (replaced, ops): (&[_], &[ConfigOp]) = match self {
-            Change::Replace(configs) => (configs, &[]),
-            Change::Incremental(ops) => (&[], ops),
+            ConfigUpdate::Replace(configs) => (configs, &[]),
+            ConfigUpdate::Incremental(ops) => (&[], ops),
         };
         replaced.iter().map(|(name, _)| name.as_str()).chain(ops.iter().map(|op| op.name.as_str()))
     }
 }
 
-impl Coded for Change {
+impl Coded for ConfigUpdate {
     const BYTES_MIN: usize = 5;
 
     fn put(&self, out: &mut Vec<u8>) {
         match self {
-            Change::Replace(configs) => {
+            ConfigUpdate::Replace(configs) => {
                 out.push(0);
                 configs.put(out);
             }
-            Change::Incremental(ops) => {
+            ConfigUpdate::Incremental(ops) => {
                 out.push(1);
                 ops.put(out);
             }
@@ -602,8 +602,8 @@ impl Coded for Change {
 
     fn get(from: &mut Reader) -> Result<Self, DecodeError> {
         Ok(match u8::get(from)? {
-            0 => Change::Replace(Coded::get(from)?),
-            1 => Change::Incremental(Coded::get(from)?),
+            0 => ConfigUpdate::Replace(Coded::get(from)?),
+            1 => ConfigUpdate::Incremental(Coded::get(from)?),
             value => return Err(DecodeError::unknown("configuration change", value)),
         })
     }
@@ -615,15 +615,15 @@ pub struct ConfigOp {
     /// The configuration's name.
     pub name: String,
     /// What to do with it.
-    pub kind: OpKind,
-    /// The operand; `None` with [`OpKind::Delete`].
+    pub kind: ConfigOpKind,
+    /// The operand; `None` with [`ConfigOpKind::Delete`].
     pub value: Option<String>,
 }
-coded_struct!(ConfigOp { name: String, kind: OpKind, value: Option<String> });
+coded_struct!(ConfigOp { name: String, kind: ConfigOpKind, value: Option<String> });
 
 /// The operations of IncrementalAlterConfigs, with Kafka's numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OpKind {
+pub enum ConfigOpKind {
     /// Overrides the value.
     Set = 0,
     /// Removes the override.
@@ -634,22 +634,22 @@ pub enum OpKind {
     Subtract = 3,
 }
 
-impl TryFrom<i8> for OpKind {
+impl TryFrom<i8> for ConfigOpKind {
     type Error = i8;
 
     /// From Kafka's number; gives an unknown one back.
     fn try_from(number: i8) -> Result<Self, i8> {
         Ok(match number {
-            0 => OpKind::Set,
-            1 => OpKind::Delete,
-            2 => OpKind::Append,
-            3 => OpKind::Subtract,
+            0 => ConfigOpKind::Set,
+            1 => ConfigOpKind::Delete,
+            2 => ConfigOpKind::Append,
+            3 => ConfigOpKind::Subtract,
             other => return Err(other),
         })
     }
 }
 
-impl Coded for OpKind {
+impl Coded for ConfigOpKind {
     const BYTES_MIN: usize = 1;
 
     fn put(&self, out: &mut Vec<u8>) {
@@ -660,7 +660,7 @@ impl Coded for OpKind {
         let number = u8::get(from)?;
         i8::try_from(number)
             .ok()
-            .and_then(|number| OpKind::try_from(number).ok())
+            .and_then(|number| ConfigOpKind::try_from(number).ok())
             .ok_or(DecodeError::unknown("configuration operation", number))
     }
 }

@@ -24,7 +24,7 @@ use crate::{size, snapshot};
 
 /// What an action changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct State {
+pub(crate) struct ControllerState {
     /// The image that everybody reads.
     pub(crate) image: MetaImage,
     /// Counts the partitions ever placed; see `placement`.
@@ -34,9 +34,9 @@ pub(crate) struct State {
 /// The replicated controller.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Controller {
-    state: State,
+    state: ControllerState,
     published: Arc<MetaImage>,
-    replies: Replies,
+    replies: ReplyCache,
 }
 
 impl Controller {
@@ -45,22 +45,22 @@ impl Controller {
         Controller::default()
     }
 
-    /// Applies the command at offset `at`; offsets ascend. A command whose id is still in the ring is
+    /// Applies the command at offset `offset`; offsets ascend. A command whose id is still in the ring is
     /// not applied again: its first reply is the answer.
-    pub fn apply(&mut self, command: &Command, at: Offset) -> CommandReply {
-        self.advance(at);
+    pub fn apply(&mut self, command: &Command, offset: Offset) -> CommandReply {
+        self.advance(offset);
         if let Some(reply) = self.replies.get(command.id) {
             let reply = reply.clone();
             self.publish();
             return reply;
         }
-        let body = apply::run(&mut self.state, &command.action);
+        let body = apply::apply_action(&mut self.state, &command.action);
         self.publish();
-        let reply = CommandReply { at, body };
+        let reply = CommandReply { offset, body };
         self.replies.push(command.id, reply.clone());
         // Level 1 must remember exactly the commands that release 0.1 remembers.
         if self.state.image.level >= Level::V2 {
-            self.replies.limit_bytes();
+            self.replies.enforce_byte_limit();
         }
         reply
     }
@@ -70,23 +70,23 @@ impl Controller {
     /// # Errors
     /// The bytes are not a command. Nothing changes, and the caller must not apply later records: a replica that runs
     /// another release may have applied this one.
-    pub fn apply_bytes(&mut self, command: &Bytes, at: Offset) -> Result<CommandReply, DecodeError> {
-        Ok(self.apply(&Command::decode(command)?, at))
+    pub fn apply_bytes(&mut self, command: &Bytes, offset: Offset) -> Result<CommandReply, DecodeError> {
+        Ok(self.apply(&Command::decode(command)?, offset))
     }
 
-    /// Passes over the record at `at`, which must be one that [`Command::is_oversized`] describes.
-    pub fn pass_over(&mut self, at: Offset) {
-        self.advance(at);
+    /// Passes over the record at `offset`, which must be one that [`Command::is_oversized`] describes.
+    pub fn skip_record(&mut self, offset: Offset) {
+        self.advance(offset);
         self.publish();
     }
 
     /// What applying the action would answer now; changes nothing.
     pub fn dry_run(&self, action: &Action) -> CommandReply {
         let body = match self.check_size_limit(action, limits::SETTINGS_BYTES_MAX) {
-            Ok(()) => apply::run(&mut self.state.clone(), action),
+            Ok(()) => apply::apply_action(&mut self.state.clone(), action),
             Err(error) => ReplyBody::Rejected(error),
         };
-        CommandReply { at: Offset::UNKNOWN, body }
+        CommandReply { offset: Offset::UNKNOWN, body }
     }
 
     /// Checks, before an action is appended, that the metadata has room for it.
@@ -117,15 +117,15 @@ impl Controller {
     /// # Errors
     /// Any [`DecodeError`], for any bytes; nothing is believed that contradicts itself.
     pub fn restore(snapshot: &Bytes) -> Result<Controller, DecodeError> {
-        let snapshot::Restored { image, cursor, replies } = snapshot::decode(snapshot)?;
-        let replies = Replies::from_vec(replies)?;
+        let snapshot::DecodedSnapshot { image, cursor, replies } = snapshot::decode(snapshot)?;
+        let replies = ReplyCache::from_vec(replies)?;
         let published = Arc::new(image.clone());
-        Ok(Controller { state: State { image, cursor }, published, replies })
+        Ok(Controller { state: ControllerState { image, cursor }, published, replies })
     }
 
-    fn advance(&mut self, at: Offset) {
-        assert!(at > self.state.image.offset, "commands are applied once each, in log order");
-        self.state.image.offset = at;
+    fn advance(&mut self, offset: Offset) {
+        assert!(offset > self.state.image.offset, "commands are applied once each, in log order");
+        self.state.image.offset = offset;
     }
 
     fn publish(&mut self) {
@@ -135,14 +135,14 @@ impl Controller {
 
 /// The last replies, oldest first, bounded in number and in items.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Replies {
+struct ReplyCache {
     order: VecDeque<CommandId>,
     by_id: BTreeMap<CommandId, CommandReply>,
     items: usize,
     bytes: usize,
 }
 
-impl Replies {
+impl ReplyCache {
     fn get(&self, id: CommandId) -> Option<&CommandReply> {
         self.by_id.get(&id)
     }
@@ -153,16 +153,16 @@ impl Replies {
         self.order.push_back(id);
         let replaced = self.by_id.insert(id, reply);
         assert!(replaced.is_none(), "a command in the ring is not applied again");
-        while self.order.len() > limits::REPLIES_KEPT
-            || (self.items > limits::REPLY_ITEMS_KEPT && self.order.len() > 1)
+        while self.order.len() > limits::CACHED_REPLIES_MAX
+            || (self.items > limits::CACHED_REPLY_ITEMS_MAX && self.order.len() > 1)
         {
             self.evict_oldest();
         }
         assert_eq!(self.order.len(), self.by_id.len(), "the ring and its index hold the same replies");
     }
 
-    fn limit_bytes(&mut self) {
-        while self.bytes > limits::REPLY_BYTES_KEPT && self.order.len() > 1 {
+    fn enforce_byte_limit(&mut self) {
+        while self.bytes > limits::CACHED_REPLY_BYTES_MAX && self.order.len() > 1 {
             self.evict_oldest();
         }
     }
@@ -179,18 +179,18 @@ impl Replies {
     }
 
     fn from_vec(replies: Vec<(CommandId, CommandReply)>) -> Result<Self, DecodeError> {
-        let mut ring = Replies::default();
+        let mut cache = ReplyCache::default();
         let count = replies.len();
         for (id, reply) in replies {
-            if ring.by_id.contains_key(&id) {
+            if cache.by_id.contains_key(&id) {
                 return Err(DecodeError::inconsistent("two replies share one command id"));
             }
-            ring.push(id, reply);
+            cache.push(id, reply);
         }
-        if ring.order.len() != count {
+        if cache.order.len() != count {
             return Err(DecodeError::inconsistent("there are more replies than are kept"));
         }
-        Ok(ring)
+        Ok(cache)
     }
 }
 

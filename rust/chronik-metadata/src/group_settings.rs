@@ -11,7 +11,7 @@ use crate::image::MetaImage;
 use crate::reply::ItemError;
 
 type Overrides = BTreeMap<String, String>;
-type Statics = BTreeMap<String, String>;
+type StaticConfig = BTreeMap<String, String>;
 
 /// The effective broker configuration of one node, from which group defaults and bounds are read.
 #[derive(Debug, Clone, Copy)]
@@ -21,13 +21,13 @@ pub struct BrokerValues<'a> {
     /// The node whose configuration is read.
     pub node: NodeId,
     /// The configuration that the node was started with.
-    pub statics: &'a Statics,
+    pub static_config: &'a StaticConfig,
 }
 
 impl BrokerValues<'_> {
     /// The value of a broker key, or an empty string if it has none.
     pub fn text(&self, name: &str) -> String {
-        let resolved = self.image.broker_config(name, self.node, self.statics);
+        let resolved = self.image.broker_config(name, self.node, self.static_config);
         resolved.and_then(|resolved| resolved.value).unwrap_or_default()
     }
 
@@ -39,7 +39,7 @@ impl BrokerValues<'_> {
 
 /// A broker's value of something that groups may have their own of, and the bounds that hold for both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Bounded {
+pub struct BoundedGroupSetting {
     /// The group's key.
     key: &'static str,
     default: i64,
@@ -47,46 +47,47 @@ pub struct Bounded {
     max: i64,
 }
 
-impl Bounded {
+impl BoundedGroupSetting {
     /// What a broker says about a group key.
-    pub fn resolve(source: &BrokerValues<'_>, key: &'static str) -> Bounded {
+    pub fn resolve(source: &BrokerValues<'_>, key: &'static str) -> BoundedGroupSetting {
         let bounds = config_catalogue::group_bounds(key);
         let number = |name: Option<&'static str>| name.map(|name| source.number(name));
         let default = number(bounds.map(|bounds| bounds.broker)).unwrap_or(0);
         let min = number(bounds.and_then(|bounds| bounds.min)).unwrap_or(i64::MIN);
         let max = number(bounds.and_then(|bounds| bounds.max)).unwrap_or(i64::MAX);
-        Bounded { key, default, min, max }
+        BoundedGroupSetting { key, default, min, max }
     }
 
     /// What holds for a group with these overrides.
     pub fn for_group(&self, overrides: &Overrides) -> i64 {
-        let own = overrides.get(self.key).and_then(|value| value.trim().parse().ok());
-        own.unwrap_or(self.default).min(self.max).max(self.min)
+        let override_value = overrides.get(self.key).and_then(|value| value.trim().parse().ok());
+        override_value.unwrap_or(self.default).min(self.max).max(self.min)
     }
 
     /// What is wrong with a group's own value, if there is one.
     fn check(&self, overrides: &Overrides) -> Result<(), ItemError> {
-        let Some(own) = overrides.get(self.key).and_then(|value| value.trim().parse::<i64>().ok()) else {
+        let Some(override_value) = overrides.get(self.key).and_then(|value| value.trim().parse::<i64>().ok())
+        else {
             return Ok(());
         };
         let bounds = config_catalogue::group_bounds(self.key);
-        let named = |name: Option<&'static str>| name.unwrap_or_default();
-        let broken = if own < self.min {
-            let least = named(bounds.and_then(|bounds| bounds.min));
-            format!("{} must be greater than or equal to {least}, which is {}", self.key, self.min)
-        } else if own > self.max {
-            let most = named(bounds.and_then(|bounds| bounds.max));
-            format!("{} must be less than or equal to {most}, which is {}", self.key, self.max)
+        let name_or_empty = |name: Option<&'static str>| name.unwrap_or_default();
+        let message = if override_value < self.min {
+            let min_key = name_or_empty(bounds.and_then(|bounds| bounds.min));
+            format!("{} must be greater than or equal to {min_key}, which is {}", self.key, self.min)
+        } else if override_value > self.max {
+            let max_key = name_or_empty(bounds.and_then(|bounds| bounds.max));
+            format!("{} must be less than or equal to {max_key}, which is {}", self.key, self.max)
         } else {
             return Ok(());
         };
-        Err(ItemError::new(ErrorCode::INVALID_CONFIG, broken))
+        Err(ItemError::new(ErrorCode::INVALID_CONFIG, message))
     }
 }
 
 /// Which records of transactions a share group reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Isolation {
+pub enum ShareIsolationLevel {
     /// All of them.
     ReadUncommitted,
     /// Those of committed transactions.
@@ -109,24 +110,29 @@ pub struct ShareSettings {
     /// Where a partition is begun.
     pub auto_offset_reset: AutoOffsetReset,
     /// Which records of transactions are read.
-    pub isolation: Isolation,
+    pub isolation: ShareIsolationLevel,
     /// Whether members may renew the locks of their records.
     pub renew_acknowledge: bool,
 }
 
 impl ShareSettings {
-    /// What holds for `group` at `node`, which was started with `statics`.
-    pub fn resolve(image: &MetaImage, node: NodeId, statics: &Statics, group: &str) -> ShareSettings {
-        let source = BrokerValues { image, node, statics };
+    /// What holds for `group` at `node`, which was started with `static_config`.
+    pub fn resolve(
+        image: &MetaImage,
+        node: NodeId,
+        static_config: &StaticConfig,
+        group: &str,
+    ) -> ShareSettings {
+        let source = BrokerValues { image, node, static_config };
         let overrides = image.group_overrides(group);
-        let number = |key| Bounded::resolve(&source, key).for_group(overrides);
-        let own = |key: &str| overrides.get(key).map(|value| value.trim());
-        let reset = own("share.auto.offset.reset").and_then(AutoOffsetReset::from_name);
-        let isolation = match own("share.isolation.level") {
-            Some("read_committed") => Isolation::ReadCommitted,
-            _ => Isolation::ReadUncommitted,
+        let number = |key| BoundedGroupSetting::resolve(&source, key).for_group(overrides);
+        let override_value = |key: &str| overrides.get(key).map(|value| value.trim());
+        let reset = override_value("share.auto.offset.reset").and_then(AutoOffsetReset::from_name);
+        let isolation = match override_value("share.isolation.level") {
+            Some("read_committed") => ShareIsolationLevel::ReadCommitted,
+            _ => ShareIsolationLevel::ReadUncommitted,
         };
-        let renew = own("share.renew.acknowledge.enable");
+        let renew = override_value("share.renew.acknowledge.enable");
         ShareSettings {
             session_timeout_ms: number("share.session.timeout.ms"),
             heartbeat_interval_ms: i32::try_from(number("share.heartbeat.interval.ms")).unwrap_or(i32::MAX),
@@ -147,18 +153,18 @@ pub(crate) fn check_overrides(
     overrides: &Overrides,
     image: &MetaImage,
     node: NodeId,
-    statics: &Statics,
+    static_config: &StaticConfig,
 ) -> Result<(), ItemError> {
-    let source = BrokerValues { image, node, statics };
+    let source = BrokerValues { image, node, static_config };
     for key in config_catalogue::group_keys() {
         if config_catalogue::group_bounds(key.name).is_some() {
-            Bounded::resolve(&source, key.name).check(overrides)?;
+            BoundedGroupSetting::resolve(&source, key.name).check(overrides)?;
         }
     }
-    for (session, heartbeat) in config_catalogue::SESSIONS {
-        let touched = [session, heartbeat].iter().any(|key| overrides.contains_key(**key));
-        let value = |key| Bounded::resolve(&source, key).for_group(overrides);
-        if touched && value(session) <= value(heartbeat) {
+    for (session, heartbeat) in config_catalogue::SESSION_AND_HEARTBEAT_KEYS {
+        let is_overridden = [session, heartbeat].iter().any(|key| overrides.contains_key(**key));
+        let value = |key| BoundedGroupSetting::resolve(&source, key).for_group(overrides);
+        if is_overridden && value(session) <= value(heartbeat) {
             let message = format!("{session} must be greater than {heartbeat}");
             return Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
         }
@@ -169,7 +175,7 @@ pub(crate) fn check_overrides(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::{Change, ConfigChange, ConfigResource};
+    use crate::command::{ConfigChange, ConfigResource, ConfigUpdate};
 
     fn image(overrides: &[(&str, &str)]) -> MetaImage {
         let mut image = MetaImage::default();
@@ -179,11 +185,11 @@ mod tests {
     }
 
     fn settings(image: &MetaImage, group: &str) -> ShareSettings {
-        ShareSettings::resolve(image, NodeId(1), &Statics::new(), group)
+        ShareSettings::resolve(image, NodeId(1), &StaticConfig::new(), group)
     }
 
     #[test]
-    fn a_group_has_its_own_settings_and_others_have_kafkas_defaults() {
+    fn overrides_apply_to_one_group_and_others_get_kafka_defaults() {
         let image = image(&[
             ("share.record.lock.duration.ms", "20000"),
             ("share.delivery.count.limit", "3"),
@@ -198,35 +204,36 @@ mod tests {
             delivery_count_limit: 5,
             partition_max_record_locks: 2_000,
             auto_offset_reset: AutoOffsetReset::Latest,
-            isolation: Isolation::ReadUncommitted,
+            isolation: ShareIsolationLevel::ReadUncommitted,
             renew_acknowledge: true,
         };
         assert_eq!(settings(&image, "other"), defaults);
-        let own = ShareSettings {
+        let overridden = ShareSettings {
             record_lock_duration_ms: 20_000,
             delivery_count_limit: 3,
             auto_offset_reset: AutoOffsetReset::ByDuration { duration_ms: 1_000 },
-            isolation: Isolation::ReadCommitted,
+            isolation: ShareIsolationLevel::ReadCommitted,
             renew_acknowledge: false,
             ..defaults
         };
-        assert_eq!(settings(&image, "g"), own);
+        assert_eq!(settings(&image, "g"), overridden);
     }
 
     #[test]
-    fn a_value_outside_bounds_that_came_later_is_held_within_them() {
+    fn stored_override_outside_broker_bounds_is_clamped() {
         let image = image(&[("share.session.timeout.ms", "1"), ("share.heartbeat.interval.ms", "900000")]);
         let settings = settings(&image, "g");
         assert_eq!((settings.session_timeout_ms, settings.heartbeat_interval_ms), (45_000, 15_000));
     }
 
     #[test]
-    fn a_change_must_keep_within_the_brokers_bounds() {
-        let check = |name: &str, value: &str, statics: &[(&str, &str)]| {
-            let statics = statics.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
-            let change = Change::Replace(vec![(name.to_owned(), Some(value.to_owned()))]);
+    fn change_outside_broker_bounds_is_rejected() {
+        let check = |name: &str, value: &str, static_config: &[(&str, &str)]| {
+            let static_config =
+                static_config.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
+            let change = ConfigUpdate::Replace(vec![(name.to_owned(), Some(value.to_owned()))]);
             let change = ConfigChange { resource: ConfigResource::Group("g".to_owned()), change };
-            image(&[]).check_group_change(&change, NodeId(1), &statics).map_err(|error| error.code)
+            image(&[]).check_group_change(&change, NodeId(1), &static_config).map_err(|error| error.code)
         };
         let rejected = Err(ErrorCode::INVALID_CONFIG);
         assert_eq!(check("share.session.timeout.ms", "50000", &[]), Ok(()));

@@ -153,7 +153,7 @@ impl MetaImage {
     /// The topics that were created, changed or deleted since `earlier`. The cost depends on their number, unless one
     /// of the images was restored from a snapshot in between, in which case all topics count as changed.
     pub fn topics_changed_since(&self, earlier: &MetaImage) -> Vec<TopicId> {
-        self.by_id.differences(&earlier.by_id, Arc::ptr_eq)
+        self.by_id.differing_keys(&earlier.by_id, Arc::ptr_eq)
     }
 
     /// The first other topic whose name differs from `name` only in `.` and `_`.
@@ -244,23 +244,23 @@ impl MetaImage {
         // Brokers that have left stay on record, and hold nothing: they need no scan of all partitions.
         let holds_replicas =
             |node| self.brokers.contains_key(&node) && self.partitions_of(node).next().is_some();
-        quorum::target(&self.quorum, initial_members, holds_replicas)
+        quorum::target_members(&self.quorum, initial_members, holds_replicas)
     }
 
     /// The member of the metadata group that a broker was admitted as; `None` if it leaves or never registered.
     pub fn quorum_member(&self, node: NodeId) -> Option<Member> {
-        self.quorum.get(&node).filter(|known| !known.leaves).map(|known| known.member)
+        self.quorum.get(&node).filter(|entry| !entry.is_leaving).map(|entry| entry.member)
     }
 
     /// Whether a node has left the cluster for good. An initial member is missed by nobody then, while one that has not
     /// registered yet is.
     pub fn has_left(&self, node: NodeId) -> bool {
-        self.quorum.get(&node).is_some_and(|known| known.leaves) && !self.brokers.contains_key(&node)
+        self.quorum.get(&node).is_some_and(|entry| entry.is_leaving) && !self.brokers.contains_key(&node)
     }
 
     /// Whether a node has left the cluster, and this was its disk.
-    pub(crate) fn has_left_with(&self, node: NodeId, directory: DirectoryId) -> bool {
-        self.has_left(node) && self.quorum.get(&node).is_some_and(|known| known.member.directory == directory)
+    pub(crate) fn has_left_with_directory(&self, node: NodeId, directory: DirectoryId) -> bool {
+        self.has_left(node) && self.quorum.get(&node).is_some_and(|entry| entry.member.directory == directory)
     }
 
     /// Whether a broker is registered with the disk that the cluster counts on: it was bootstrapped with it, took it in
@@ -280,8 +280,8 @@ impl MetaImage {
     /// The disk a broker is registered with takes the place of the one it was admitted with.
     pub(crate) fn readmit_to_quorum(&mut self, node: NodeId) {
         let Some(broker) = self.brokers.get(&node).cloned() else { return };
-        let known = self.quorum_member(node).map(|member| member.directory);
-        if known != Some(broker.directory) && !self.is_draining(node) {
+        let admitted_directory = self.quorum_member(node).map(|member| member.directory);
+        if admitted_directory != Some(broker.directory) && !self.is_draining(node) {
             self.put_in_quorum(&broker, broker.votes);
         }
     }
@@ -289,14 +289,14 @@ impl MetaImage {
     fn put_in_quorum(&mut self, broker: &Broker, initial_member: bool) {
         let generation = if initial_member { 0 } else { metadata_generation(broker.directory) };
         let member = Member { node: broker.id, generation, directory: broker.directory };
-        Arc::make_mut(&mut self.quorum).insert(broker.id, QuorumMember { member, leaves: false });
+        Arc::make_mut(&mut self.quorum).insert(broker.id, QuorumMember { member, is_leaving: false });
     }
 
     /// A broker is to leave the metadata group. It stays on record as having left: without a record an initial member
     /// would count as one that has not registered yet, whatever disk it was on in the end.
     pub(crate) fn leave_quorum(&mut self, node: NodeId) {
-        if let Some(known) = Arc::make_mut(&mut self.quorum).get_mut(&node) {
-            known.leaves = true;
+        if let Some(entry) = Arc::make_mut(&mut self.quorum).get_mut(&node) {
+            entry.is_leaving = true;
         }
     }
 
@@ -307,25 +307,25 @@ impl MetaImage {
 
     /// A broker's removal is cancelled: it is the member of the metadata group that it was before.
     pub(crate) fn clear_draining(&mut self, node: NodeId) {
-        if let Some(known) = Arc::make_mut(&mut self.quorum).get_mut(&node) {
-            known.leaves = false;
+        if let Some(entry) = Arc::make_mut(&mut self.quorum).get_mut(&node) {
+            entry.is_leaving = false;
         }
         Arc::make_mut(&mut self.draining).remove(&node);
     }
 
     /// A broker is gone. The disk it had in the end is the one it does not come back on.
-    pub(crate) fn remember_left(&mut self, broker: &Broker) {
+    pub(crate) fn record_removed_broker(&mut self, broker: &Broker) {
         Arc::make_mut(&mut self.draining).remove(&broker.id);
-        if let Some(known) = Arc::make_mut(&mut self.quorum).get_mut(&broker.id) {
-            known.leaves = true;
-            known.member.directory = broker.directory;
+        if let Some(entry) = Arc::make_mut(&mut self.quorum).get_mut(&broker.id) {
+            entry.is_leaving = true;
+            entry.member.directory = broker.directory;
         }
-        let left =
-            || self.quorum.values().map(|known| known.member).filter(|member| self.has_left(member.node));
-        if left().count() > limits::LEFT_BROKERS_MAX {
+        let removed =
+            || self.quorum.values().map(|entry| entry.member).filter(|member| self.has_left(member.node));
+        if removed().count() > limits::REMOVED_BROKERS_MAX {
             // Initial members that kept their disks are never forgotten, and they come first mostly.
-            let forgotten = left().rfind(|member| member.generation != 0);
-            forgotten.map(|member| Arc::make_mut(&mut self.quorum).remove(&member.node));
+            let evicted = removed().rfind(|member| member.generation != 0);
+            evicted.map(|member| Arc::make_mut(&mut self.quorum).remove(&member.node));
         }
     }
 
@@ -434,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn lookups_by_name_and_id_agree_and_counts_follow() {
+    fn lookups_and_counts_track_added_and_removed_topics() {
         let mut image = MetaImage::default();
         image.put_topic(topic("b", 7, 3));
         image.put_topic(topic("a", 9, 1));
@@ -466,15 +466,15 @@ mod tests {
     }
 
     #[test]
-    fn a_kept_image_does_not_change_and_shares_what_stays() {
+    fn cloned_image_is_unaffected_by_changes_and_shares_unchanged_data() {
         let mut image = MetaImage::default();
         image.put_topic(topic("a", 1, 1));
-        let kept = image.clone();
+        let earlier = image.clone();
         image.put_topic(topic("b", 2, 1));
-        assert_eq!(kept.topic_count(), 1);
-        assert_eq!(image.topics_changed_since(&kept), [TopicId(2)]);
-        let (before, after) = (kept.topic("a").expect("a"), image.topic("a").expect("a"));
+        assert_eq!(earlier.topic_count(), 1);
+        assert_eq!(image.topics_changed_since(&earlier), [TopicId(2)]);
+        let (before, after) = (earlier.topic("a").expect("a"), image.topic("a").expect("a"));
         assert!(Arc::ptr_eq(before, after), "an untouched topic is shared");
-        assert!(Arc::ptr_eq(&kept.brokers, &image.brokers), "an untouched map is shared");
+        assert!(Arc::ptr_eq(&earlier.brokers, &image.brokers), "an untouched map is shared");
     }
 }

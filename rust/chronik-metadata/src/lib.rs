@@ -38,11 +38,11 @@ pub use broker_settings::{BrokerSettings, ConnectionSettings};
 pub use command::acls as acl_kinds;
 pub use command::{
     Acl, AclFilter, Action, AlterConfigs, AlterQuotas, AlterReassignment, AlterReassignments,
-    AlterScramCredentials, ArrivedPartition, BrokerListeners, BrokerRegistration, Change, Command, CommandId,
-    ConfigChange, ConfigOp, ConfigResource, ConfigRules, CreateDelegationToken, CreatePartitions,
-    CreateTopics, DamagedReplica, DelegationToken, DeleteTopics, DrainBroker, Endpoint, EntityKind,
-    MorePartitions, NewTopic, OpKind, QuotaChange, QuotaEntity, QuotaValue, ScramCredential, ScramMechanism,
-    TopicDefaults, TopicRef,
+    AlterScramCredentials, ArrivedPartition, BrokerListeners, BrokerRegistration, Command, CommandId,
+    ConfigChange, ConfigOp, ConfigOpKind, ConfigResource, ConfigRules, ConfigUpdate, CreateDelegationToken,
+    CreatePartitions, CreateTopics, DamagedReplica, DelegationToken, DeleteTopics, DrainBroker, Endpoint,
+    MorePartitions, NewTopic, QuotaChange, QuotaEntity, QuotaEntityKind, QuotaValue, ScramCredential,
+    ScramMechanism, TopicDefaults, TopicRef,
 };
 pub use controller::Controller;
 pub use describe::describe_command;

@@ -17,17 +17,17 @@ pub const STRING_BYTES_MAX: usize = 32 * 1024;
 pub const ITEMS_PER_COMMAND_MAX: usize = 10_000;
 
 /// Replies kept for the proposers and against applying a command twice.
-pub const REPLIES_KEPT: usize = 1_024;
+pub const CACHED_REPLIES_MAX: usize = 1_024;
 /// Items (topics, resources) over all kept replies: the memory bound of the ring. The newest reply
 /// stays whatever its size.
-pub const REPLY_ITEMS_KEPT: usize = 16_384;
+pub const CACHED_REPLY_ITEMS_MAX: usize = 16_384;
 /// Encoded size of all kept replies from level 2 on, in bytes. The newest reply stays whatever its size.
-pub const REPLY_BYTES_KEPT: usize = MAX_STATE_BYTES / 8;
+pub const CACHED_REPLY_BYTES_MAX: usize = MAX_STATE_BYTES / 8;
 
 /// Registered brokers.
 pub const BROKERS_MAX: usize = 128;
 /// Most brokers that are remembered after they left.
-pub const LEFT_BROKERS_MAX: usize = 1_024;
+pub const REMOVED_BROKERS_MAX: usize = 1_024;
 /// Listeners of one broker beside its first.
 pub const LISTENERS_PER_BROKER_MAX: usize = 16;
 /// Length of a host name, in bytes.

@@ -15,7 +15,7 @@ pub(crate) struct Placement<'a> {
     /// Alive brokers, racks interleaved: leaders come from here.
     live: Vec<Candidate<'a>>,
     /// The others: followers of last resort.
-    idle: Vec<Candidate<'a>>,
+    not_live: Vec<Candidate<'a>>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -27,16 +27,16 @@ struct Candidate<'a> {
 impl<'a> Placement<'a> {
     /// A circle over `brokers` (id and rack, ascending by id). With nobody in `live`, all count as alive.
     pub(crate) fn new(brokers: impl Iterator<Item = (NodeId, Option<&'a str>)>, live: &[NodeId]) -> Self {
-        let (alive, idle): (Vec<_>, Vec<_>) = brokers
+        let (alive, not_live): (Vec<_>, Vec<_>) = brokers
             .map(|(node, rack)| Candidate { node, rack })
             .partition(|candidate| live.contains(&candidate.node));
-        let (alive, idle) = if alive.is_empty() { (idle, alive) } else { (alive, idle) };
-        Placement { live: interleave_racks(alive), idle: interleave_racks(idle) }
+        let (alive, not_live) = if alive.is_empty() { (not_live, alive) } else { (alive, not_live) };
+        Placement { live: interleave_racks(alive), not_live: interleave_racks(not_live) }
     }
 
     /// Brokers in the circle, alive or not.
     pub(crate) fn broker_count(&self) -> usize {
-        self.live.len() + self.idle.len()
+        self.live.len() + self.not_live.len()
     }
 
     /// The replicas of the partition at `cursor`; `replica_count` is between 1 and the number of brokers.
@@ -57,7 +57,7 @@ impl<'a> Placement<'a> {
         let leader = self.candidate(position);
         let mut replicas = vec![leader.node];
         let mut racks = BTreeSet::from([leader.rack]);
-        let mut passed_over = Vec::new();
+        let mut skipped = Vec::new();
         for candidate in after_leader.map(|index| self.candidate(index)) {
             if replicas.len() == replica_count {
                 break;
@@ -65,17 +65,17 @@ impl<'a> Placement<'a> {
             if racks.insert(candidate.rack) || candidate.rack.is_none() {
                 replicas.push(candidate.node);
             } else {
-                passed_over.push(candidate.node);
+                skipped.push(candidate.node);
             }
         }
         let missing = replica_count - replicas.len();
-        replicas.extend(passed_over.into_iter().take(missing));
+        replicas.extend(skipped.into_iter().take(missing));
         assert_eq!(replicas.len(), replica_count, "every broker is a candidate once");
         replicas
     }
 
     fn candidate(&self, index: usize) -> Candidate<'a> {
-        *self.live.iter().chain(&self.idle).nth(index).expect("an index below broker_count")
+        *self.live.iter().chain(&self.not_live).nth(index).expect("an index below broker_count")
     }
 }
 
@@ -100,11 +100,11 @@ fn interleave_racks(brokers: Vec<Candidate<'_>>) -> Vec<Candidate<'_>> {
 mod tests {
     use super::*;
 
-    fn plain(count: i32) -> Vec<(NodeId, Option<&'static str>)> {
+    fn brokers_without_racks(count: i32) -> Vec<(NodeId, Option<&'static str>)> {
         (1..=count).map(|id| (NodeId(id), None)).collect()
     }
 
-    fn spread(
+    fn count_leaders_and_replicas(
         placement: &Placement<'_>,
         partitions: u64,
         replicas: usize,
@@ -124,11 +124,11 @@ mod tests {
     #[test]
     fn leaders_and_replicas_are_balanced() {
         for brokers in 1..=7 {
-            let placement = Placement::new(plain(brokers).into_iter(), &[]);
+            let placement = Placement::new(brokers_without_racks(brokers).into_iter(), &[]);
             for replicas in 1..=brokers as usize {
                 let laps = (brokers as u64 - 1).max(1);
                 let partitions = brokers as u64 * laps;
-                let (leaders, all) = spread(&placement, partitions, replicas);
+                let (leaders, all) = count_leaders_and_replicas(&placement, partitions, replicas);
                 assert!(leaders.values().all(|&n| n == laps), "{brokers} brokers: {leaders:?}");
                 assert!(
                     all.values().all(|&n| n == laps * replicas as u64),
@@ -139,15 +139,15 @@ mod tests {
     }
 
     #[test]
-    fn the_followers_of_one_leader_vary() {
-        let placement = Placement::new(plain(6).into_iter(), &[]);
+    fn partitions_with_the_same_leader_get_different_followers() {
+        let placement = Placement::new(brokers_without_racks(6).into_iter(), &[]);
         let followers: BTreeSet<NodeId> =
             (0..5).map(|lap| placement.choose_replicas(lap * 6, 2)).map(|placed| placed[1]).collect();
         assert_eq!(followers.len(), 5);
     }
 
     #[test]
-    fn replicas_use_every_rack_before_one_twice() {
+    fn replicas_use_every_rack_before_reusing_one() {
         let brokers = [(1, "a"), (2, "a"), (3, "b"), (4, "b"), (5, "c"), (6, "c")];
         let racks: BTreeMap<NodeId, &str> = brokers.iter().map(|&(id, rack)| (NodeId(id), rack)).collect();
         let placement = Placement::new(brokers.iter().map(|&(id, rack)| (NodeId(id), Some(rack))), &[]);
@@ -160,8 +160,9 @@ mod tests {
     }
 
     #[test]
-    fn dead_brokers_lead_nothing_and_follow_last() {
-        let placement = Placement::new(plain(4).into_iter(), &[NodeId(2), NodeId(3), NodeId(9)]);
+    fn dead_brokers_never_lead_and_are_chosen_last_as_followers() {
+        let placement =
+            Placement::new(brokers_without_racks(4).into_iter(), &[NodeId(2), NodeId(3), NodeId(9)]);
         for cursor in 0..12 {
             let placed = placement.choose_replicas(cursor, 3);
             assert!([NodeId(2), NodeId(3)].contains(&placed[0]));

@@ -18,9 +18,9 @@ pub(crate) struct QuorumMember {
     /// The member it is.
     pub(crate) member: Member,
     /// Whether it is to leave the group, or has left it.
-    pub(crate) leaves: bool,
+    pub(crate) is_leaving: bool,
 }
-coded_struct!(QuorumMember { member: Member, leaves: bool });
+coded_struct!(QuorumMember { member: Member, is_leaving: bool });
 
 /// The generation of the metadata group's member on a disk that the cluster was not bootstrapped with. A node must know
 /// it before it has any metadata, so it follows from the disk; the metadata log of a disk is never deleted, so one disk
@@ -32,39 +32,40 @@ pub fn metadata_generation(directory: DirectoryId) -> u32 {
 }
 
 /// The members of the metadata group that the cluster wants, and whether each has a vote.
-/// Who leaves stays as long as it `holds` replicas: without the metadata it would not know what becomes of them.
-pub(crate) fn target(
+/// Who leaves stays as long as it `holds_replicas` replicas: without the metadata it would not know what becomes of them.
+pub(crate) fn target_members(
     quorum: &BTreeMap<NodeId, QuorumMember>,
     initial_members: &[NodeId],
-    holds: impl Fn(NodeId) -> bool,
+    holds_replicas: impl Fn(NodeId) -> bool,
 ) -> Vec<(Member, bool)> {
-    let stays = |known: &&QuorumMember| !known.leaves || holds(known.member.node);
-    let registered = quorum.values().filter(stays).map(|known| known.member);
+    let remains_member = |entry: &&QuorumMember| !entry.is_leaving || holds_replicas(entry.member.node);
+    let registered = quorum.values().filter(remains_member).map(|entry| entry.member);
     // An initial member that has never registered is a member all the same.
     let unregistered = initial_members.iter().filter(|node| !quorum.contains_key(node));
     let unregistered =
         unregistered.map(|node| Member { node: *node, generation: 0, directory: DirectoryId(0) });
     let mut members: Vec<Member> = registered.chain(unregistered).collect();
     members.sort_by_key(|member| (member.generation != 0, member.node));
-    let votes = |(position, member)| (member, position < limits::METADATA_VOTERS_MAX);
-    members.into_iter().enumerate().map(votes).collect()
+    let with_voter_flag = |(position, member)| (member, position < limits::METADATA_VOTERS_MAX);
+    members.into_iter().enumerate().map(with_voter_flag).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn known(node: i32, generation: u32, leaves: bool) -> (NodeId, QuorumMember) {
+    fn quorum_entry(node: i32, generation: u32, is_leaving: bool) -> (NodeId, QuorumMember) {
         let member = Member { node: NodeId(node), generation, directory: DirectoryId(7) };
-        (member.node, QuorumMember { member, leaves })
+        (member.node, QuorumMember { member, is_leaving })
     }
 
     #[test]
-    fn initial_members_come_first_and_nobody_is_removed_for_being_late() {
-        let quorum = BTreeMap::from([known(0, 9, false), known(1, 0, false), known(2, 0, true)]);
+    fn initial_members_come_first_and_stay_members_before_registering() {
+        let quorum =
+            BTreeMap::from([quorum_entry(0, 9, false), quorum_entry(1, 0, false), quorum_entry(2, 0, true)]);
         let initial_members = [1, 2, 3].map(NodeId);
-        let nodes = |holds: bool| {
-            let target = target(&quorum, &initial_members, |_| holds);
+        let nodes = |holds_replicas: bool| {
+            let target = target_members(&quorum, &initial_members, |_| holds_replicas);
             target.iter().map(|(member, votes)| (member.node.0, *votes)).collect::<Vec<_>>()
         };
         assert_eq!(nodes(false), [(1, true), (3, true), (0, true)]);
@@ -72,9 +73,9 @@ mod tests {
     }
 
     #[test]
-    fn the_voters_are_bounded_and_the_rest_follows() {
-        let quorum = (1..20).map(|node| known(node, 5, false)).collect();
-        let voters = target(&quorum, &[], |_| false).into_iter().filter(|(_, votes)| *votes).count();
+    fn voter_count_is_limited_and_generation_depends_on_directory() {
+        let quorum = (1..20).map(|node| quorum_entry(node, 5, false)).collect();
+        let voters = target_members(&quorum, &[], |_| false).into_iter().filter(|(_, votes)| *votes).count();
         assert_eq!(voters, limits::METADATA_VOTERS_MAX);
         assert!(metadata_generation(DirectoryId(0)) > 0);
         assert_ne!(metadata_generation(DirectoryId(1)), metadata_generation(DirectoryId(1 << 64 | 2)));

@@ -14,7 +14,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use crate::apply::reassignments;
 use crate::assignment::{Assignment, Member};
 use crate::command::DrainBroker;
-use crate::controller::State;
+use crate::controller::ControllerState;
 use crate::image::MetaImage;
 use crate::reply::ItemError;
 use crate::{limits, quorum};
@@ -53,7 +53,7 @@ impl fmt::Display for PartitionList {
 }
 
 /// "node 3 is" or "nodes 3, 5 are", to begin a clause.
-pub fn nodes_are(nodes: &BTreeSet<NodeId>) -> String {
+pub fn format_nodes_with_verb(nodes: &BTreeSet<NodeId>) -> String {
     let ids = nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
     if nodes.len() == 1 { format!("node {ids} is") } else { format!("nodes {ids} are") }
 }
@@ -76,7 +76,7 @@ impl RemovalCheck<'_> {
     /// The controller would reject the removal, or a partition or the metadata quorum would have no live majority. A
     /// removal that is already in progress is not rejected again.
     pub fn check(&self, node: NodeId) -> Result<Vec<String>, ItemError> {
-        let mut state = State { image: self.image.clone(), cursor: 0 };
+        let mut state = ControllerState { image: self.image.clone(), cursor: 0 };
         reassignments::drain(&mut state, &DrainBroker { id: node, live: self.live.to_vec() })?;
         if !self.image.is_draining(node) {
             self.check_majorities(node, &state.image)?;
@@ -106,7 +106,7 @@ impl RemovalCheck<'_> {
                 endangered.push(&topic.name, key);
             }
         }
-        let quorum = quorum::target(after.quorum(), self.initial_members, |_| false);
+        let quorum = quorum::target_members(after.quorum(), self.initial_members, |_| false);
         let voters: Vec<Member> =
             quorum.iter().filter(|(_, votes)| *votes).map(|(member, _)| *member).collect();
         let problem = match (endangered.is_empty(), has_majority(&voters)) {
@@ -123,7 +123,7 @@ impl RemovalCheck<'_> {
         let causes = [(down, "down"), (wiped, "on a disk that has not been readmitted")];
         let causes = causes.iter().filter(|(nodes, _)| !nodes.is_empty());
         let causes: Vec<String> =
-            causes.map(|(nodes, state)| format!("{} {state}", nodes_are(nodes))).collect();
+            causes.map(|(nodes, state)| format!("{} {state}", format_nodes_with_verb(nodes))).collect();
         let remedy = if offline.is_empty() {
             "Restart, readmit or remove the unavailable nodes first."
         } else {
@@ -144,7 +144,7 @@ impl RemovalCheck<'_> {
             let racks = nodes.iter().filter_map(|node| after.brokers.get(node)?.rack.as_deref());
             racks.collect::<BTreeSet<_>>().len()
         };
-        let [mut shrinking, mut concentrated, mut waiting] = [(); 3].map(|()| PartitionList::default());
+        let [mut shrinking, mut fewer_racks, mut waiting] = [(); 3].map(|()| PartitionList::default());
         let mut down = BTreeSet::new();
         for (key, topic, before) in self.image.partitions_of(node) {
             let Some(assignment) = after.assignment(key) else { continue };
@@ -152,7 +152,7 @@ impl RemovalCheck<'_> {
             if new.len() < old.len() || assignment.vacancies().any(|from| from == node) {
                 shrinking.push(&topic.name, key);
             } else if racks(&new) < racks(&old) {
-                concentrated.push(&topic.name, key);
+                fewer_racks.push(&topic.name, key);
             }
             if let Some(successor) = new.iter().find(|new| !old.contains(new) && !self.live.contains(new)) {
                 waiting.push(&topic.name, key);
@@ -170,16 +170,16 @@ impl RemovalCheck<'_> {
                 "no other node can take the replicas of {shrinking} from node {node}; {consequence}"
             ));
         }
-        if !concentrated.is_empty() {
+        if !fewer_racks.is_empty() {
             warnings.push(format!(
-                "without node {node}, the replicas of {concentrated} span fewer racks; add a node in an unused rack \
+                "without node {node}, the replicas of {fewer_racks} span fewer racks; add a node in an unused rack \
                  and reassign them"
             ));
         }
         if !waiting.is_empty() {
             warnings.push(format!(
                 "the replicas of {waiting} cannot move while {} down; the removal of node {node} waits until then",
-                nodes_are(&down)
+                format_nodes_with_verb(&down)
             ));
         }
         warnings

@@ -56,11 +56,11 @@ impl Coded for ItemError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommandReply {
     /// Where the command stands in the metadata log; [`Offset::UNKNOWN`] when it was only checked.
-    pub at: Offset,
+    pub offset: Offset,
     /// The outcome.
     pub body: ReplyBody,
 }
-coded_struct!(CommandReply { at: Offset, body: ReplyBody });
+coded_struct!(CommandReply { offset: Offset, body: ReplyBody });
 
 impl CommandReply {
     /// The binary form, a version byte first.

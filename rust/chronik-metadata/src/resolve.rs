@@ -9,7 +9,7 @@ use chronik_wire::batch::Compression;
 use chronik_wire::types::NodeId;
 
 use crate::broker_settings::BrokerSettings;
-use crate::config_catalogue::{self, ConfigKey, Conversion};
+use crate::config_catalogue::{self, ConfigKey, UnitConversion};
 use crate::image::{MetaImage, Topic};
 
 /// Where a value comes from, with Kafka's numbers.
@@ -60,7 +60,7 @@ impl ResolvedConfig {
 }
 
 /// What a broker was started with, by Kafka's names.
-type Statics = BTreeMap<String, String>;
+type StaticConfig = BTreeMap<String, String>;
 
 impl MetaImage {
     /// A topic key's value as `node` sees it; `None` for a name that is no topic key.
@@ -69,20 +69,25 @@ impl MetaImage {
         topic: &Topic,
         name: &str,
         node: NodeId,
-        statics: &Statics,
+        static_config: &StaticConfig,
     ) -> Option<ResolvedConfig> {
         let key = config_catalogue::topic_key(name)?;
-        Some(self.resolve_topic_key(topic, key, node, statics))
+        Some(self.resolve_topic_key(topic, key, node, static_config))
     }
 
     /// A broker key's value at `node`; `None` for a name that is no broker key.
-    pub fn broker_config(&self, name: &str, node: NodeId, statics: &Statics) -> Option<ResolvedConfig> {
+    pub fn broker_config(
+        &self,
+        name: &str,
+        node: NodeId,
+        static_config: &StaticConfig,
+    ) -> Option<ResolvedConfig> {
         let key = config_catalogue::broker_key(name)?;
-        let mut synonyms: Vec<_> = self.broker_levels(key.name, node, statics).collect();
+        let mut synonyms: Vec<_> = self.broker_values_by_precedence(key.name, node, static_config).collect();
         if key.default.is_some() || synonyms.is_empty() {
-            synonyms.push(default_of(key));
+            synonyms.push(default_synonym(key));
         }
-        Some(in_force(synonyms, key))
+        Some(resolve_from_synonyms(synonyms, key))
     }
 
     /// A group key's value as `node` sees it, as it was set: bounds of the broker that came later are not applied.
@@ -92,7 +97,7 @@ impl MetaImage {
         group: &str,
         name: &str,
         node: NodeId,
-        statics: &Statics,
+        static_config: &StaticConfig,
     ) -> Option<ResolvedConfig> {
         let key = config_catalogue::group_key(name)?;
         let mut synonyms = Vec::new();
@@ -100,12 +105,12 @@ impl MetaImage {
             let source = ConfigSource::DynamicGroup;
             synonyms.push(ConfigSynonym { name: key.name.to_owned(), value: Some(value.clone()), source });
         }
-        let stand_in = config_catalogue::group_bounds(key.name).map(|bounds| bounds.broker);
-        match stand_in.and_then(|name| self.broker_config(name, node, statics)) {
-            Some(of_broker) => synonyms.extend(of_broker.synonyms),
-            None => synonyms.push(default_of(key)),
+        let broker_synonym = config_catalogue::group_bounds(key.name).map(|bounds| bounds.broker);
+        match broker_synonym.and_then(|name| self.broker_config(name, node, static_config)) {
+            Some(broker_config) => synonyms.extend(broker_config.synonyms),
+            None => synonyms.push(default_synonym(key)),
         }
-        Some(in_force(synonyms, key))
+        Some(resolve_from_synonyms(synonyms, key))
     }
 
     fn resolve_topic_key(
@@ -113,64 +118,74 @@ impl MetaImage {
         topic: &Topic,
         key: &ConfigKey,
         node: NodeId,
-        statics: &Statics,
+        static_config: &StaticConfig,
     ) -> ResolvedConfig {
         let mut synonyms = Vec::new();
         if let Some(value) = topic.configs.get(key.name) {
             let source = ConfigSource::DynamicTopic;
             synonyms.push(ConfigSynonym { name: key.name.to_owned(), value: Some(value.clone()), source });
         }
-        let stand_ins = config_catalogue::synonyms(key.name);
-        for stand_in in stand_ins {
-            synonyms.extend(self.broker_levels(stand_in.name, node, statics));
+        let broker_synonyms = config_catalogue::synonyms(key.name);
+        for broker_synonym in broker_synonyms {
+            synonyms.extend(self.broker_values_by_precedence(broker_synonym.name, node, static_config));
         }
         // Nobody set anything: the default is the topic key's own, under its broker name if it has one.
-        let default_name = stand_ins.first().map_or(key.name, |stand_in| stand_in.name);
-        synonyms.push(ConfigSynonym { name: default_name.to_owned(), ..default_of(key) });
-        let mut resolved = in_force(synonyms, key);
+        let default_name = broker_synonyms.first().map_or(key.name, |broker_synonym| broker_synonym.name);
+        synonyms.push(ConfigSynonym { name: default_name.to_owned(), ..default_synonym(key) });
+        let mut resolved = resolve_from_synonyms(synonyms, key);
         let winner = resolved.synonyms.first().filter(|winner| winner.source != ConfigSource::Default);
         let conversion = winner
-            .and_then(|winner| stand_ins.iter().find(|stand_in| stand_in.name == winner.name))
-            .map_or(Conversion::Same, |stand_in| stand_in.conversion);
-        if conversion != Conversion::Same {
-            resolved.value = resolved.value.map(|value| converted(&value, conversion));
+            .and_then(|winner| {
+                broker_synonyms.iter().find(|broker_synonym| broker_synonym.name == winner.name)
+            })
+            .map_or(UnitConversion::Same, |broker_synonym| broker_synonym.conversion);
+        if conversion != UnitConversion::Same {
+            resolved.value = resolved.value.map(|value| convert_to_ms(&value, conversion));
         }
         // As in Kafka, only a broker key that has a default of its own is told as one.
-        let of_broker = stand_ins.first().and_then(|stand_in| config_catalogue::broker_key(stand_in.name));
-        if of_broker.is_none_or(|key| key.default.is_none()) {
+        let broker_key = broker_synonyms
+            .first()
+            .and_then(|broker_synonym| config_catalogue::broker_key(broker_synonym.name));
+        if broker_key.is_none_or(|key| key.default.is_none()) {
             resolved.synonyms.retain(|synonym| synonym.source != ConfigSource::Default);
         }
         resolved
     }
 
     /// The values a broker key has been given, the strongest first.
-    fn broker_levels<'a>(
+    fn broker_values_by_precedence<'a>(
         &'a self,
         name: &'a str,
         node: NodeId,
-        statics: &'a Statics,
+        static_config: &'a StaticConfig,
     ) -> impl Iterator<Item = ConfigSynonym> + 'a {
         [
             (self.broker_overrides(Some(node)), ConfigSource::DynamicBroker),
             (self.broker_overrides(None), ConfigSource::DynamicDefaultBroker),
-            (statics, ConfigSource::StaticBroker),
+            (static_config, ConfigSource::StaticBroker),
         ]
         .into_iter()
-        .filter_map(move |(level, source)| {
-            let value = level.get(name)?.clone();
+        .filter_map(move |(configs, source)| {
+            let value = configs.get(name)?.clone();
             Some(ConfigSynonym { name: name.to_owned(), value: Some(value), source })
         })
     }
 
     /// The typed configuration of a broker.
-    pub fn broker_settings(&self, node: NodeId, statics: &Statics) -> BrokerSettings {
-        BrokerSettings::resolve(self, node, statics)
+    pub fn broker_settings(&self, node: NodeId, static_config: &StaticConfig) -> BrokerSettings {
+        BrokerSettings::resolve(self, node, static_config)
     }
 
     /// The typed configuration of a topic as `node` sees it.
-    pub fn effective_topic_config(&self, topic: &Topic, node: NodeId, statics: &Statics) -> TopicConfig {
-        let text =
-            |name: &str| self.topic_config(topic, name, node, statics).and_then(|resolved| resolved.value);
+    pub fn effective_topic_config(
+        &self,
+        topic: &Topic,
+        node: NodeId,
+        static_config: &StaticConfig,
+    ) -> TopicConfig {
+        let text = |name: &str| {
+            self.topic_config(topic, name, node, static_config).and_then(|resolved| resolved.value)
+        };
         let number = |name: &str| text(name).and_then(|value| value.trim().parse::<i64>().ok());
         let size = |name: &str| number(name).and_then(|value| usize::try_from(value).ok());
         let limit = |name: &str| number(name).filter(|value| *value >= 0);
@@ -195,30 +210,32 @@ impl MetaImage {
             timestamp_after_max_ms: number("message.timestamp.after.max.ms").unwrap_or(i64::MAX),
             read_consistency: ReadConsistency::from_name(text("chronik.read.consistency").as_deref()),
             index_interval_bytes: size("index.interval.bytes").unwrap_or(0),
-            compression: compression_of(text("compression.type").as_deref()),
+            compression: parse_compression(text("compression.type").as_deref()),
             delete_retention_ms: duration("delete.retention.ms"),
             min_compaction_lag_ms: duration("min.compaction.lag.ms"),
             max_compaction_lag_ms: duration("max.compaction.lag.ms"),
-            min_cleanable_dirty_millionths: millionths(text("min.cleanable.dirty.ratio").as_deref()),
+            min_cleanable_dirty_millionths: parse_ratio_as_millionths(
+                text("min.cleanable.dirty.ratio").as_deref(),
+            ),
         }
     }
 }
 
-fn default_of(key: &ConfigKey) -> ConfigSynonym {
+fn default_synonym(key: &ConfigKey) -> ConfigSynonym {
     let value = key.default.map(str::to_owned);
     ConfigSynonym { name: key.name.to_owned(), value, source: ConfigSource::Default }
 }
 
-fn in_force(synonyms: Vec<ConfigSynonym>, key: &ConfigKey) -> ResolvedConfig {
-    let winner = synonyms.first().cloned().unwrap_or_else(|| default_of(key));
+fn resolve_from_synonyms(synonyms: Vec<ConfigSynonym>, key: &ConfigKey) -> ResolvedConfig {
+    let winner = synonyms.first().cloned().unwrap_or_else(|| default_synonym(key));
     ResolvedConfig { value: winner.value, source: winner.source, synonyms }
 }
 
-fn converted(value: &str, conversion: Conversion) -> String {
+fn convert_to_ms(value: &str, conversion: UnitConversion) -> String {
     let unit_ms = match conversion {
-        Conversion::Same => return value.to_owned(),
-        Conversion::Minutes => 60_000,
-        Conversion::Hours => 3_600_000,
+        UnitConversion::Same => return value.to_owned(),
+        UnitConversion::Minutes => 60_000,
+        UnitConversion::Hours => 3_600_000,
     };
     match value.trim().parse::<i64>() {
         Ok(count) if count < 0 => "-1".to_owned(),
@@ -267,7 +284,7 @@ pub struct TopicConfig {
 }
 
 /// The codec that `compression.type` asks for.
-fn compression_of(name: Option<&str>) -> Option<Compression> {
+fn parse_compression(name: Option<&str>) -> Option<Compression> {
     let name = name?.trim();
     if name == "uncompressed" {
         return Some(Compression::None);
@@ -276,9 +293,9 @@ fn compression_of(name: Option<&str>) -> Option<Compression> {
 }
 
 /// A share between 0 and 1, in millionths.
-fn millionths(share: Option<&str>) -> u32 {
-    let share = share.and_then(|share| share.trim().parse::<f64>().ok()).unwrap_or(0.5);
-    (share.clamp(0.0, 1.0) * 1e6).round() as u32
+fn parse_ratio_as_millionths(ratio: Option<&str>) -> u32 {
+    let ratio = ratio.and_then(|ratio| ratio.trim().parse::<f64>().ok()).unwrap_or(0.5);
+    (ratio.clamp(0.0, 1.0) * 1e6).round() as u32
 }
 
 /// How old records go.
@@ -344,13 +361,13 @@ mod tests {
     }
 
     #[test]
-    fn the_nearest_level_wins() {
+    fn most_specific_config_source_takes_precedence() {
         let mut image = MetaImage::default();
-        let value = |image: &MetaImage, topic: &Topic, statics: &Statics| {
-            let resolved = image.topic_config(topic, "retention.ms", NODE, statics).expect("a key");
+        let value = |image: &MetaImage, topic: &Topic, static_config: &StaticConfig| {
+            let resolved = image.topic_config(topic, "retention.ms", NODE, static_config).expect("a key");
             (resolved.value.expect("never null"), resolved.source, resolved.synonyms.len())
         };
-        let none = Statics::new();
+        let none = StaticConfig::new();
         assert_eq!(value(&image, &topic(&[]), &none), ("604800000".into(), ConfigSource::Default, 0));
         let hours = map(&[("log.retention.hours", "2")]);
         assert_eq!(value(&image, &topic(&[]), &hours), ("7200000".into(), ConfigSource::StaticBroker, 1));
@@ -366,28 +383,28 @@ mod tests {
     }
 
     #[test]
-    fn typed_views_follow_the_texts() {
+    fn topic_config_is_parsed_from_effective_values() {
         let image = MetaImage::default();
-        let plain = image.effective_topic_config(&topic(&[]), NODE, &Statics::new());
+        let plain = image.effective_topic_config(&topic(&[]), NODE, &StaticConfig::new());
         assert_eq!((plain.max_message_bytes, plain.segment_bytes), (1_048_588, 1_073_741_824));
         assert_eq!(plain.cleanup, CleanupPolicy { delete: true, compact: false });
         assert_eq!(plain.read_consistency, ReadConsistency::Linearizable);
 
-        let statics = map(&[("chronik.read.consistency", "tail"), ("message.max.bytes", "77")]);
+        let static_config = map(&[("chronik.read.consistency", "tail"), ("message.max.bytes", "77")]);
         let set = topic(&[("cleanup.policy", "compact,delete"), ("internal.segment.bytes", "4096")]);
-        let typed = image.effective_topic_config(&set, NODE, &statics);
+        let typed = image.effective_topic_config(&set, NODE, &static_config);
         assert_eq!((typed.max_message_bytes, typed.segment_bytes), (77, 4_096));
         assert_eq!(typed.cleanup, CleanupPolicy { delete: true, compact: true });
         assert_eq!(typed.read_consistency, ReadConsistency::Tail);
     }
 
     #[test]
-    fn a_null_default_is_shown_once_and_only_alone() {
+    fn null_default_is_listed_only_when_the_key_is_unset() {
         let image = MetaImage::default();
-        let unset = image.broker_config("broker.rack", NODE, &Statics::new()).expect("a key");
+        let unset = image.broker_config("broker.rack", NODE, &StaticConfig::new()).expect("a key");
         assert_eq!((unset.value, unset.source), (None, ConfigSource::Default));
         let set = image.broker_config("broker.rack", NODE, &map(&[("broker.rack", "r1")])).expect("a key");
         assert_eq!((set.value.as_deref(), set.synonyms.len()), (Some("r1"), 1));
-        assert!(image.broker_config("no.such.key", NODE, &Statics::new()).is_none());
+        assert!(image.broker_config("no.such.key", NODE, &StaticConfig::new()).is_none());
     }
 }

@@ -52,7 +52,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     /// Adds or replaces an entry, and returns the value that it replaced.
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
         let replaced = self.get(&key).cloned();
-        self.root = with(&self.root, (key, value));
+        self.root = tree_with_entry(&self.root, (key, value));
         self.len += usize::from(replaced.is_none());
         replaced
     }
@@ -62,7 +62,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         K: Borrow<Q>,
     {
         let removed = self.get(key)?.clone();
-        self.root = without(&self.root, key);
+        self.root = tree_without_key(&self.root, key);
         self.len -= 1;
         Some(removed)
     }
@@ -95,17 +95,17 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     }
 
     /// The keys that only one of the maps has, or whose values differ by `is_same`, in order.
-    pub(crate) fn differences(&self, other: &Self, is_same: impl Fn(&V, &V) -> bool) -> Vec<K> {
+    pub(crate) fn differing_keys(&self, other: &Self, is_same: impl Fn(&V, &V) -> bool) -> Vec<K> {
         use Pending::{Entry, Subtree};
         let (mut ours, mut theirs, mut keys) = (self.iter(), other.iter(), Vec::new());
         loop {
             let (key, order) = match (ours.0.last(), theirs.0.last()) {
                 (None, None) => return keys,
-                (Some(&Subtree(one)), Some(&Subtree(another))) if std::ptr::eq(one, another) => {
+                (Some(&Subtree(left)), Some(&Subtree(right))) if std::ptr::eq(left, right) => {
                     (None, Ordering::Equal)
                 }
                 // Only the lower of two subtrees can be part of the other.
-                (Some(&Subtree(one)), Some(&Subtree(another))) if one.height < another.height => {
+                (Some(&Subtree(left)), Some(&Subtree(right))) if left.height < right.height => {
                     theirs.descend();
                     continue;
                 }
@@ -119,9 +119,9 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
                 }
                 (Some(&Entry((key, _))), None) => (Some(key), Ordering::Less),
                 (None, Some(&Entry((key, _)))) => (Some(key), Ordering::Greater),
-                (Some(&Entry(one)), Some(&Entry(another))) => match one.0.cmp(&another.0) {
-                    Ordering::Equal => ((!is_same(&one.1, &another.1)).then_some(&one.0), Ordering::Equal),
-                    order => (Some((&one.0).min(&another.0)), order),
+                (Some(&Entry(left)), Some(&Entry(right))) => match left.0.cmp(&right.0) {
+                    Ordering::Equal => ((!is_same(&left.1, &right.1)).then_some(&left.0), Ordering::Equal),
+                    order => (Some((&left.0).min(&right.0)), order),
                 },
             };
             keys.extend(key.cloned());
@@ -137,7 +137,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
 
 impl<K: Ord + Clone, V: Clone + PartialEq> PartialEq for SharedMap<K, V> {
     fn eq(&self, other: &Self) -> bool {
-        self.differences(other, V::eq).is_empty()
+        self.differing_keys(other, V::eq).is_empty()
     }
 }
 
@@ -201,44 +201,47 @@ fn join<K: Clone, V: Clone>(left: &Tree<K, V>, entry: &(K, V), right: &Tree<K, V
 /// Joins subtrees whose heights differ by at most two, rotating so that they differ by at most one.
 fn balance<K: Clone, V: Clone>(left: &Tree<K, V>, entry: &(K, V), right: &Tree<K, V>) -> Tree<K, V> {
     match (left, right) {
-        (Some(high), _) if high.height > height(right) + 1 => match &high.right {
-            Some(inner) if inner.height > height(&high.left) => join(
-                &join(&high.left, &high.entry, &inner.left),
+        (Some(taller), _) if taller.height > height(right) + 1 => match &taller.right {
+            Some(inner) if inner.height > height(&taller.left) => join(
+                &join(&taller.left, &taller.entry, &inner.left),
                 &inner.entry,
                 &join(&inner.right, entry, right),
             ),
-            inner => join(&high.left, &high.entry, &join(inner, entry, right)),
+            inner => join(&taller.left, &taller.entry, &join(inner, entry, right)),
         },
-        (_, Some(high)) if high.height > height(left) + 1 => match &high.left {
-            Some(inner) if inner.height > height(&high.right) => join(
+        (_, Some(taller)) if taller.height > height(left) + 1 => match &taller.left {
+            Some(inner) if inner.height > height(&taller.right) => join(
                 &join(left, entry, &inner.left),
                 &inner.entry,
-                &join(&inner.right, &high.entry, &high.right),
+                &join(&inner.right, &taller.entry, &taller.right),
             ),
-            inner => join(&join(left, entry, inner), &high.entry, &high.right),
+            inner => join(&join(left, entry, inner), &taller.entry, &taller.right),
         },
         _ => join(left, entry, right),
     }
 }
 
-fn with<K: Ord + Clone, V: Clone>(tree: &Tree<K, V>, entry: (K, V)) -> Tree<K, V> {
+fn tree_with_entry<K: Ord + Clone, V: Clone>(tree: &Tree<K, V>, entry: (K, V)) -> Tree<K, V> {
     let Some(node) = tree else { return join(&None, &entry, &None) };
     match entry.0.cmp(&node.entry.0) {
-        Ordering::Less => balance(&with(&node.left, entry), &node.entry, &node.right),
+        Ordering::Less => balance(&tree_with_entry(&node.left, entry), &node.entry, &node.right),
         Ordering::Equal => join(&node.left, &entry, &node.right),
-        Ordering::Greater => balance(&node.left, &node.entry, &with(&node.right, entry)),
+        Ordering::Greater => balance(&node.left, &node.entry, &tree_with_entry(&node.right, entry)),
     }
 }
 
-fn without<K: Ord + Clone + Borrow<Q>, V: Clone, Q: Ord + ?Sized>(tree: &Tree<K, V>, key: &Q) -> Tree<K, V> {
+fn tree_without_key<K: Ord + Clone + Borrow<Q>, V: Clone, Q: Ord + ?Sized>(
+    tree: &Tree<K, V>,
+    key: &Q,
+) -> Tree<K, V> {
     let node = tree.as_deref()?;
     match key.cmp(node.entry.0.borrow()) {
-        Ordering::Less => balance(&without(&node.left, key), &node.entry, &node.right),
-        Ordering::Greater => balance(&node.left, &node.entry, &without(&node.right, key)),
+        Ordering::Less => balance(&tree_without_key(&node.left, key), &node.entry, &node.right),
+        Ordering::Greater => balance(&node.left, &node.entry, &tree_without_key(&node.right, key)),
         Ordering::Equal => {
             match std::iter::successors(node.right.as_deref(), |next| next.left.as_deref()).last() {
                 Some(next) => {
-                    balance(&node.left, &next.entry, &without::<K, V, K>(&node.right, &next.entry.0))
+                    balance(&node.left, &next.entry, &tree_without_key::<K, V, K>(&node.right, &next.entry.0))
                 }
                 None => node.left.clone(),
             }
@@ -265,7 +268,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_agrees_with_a_btree_map_and_copies_do_not_change(
+        fn map_matches_btree_map_and_clones_are_unaffected_by_changes(
             changes in prop::collection::vec((0u8..48, prop::option::weighted(0.7, 0u8..3)), 1..120),
             copy_at in 0usize..120,
             first in 0u8..48,
@@ -286,7 +289,7 @@ mod tests {
             prop_assert!(map.iter_from(&first).map(|(key, value)| (key, value)).eq(model.range(first..)));
             prop_assert!(copy.iter().map(|(key, value)| (key, value)).eq(&copied_model));
             let differences: Vec<u8> = (0..48).filter(|key| model.get(key) != copied_model.get(key)).collect();
-            prop_assert_eq!(map.differences(&copy, u8::eq), differences);
+            prop_assert_eq!(map.differing_keys(&copy, u8::eq), differences);
         }
     }
 
@@ -304,7 +307,7 @@ mod tests {
             }
             let copied = Arc::strong_count(&value) - 1 - map.len();
             let compared = Cell::new(0);
-            let differences = changed.differences(&map, |_, _| {
+            let differences = changed.differing_keys(&map, |_, _| {
                 compared.set(compared.get() + 1);
                 true
             });

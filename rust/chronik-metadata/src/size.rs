@@ -8,12 +8,16 @@ use chronik_wire::error_code::ErrorCode;
 use crate::apply;
 use crate::codec::encoded_bytes;
 use crate::command::Action;
-use crate::controller::State;
+use crate::controller::ControllerState;
 use crate::image::MetaImage;
 use crate::reply::ItemError;
 
 /// Rejects an action that grows the settings beyond `bytes_max`.
-pub(crate) fn check_size_limit(state: &State, action: &Action, bytes_max: usize) -> Result<(), ItemError> {
+pub(crate) fn check_size_limit(
+    state: &ControllerState,
+    action: &Action,
+    bytes_max: usize,
+) -> Result<(), ItemError> {
     if !may_add_settings(action) {
         return Ok(());
     }
@@ -22,9 +26,9 @@ pub(crate) fn check_size_limit(state: &State, action: &Action, bytes_max: usize)
     if before + 2 * encoded_bytes(action) <= bytes_max {
         return Ok(());
     }
-    let mut tried = state.clone();
-    apply::run(&mut tried, action);
-    let after = settings_bytes(&tried.image);
+    let mut trial_state = state.clone();
+    apply::apply_action(&mut trial_state, action);
+    let after = settings_bytes(&trial_state.image);
     if after <= before.max(bytes_max) {
         return Ok(());
     }
@@ -94,16 +98,17 @@ mod tests {
     fn only_growth_beyond_the_limit_is_rejected() {
         let mut controller = Controller::new();
         controller.apply(&command(0, set_user("alice", Some(600))), Offset(0));
-        let admit = |action, limit| controller.check_size_limit(&action, limit).map_err(|error| error.code);
-        assert_eq!(admit(set_user("bob", Some(200)), 1_000), Ok(()));
-        assert_eq!(admit(set_user("bob", Some(600)), 1_000), Err(ErrorCode::POLICY_VIOLATION));
+        let check_size =
+            |action, limit| controller.check_size_limit(&action, limit).map_err(|error| error.code);
+        assert_eq!(check_size(set_user("bob", Some(200)), 1_000), Ok(()));
+        assert_eq!(check_size(set_user("bob", Some(600)), 1_000), Err(ErrorCode::POLICY_VIOLATION));
         for salt_bytes in [Some(600), Some(500), None] {
-            assert_eq!(admit(set_user("alice", salt_bytes), 100), Ok(()));
+            assert_eq!(check_size(set_user("alice", salt_bytes), 100), Ok(()));
         }
     }
 
     #[test]
-    fn a_command_that_could_not_be_decoded_is_not_encoded() {
+    fn encoding_rejects_a_string_that_the_decoder_would_reject() {
         assert!(command(0, delete_topics(limits::STRING_BYTES_MAX, 1)).encode().is_ok());
         assert!(command(0, delete_topics(limits::STRING_BYTES_MAX + 1, 1)).encode().is_err());
     }
@@ -116,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_error_message_of_release_0_1_is_read_and_shortened() {
+    fn long_error_message_from_release_0_1_is_decoded_and_truncated() {
         let message = "ü".repeat(limits::STRING_BYTES_MAX);
         let mut stored = Vec::new();
         (ErrorCode::INVALID_REQUEST, message.clone()).put(&mut stored);
@@ -125,13 +130,13 @@ mod tests {
     }
 
     #[test]
-    fn kept_replies_are_bounded_in_bytes_from_level_2() {
+    fn reply_cache_is_limited_in_bytes_from_level_2() {
         let mut controller = Controller::new();
         controller.apply(&command(0, Action::RaiseLevel { level: Level::V2 }), Offset(0));
         let action = delete_topics(limits::STRING_BYTES_MAX, 30);
         for sequence in 1..24 {
             controller.apply(&command(sequence, action.clone()), Offset(sequence as i64));
         }
-        assert!(controller.snapshot().len() < limits::REPLY_BYTES_KEPT + 10_000);
+        assert!(controller.snapshot().len() < limits::CACHED_REPLY_BYTES_MAX + 10_000);
     }
 }

@@ -12,7 +12,7 @@ use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, TopicId};
 
 use crate::apply::quotas::Quotas;
-use crate::assignment::{Assignment, Displaced};
+use crate::assignment::{Assignment, DisplacedReplica};
 use crate::codec::{self, Coded, coded_struct};
 use crate::command::{
     Acl, BrokerRegistration, CommandId, DelegationToken, Endpoint, ScramCredential, ScramMechanism,
@@ -52,7 +52,7 @@ pub(crate) fn encode(image: &MetaImage, cursor: u64, replies: Vec<(CommandId, Co
         (true, true) => SNAPSHOT_VERSION,
     };
     let mut out = vec![version];
-    Stored::from_image(image, cursor, replies).put(&mut out);
+    BaseFields::from_image(image, cursor, replies).put(&mut out);
     if version >= SNAPSHOT_VERSION_WITH_LISTENERS {
         listeners.put(&mut out);
     }
@@ -72,16 +72,16 @@ pub(crate) fn encode(image: &MetaImage, cursor: u64, replies: Vec<(CommandId, Co
 struct Level2Fields {
     level: Level,
     /// The displaced replicas of each partition that has any, by topic and partition index.
-    displaced: BTreeMap<TopicId, BTreeMap<u32, Vec<Displaced>>>,
+    displaced: BTreeMap<TopicId, BTreeMap<u32, Vec<DisplacedReplica>>>,
 }
-coded_struct!(Level2Fields { level: Level, displaced: BTreeMap<TopicId, BTreeMap<u32, Vec<Displaced>>> });
+coded_struct!(Level2Fields { level: Level, displaced: BTreeMap<TopicId, BTreeMap<u32, Vec<DisplacedReplica>>> });
 
 impl Level2Fields {
     fn from_image(image: &MetaImage) -> Self {
         let mut displaced = BTreeMap::<_, BTreeMap<_, _>>::new();
         for topic in image.topics() {
             for (index, assignment) in
-                (0..).zip(&topic.partitions).filter(|(_, one)| !one.displaced.is_empty())
+                (0..).zip(&topic.partitions).filter(|(_, partition)| !partition.displaced.is_empty())
             {
                 displaced.entry(topic.id).or_default().insert(index, assignment.displaced.clone());
             }
@@ -109,37 +109,37 @@ impl Level2Fields {
 }
 
 /// What a snapshot holds.
-pub(crate) struct Restored {
+pub(crate) struct DecodedSnapshot {
     pub(crate) image: MetaImage,
     pub(crate) cursor: u64,
     pub(crate) replies: Vec<(CommandId, CommandReply)>,
 }
 
 /// Reads a snapshot of any version.
-pub(crate) fn decode(bytes: &Bytes) -> Result<Restored, DecodeError> {
-    let (what, most) = ("snapshot", limits::SNAPSHOT_BYTES_MAX);
+pub(crate) fn decode(bytes: &Bytes) -> Result<DecodedSnapshot, DecodeError> {
+    let (label, bytes_max) = ("snapshot", limits::SNAPSHOT_BYTES_MAX);
     let version = bytes.first().copied().unwrap_or(SNAPSHOT_VERSION);
-    let mut stored: Stored;
+    let mut stored: BaseFields;
     let (mut listeners, mut credentials, mut tokens) = (Listeners::new(), Credentials::new(), Tokens::new());
     let mut level_2 = None;
     match version {
         SNAPSHOT_VERSION_OF_LEVEL_2 => {
             let fields: Level2Fields;
             ((((stored, listeners), credentials), tokens), fields) =
-                codec::decode_versioned(bytes, version, what, most)?;
+                codec::decode_versioned(bytes, version, label, bytes_max)?;
             level_2 = Some(fields);
         }
         SNAPSHOT_VERSION_WITH_TOKENS => {
             (((stored, listeners), credentials), tokens) =
-                codec::decode_versioned(bytes, version, what, most)?;
+                codec::decode_versioned(bytes, version, label, bytes_max)?;
         }
         SNAPSHOT_VERSION_WITH_CREDENTIALS => {
-            ((stored, listeners), credentials) = codec::decode_versioned(bytes, version, what, most)?;
+            ((stored, listeners), credentials) = codec::decode_versioned(bytes, version, label, bytes_max)?;
         }
         SNAPSHOT_VERSION_WITH_LISTENERS => {
-            (stored, listeners) = codec::decode_versioned(bytes, version, what, most)?;
+            (stored, listeners) = codec::decode_versioned(bytes, version, label, bytes_max)?;
         }
-        _ => stored = codec::decode_versioned(bytes, SNAPSHOT_VERSION, what, most)?,
+        _ => stored = codec::decode_versioned(bytes, SNAPSHOT_VERSION, label, bytes_max)?,
     }
     if version == SNAPSHOT_VERSION_WITH_LISTENERS && listeners.is_empty()
         || listeners.values().any(BTreeMap::is_empty)
@@ -165,11 +165,11 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<Restored, DecodeError> {
     if let Some(fields) = level_2 {
         fields.restore(&mut image)?;
     }
-    Ok(Restored { image, cursor, replies })
+    Ok(DecodedSnapshot { image, cursor, replies })
 }
 
 /// The form of the state in a snapshot.
-struct Stored {
+struct BaseFields {
     offset: Offset,
     cluster_id: Option<String>,
     next_producer_id: i64,
@@ -184,7 +184,7 @@ struct Stored {
     acls: Vec<Acl>,
     replies: Vec<(CommandId, CommandReply)>,
 }
-coded_struct!(Stored {
+coded_struct!(BaseFields {
     offset: Offset,
     cluster_id: Option<String>,
     next_producer_id: i64,
@@ -200,10 +200,10 @@ coded_struct!(Stored {
     replies: Vec<(CommandId, CommandReply)>,
 });
 
-impl Stored {
+impl BaseFields {
     /// Splits the image into its stored form.
     fn from_image(image: &MetaImage, cursor: u64, replies: Vec<(CommandId, CommandReply)>) -> Self {
-        Stored {
+        BaseFields {
             offset: image.offset,
             cluster_id: image.cluster_id.clone(),
             next_producer_id: image.next_producer_id,

@@ -5,14 +5,14 @@ mod common;
 use std::collections::BTreeSet;
 
 use chronik_metadata::{
-    Action, AlterConfigs, BrokerListeners, Change, ConfigChange, ConfigOp, ConfigResource, ConfigSource,
-    Controller, CreateTopics, DeleteTopics, Endpoint, ItemError, NewTopic, OpKind, ReplyBody, TopicDefaults,
-    TopicRef, limits,
+    Action, AlterConfigs, BrokerListeners, ConfigChange, ConfigOp, ConfigOpKind, ConfigResource,
+    ConfigSource, ConfigUpdate, Controller, CreateTopics, DeleteTopics, Endpoint, ItemError, NewTopic,
+    ReplyBody, TopicDefaults, TopicRef, limits,
 };
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, TopicId};
-use common::{Rig, broker, create, topic};
+use common::{TestController, broker, create_topics_action, topic};
 
 fn error_code(error: Option<ItemError>) -> ErrorCode {
     error.map_or(ErrorCode::NONE, |error| {
@@ -21,20 +21,24 @@ fn error_code(error: Option<ItemError>) -> ErrorCode {
     })
 }
 
-fn rejection(body: &ReplyBody) -> ErrorCode {
+fn rejection_code(body: &ReplyBody) -> ErrorCode {
     body.rejection().expect("a rejection").code
 }
 
 #[test]
-fn topic_names_are_checked_at_their_bounds() {
-    let mut rig = Rig::new(1);
+fn topic_names_are_validated_including_edge_cases() {
+    let mut fixture = TestController::new(1);
     let long = "x".repeat(249);
     for (number, name) in ["a", "A.b_c-9", "...", "_x", "__x", &long].into_iter().enumerate() {
-        assert_eq!(error_code(rig.create_topic(topic(name, 10 + number as u128))), ErrorCode::NONE, "{name}");
+        assert_eq!(
+            error_code(fixture.create_topic(topic(name, 10 + number as u128))),
+            ErrorCode::NONE,
+            "{name}"
+        );
     }
     for name in ["", ".", "..", "a b", "ä", "a/b", "__meta", "__cluster_metadata", &(long + "x")] {
         assert_eq!(
-            error_code(rig.create_topic(topic(name, 99))),
+            error_code(fixture.create_topic(topic(name, 99))),
             ErrorCode::INVALID_TOPIC_EXCEPTION,
             "{name}"
         );
@@ -42,8 +46,8 @@ fn topic_names_are_checked_at_their_bounds() {
 }
 
 #[test]
-fn creation_is_refused_with_kafkas_codes() {
-    let mut rig = Rig::new(3);
+fn invalid_topic_creation_is_rejected_with_kafka_error_codes() {
+    let mut fixture = TestController::new(3);
     let manual = |assignments: &[(i32, &[i32])]| NewTopic {
         assignments: assignments
             .iter()
@@ -55,7 +59,7 @@ fn creation_is_refused_with_kafkas_codes() {
         configs: vec![(name.into(), value.map(str::to_owned))],
         ..topic("c", 60)
     };
-    assert_eq!(error_code(rig.create_topic(topic("taken", 1_000))), ErrorCode::NONE);
+    assert_eq!(error_code(fixture.create_topic(topic("taken", 1_000))), ErrorCode::NONE);
 
     let cases = [
         (topic("taken", 1_001), ErrorCode::TOPIC_ALREADY_EXISTS),
@@ -81,12 +85,12 @@ fn creation_is_refused_with_kafkas_codes() {
         (config("retention.ms", None), ErrorCode::INVALID_CONFIG),
         (config("unclean.leader.election.enable", Some("true")), ErrorCode::INVALID_CONFIG),
     ];
-    let before = rig.controller.image();
+    let before = fixture.controller.image();
     for (new, expected) in cases {
-        let shown = format!("{new:?}");
-        assert_eq!(error_code(rig.create_topic(new)), expected, "{shown}");
+        let description = format!("{new:?}");
+        assert_eq!(error_code(fixture.create_topic(new)), expected, "{description}");
     }
-    let after = rig.controller.image();
+    let after = fixture.controller.image();
     assert_eq!(
         (after.topic_count(), after.partition_count()),
         (before.topic_count(), before.partition_count())
@@ -94,22 +98,25 @@ fn creation_is_refused_with_kafkas_codes() {
 }
 
 #[test]
-fn without_brokers_no_replication_factor_is_possible() {
-    assert_eq!(error_code(Rig::new(0).create_topic(topic("a", 5))), ErrorCode::INVALID_REPLICATION_FACTOR);
+fn topic_creation_without_brokers_fails_with_invalid_replication_factor() {
+    assert_eq!(
+        error_code(TestController::new(0).create_topic(topic("a", 5))),
+        ErrorCode::INVALID_REPLICATION_FACTOR
+    );
 }
 
 #[test]
-fn defaults_follow_the_proposer_and_the_number_of_brokers() {
+fn topic_defaults_depend_on_proposer_config_and_broker_count() {
     for (brokers, expected) in [(1, 1), (2, 2), (3, 3), (5, 3)] {
-        let mut rig = Rig::new(brokers);
-        assert_eq!(error_code(rig.create_topic(topic("a", 5))), ErrorCode::NONE);
-        let image = rig.controller.image();
+        let mut fixture = TestController::new(brokers);
+        assert_eq!(error_code(fixture.create_topic(topic("a", 5))), ErrorCode::NONE);
+        let image = fixture.controller.image();
         assert_eq!(image.topic("a").expect("created").partitions[0].replicas.len(), expected);
     }
-    let mut rig = Rig::new(3);
+    let mut fixture = TestController::new(3);
     let defaults = TopicDefaults { partitions: 4, replication_factor: 2 };
     let action = CreateTopics { topics: vec![topic("b", 6)], live: vec![], defaults };
-    let reply = rig.run(Action::CreateTopics(action));
+    let reply = fixture.apply(Action::CreateTopics(action));
     let ReplyBody::TopicsCreated(outcomes) = reply.body else { panic!("not a creation") };
     let created = outcomes[0].1.as_ref().expect("created");
     assert_eq!((created.id, created.partitions, created.replication_factor), (TopicId(6), 4, 2));
@@ -117,13 +124,13 @@ fn defaults_follow_the_proposer_and_the_number_of_brokers() {
 
 #[test]
 fn a_manual_assignment_is_kept_as_given() {
-    let mut rig = Rig::new(3);
+    let mut fixture = TestController::new(3);
     let assignments = vec![
         (PartitionIndex(1), vec![NodeId(3), NodeId(2)]),
         (PartitionIndex(0), vec![NodeId(2), NodeId(1)]),
     ];
-    assert_eq!(error_code(rig.create_topic(NewTopic { assignments, ..topic("m", 5) })), ErrorCode::NONE);
-    let image = rig.controller.image();
+    assert_eq!(error_code(fixture.create_topic(NewTopic { assignments, ..topic("m", 5) })), ErrorCode::NONE);
+    let image = fixture.controller.image();
     let partitions = &image.topic("m").expect("created").partitions;
     assert_eq!(partitions[0].replicas, [NodeId(2), NodeId(1)]);
     assert_eq!((partitions[1].designated, partitions.len()), (NodeId(3), 2));
@@ -131,53 +138,53 @@ fn a_manual_assignment_is_kept_as_given() {
 
 #[test]
 fn leaders_of_many_small_topics_spread_over_all_live_brokers() {
-    let mut rig = Rig::new(3);
+    let mut fixture = TestController::new(3);
     for number in 0..30 {
-        rig.create_topic(topic(&format!("t{number}"), 100 + number));
+        fixture.create_topic(topic(&format!("t{number}"), 100 + number));
     }
-    let image = rig.controller.image();
+    let image = fixture.controller.image();
     for node in 1..=3 {
         let led = image.topics().filter(|topic| topic.partitions[0].designated == NodeId(node)).count();
         assert_eq!(led, 10);
     }
     let live = vec![NodeId(2)];
     let defaults = TopicDefaults { partitions: 6, replication_factor: 3 };
-    rig.run(Action::CreateTopics(CreateTopics { topics: vec![topic("live", 5)], live, defaults }));
-    let image = rig.controller.image();
+    fixture.apply(Action::CreateTopics(CreateTopics { topics: vec![topic("live", 5)], live, defaults }));
+    let image = fixture.controller.image();
     let leaders: BTreeSet<_> =
         image.topic("live").expect("created").partitions.iter().map(|p| p.designated).collect();
     assert_eq!(leaders, BTreeSet::from([NodeId(2)]), "a broker that is down is not asked to lead");
 }
 
 #[test]
-fn one_name_twice_in_a_request_is_refused_and_the_others_are_created() {
-    let mut rig = Rig::new(1);
-    let reply = rig.run(create(vec![topic("a", 5), topic("b", 6), topic("a", 7)]));
+fn duplicate_topic_name_is_rejected_and_other_topics_are_created() {
+    let mut fixture = TestController::new(1);
+    let reply = fixture.apply(create_topics_action(vec![topic("a", 5), topic("b", 6), topic("a", 7)]));
     let ReplyBody::TopicsCreated(outcomes) = reply.body else { panic!("not a creation") };
     let codes: Vec<_> = outcomes.iter().map(|(_, outcome)| error_code(outcome.clone().err())).collect();
     assert_eq!(codes, [ErrorCode::INVALID_REQUEST, ErrorCode::NONE, ErrorCode::INVALID_REQUEST]);
 }
 
 #[test]
-fn partition_limits_hold_at_the_limit_and_one_past_it() {
-    let mut rig = Rig::new(1);
-    let most = limits::PARTITIONS_PER_TOPIC_MAX as i32;
+fn partition_limits_are_enforced_exactly() {
+    let mut fixture = TestController::new(1);
+    let max = limits::PARTITIONS_PER_TOPIC_MAX as i32;
     let sized = |id: u128, partitions: i32| NewTopic { partitions, ..topic(&format!("t{id}"), id) };
-    assert_eq!(error_code(rig.create_topic(sized(5, most + 1))), ErrorCode::INVALID_PARTITIONS);
+    assert_eq!(error_code(fixture.create_topic(sized(5, max + 1))), ErrorCode::INVALID_PARTITIONS);
     for id in 5..10 {
-        assert_eq!(error_code(rig.create_topic(sized(id, most))), ErrorCode::NONE);
+        assert_eq!(error_code(fixture.create_topic(sized(id, max))), ErrorCode::NONE);
     }
-    assert_eq!(rig.controller.image().partition_count(), limits::PARTITIONS_MAX);
-    assert_eq!(error_code(rig.create_topic(sized(11, 1))), ErrorCode::POLICY_VIOLATION);
-    rig.run(Action::DeleteTopics(DeleteTopics { topics: vec![TopicRef::Name("t5".into())] }));
-    assert_eq!(error_code(rig.create_topic(sized(11, 1))), ErrorCode::NONE);
+    assert_eq!(fixture.controller.image().partition_count(), limits::PARTITIONS_MAX);
+    assert_eq!(error_code(fixture.create_topic(sized(11, 1))), ErrorCode::POLICY_VIOLATION);
+    fixture.apply(Action::DeleteTopics(DeleteTopics { topics: vec![TopicRef::Name("t5".into())] }));
+    assert_eq!(error_code(fixture.create_topic(sized(11, 1))), ErrorCode::NONE);
 }
 
 #[test]
 fn deletion_by_name_and_by_id_frees_the_name() {
-    let mut rig = Rig::new(1);
-    rig.create_topic(topic("a", 5));
-    rig.create_topic(topic("b", 6));
+    let mut fixture = TestController::new(1);
+    fixture.create_topic(topic("a", 5));
+    fixture.create_topic(topic("b", 6));
     let refs = [
         (TopicRef::Name("a".into()), ErrorCode::NONE),
         (TopicRef::Id(TopicId(6)), ErrorCode::NONE),
@@ -185,7 +192,8 @@ fn deletion_by_name_and_by_id_frees_the_name() {
         (TopicRef::Id(TopicId(6)), ErrorCode::UNKNOWN_TOPIC_ID),
     ];
     let topics = refs.iter().map(|(topic, _)| topic.clone()).collect();
-    let ReplyBody::TopicsDeleted(outcomes) = rig.run(Action::DeleteTopics(DeleteTopics { topics })).body
+    let ReplyBody::TopicsDeleted(outcomes) =
+        fixture.apply(Action::DeleteTopics(DeleteTopics { topics })).body
     else {
         panic!("not a deletion")
     };
@@ -193,290 +201,325 @@ fn deletion_by_name_and_by_id_frees_the_name() {
         assert_eq!(requested, expected_ref);
         assert_eq!(error_code(outcome.err()), expected);
     }
-    assert_eq!(rig.controller.image().topic_count(), 0);
+    assert_eq!(fixture.controller.image().topic_count(), 0);
     assert_eq!(
-        error_code(rig.create_topic(topic("a", 7))),
+        error_code(fixture.create_topic(topic("a", 7))),
         ErrorCode::NONE,
         "the name is free, under another id"
     );
 }
 
-fn alter_configs(rig: &mut Rig, resource: ConfigResource, change: Change) -> ErrorCode {
+fn alter_configs(fixture: &mut TestController, resource: ConfigResource, change: ConfigUpdate) -> ErrorCode {
     let resources = vec![ConfigChange { resource, change }];
-    match rig.run(Action::AlterConfigs(AlterConfigs::new(resources))).body {
+    match fixture.apply(Action::AlterConfigs(AlterConfigs::new(resources))).body {
         ReplyBody::ConfigsAltered(mut outcomes) => error_code(outcomes.pop().expect("one outcome").1.err()),
         other => panic!("not an alteration: {other:?}"),
     }
 }
 
-fn op(name: &str, kind: OpKind, value: Option<&str>) -> ConfigOp {
+fn op(name: &str, kind: ConfigOpKind, value: Option<&str>) -> ConfigOp {
     ConfigOp { name: name.into(), kind, value: value.map(str::to_owned) }
 }
 
-fn override_of(rig: &Rig, name: &str) -> Option<String> {
-    rig.controller.image().topic("t").expect("created").configs.get(name).cloned()
+fn topic_override(fixture: &TestController, name: &str) -> Option<String> {
+    fixture.controller.image().topic("t").expect("created").configs.get(name).cloned()
 }
 
 #[test]
-fn topic_configs_change_step_by_step_or_as_a_whole() {
-    let mut rig = Rig::new(1);
-    rig.create_topic(topic("t", 5));
+fn topic_configs_can_be_altered_incrementally_or_replaced() {
+    let mut fixture = TestController::new(1);
+    fixture.create_topic(topic("t", 5));
     let t = || ConfigResource::Topic("t".into());
     let set = vec![
-        op("retention.ms", OpKind::Set, Some("1")),
-        op("cleanup.policy", OpKind::Append, Some("compact")),
+        op("retention.ms", ConfigOpKind::Set, Some("1")),
+        op("cleanup.policy", ConfigOpKind::Append, Some("compact")),
     ];
-    assert_eq!(alter_configs(&mut rig, t(), Change::Incremental(set)), ErrorCode::NONE);
-    assert_eq!(override_of(&rig, "retention.ms").as_deref(), Some("1"));
+    assert_eq!(alter_configs(&mut fixture, t(), ConfigUpdate::Incremental(set)), ErrorCode::NONE);
+    assert_eq!(topic_override(&fixture, "retention.ms").as_deref(), Some("1"));
     assert_eq!(
-        override_of(&rig, "cleanup.policy").as_deref(),
+        topic_override(&fixture, "cleanup.policy").as_deref(),
         Some("delete,compact"),
         "the default is appended to"
     );
 
     let step = vec![
-        op("retention.ms", OpKind::Delete, None),
-        op("cleanup.policy", OpKind::Subtract, Some("delete")),
+        op("retention.ms", ConfigOpKind::Delete, None),
+        op("cleanup.policy", ConfigOpKind::Subtract, Some("delete")),
     ];
-    assert_eq!(alter_configs(&mut rig, t(), Change::Incremental(step)), ErrorCode::NONE);
-    assert_eq!(override_of(&rig, "retention.ms"), None);
-    assert_eq!(override_of(&rig, "cleanup.policy").as_deref(), Some("compact"));
+    assert_eq!(alter_configs(&mut fixture, t(), ConfigUpdate::Incremental(step)), ErrorCode::NONE);
+    assert_eq!(topic_override(&fixture, "retention.ms"), None);
+    assert_eq!(topic_override(&fixture, "cleanup.policy").as_deref(), Some("compact"));
 
-    let whole = Change::Replace(vec![("segment.ms".into(), Some("9".into()))]);
-    assert_eq!(alter_configs(&mut rig, t(), whole), ErrorCode::NONE);
-    assert_eq!(override_of(&rig, "cleanup.policy"), None);
-    assert_eq!(override_of(&rig, "segment.ms").as_deref(), Some("9"));
+    let replacement = ConfigUpdate::Replace(vec![("segment.ms".into(), Some("9".into()))]);
+    assert_eq!(alter_configs(&mut fixture, t(), replacement), ErrorCode::NONE);
+    assert_eq!(topic_override(&fixture, "cleanup.policy"), None);
+    assert_eq!(topic_override(&fixture, "segment.ms").as_deref(), Some("9"));
 }
 
 #[test]
 fn rejected_config_changes_change_nothing() {
-    let mut rig = Rig::new(1);
-    rig.create_topic(topic("t", 5));
+    let mut fixture = TestController::new(1);
+    fixture.create_topic(topic("t", 5));
     let t = || ConfigResource::Topic("t".into());
-    let one = |name: &str, kind, value| Change::Incremental(vec![op(name, kind, value)]);
+    let single_op = |name: &str, kind, value| ConfigUpdate::Incremental(vec![op(name, kind, value)]);
     let cases = [
-        (t(), one("no.such", OpKind::Set, Some("1")), ErrorCode::INVALID_CONFIG),
-        (t(), one("no.such", OpKind::Delete, None), ErrorCode::INVALID_CONFIG),
-        (t(), one("retention.ms", OpKind::Set, Some("x")), ErrorCode::INVALID_CONFIG),
-        (t(), one("retention.ms", OpKind::Set, None), ErrorCode::INVALID_REQUEST),
-        (t(), one("retention.ms", OpKind::Append, Some("1")), ErrorCode::INVALID_CONFIG),
-        (t(), one("cleanup.policy", OpKind::Append, Some("shred")), ErrorCode::INVALID_CONFIG),
+        (t(), single_op("no.such", ConfigOpKind::Set, Some("1")), ErrorCode::INVALID_CONFIG),
+        (t(), single_op("no.such", ConfigOpKind::Delete, None), ErrorCode::INVALID_CONFIG),
+        (t(), single_op("retention.ms", ConfigOpKind::Set, Some("x")), ErrorCode::INVALID_CONFIG),
+        (t(), single_op("retention.ms", ConfigOpKind::Set, None), ErrorCode::INVALID_REQUEST),
+        (t(), single_op("retention.ms", ConfigOpKind::Append, Some("1")), ErrorCode::INVALID_CONFIG),
+        (t(), single_op("cleanup.policy", ConfigOpKind::Append, Some("shred")), ErrorCode::INVALID_CONFIG),
         (
             t(),
-            Change::Incremental(vec![
-                op("segment.ms", OpKind::Set, Some("1")),
-                op("segment.ms", OpKind::Delete, None),
+            ConfigUpdate::Incremental(vec![
+                op("segment.ms", ConfigOpKind::Set, Some("1")),
+                op("segment.ms", ConfigOpKind::Delete, None),
             ]),
             ErrorCode::INVALID_REQUEST,
         ),
-        (t(), Change::Replace(vec![("segment.ms".into(), None)]), ErrorCode::INVALID_REQUEST),
+        (t(), ConfigUpdate::Replace(vec![("segment.ms".into(), None)]), ErrorCode::INVALID_REQUEST),
         (
             t(),
-            Change::Incremental(vec![
-                op("segment.ms", OpKind::Set, Some("1")),
-                op("retention.ms", OpKind::Set, Some("x")),
+            ConfigUpdate::Incremental(vec![
+                op("segment.ms", ConfigOpKind::Set, Some("1")),
+                op("retention.ms", ConfigOpKind::Set, Some("x")),
             ]),
             ErrorCode::INVALID_CONFIG,
         ),
         (
             ConfigResource::Topic("none".into()),
-            one("segment.ms", OpKind::Set, Some("1")),
+            single_op("segment.ms", ConfigOpKind::Set, Some("1")),
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         ),
         (
             ConfigResource::Broker(Some(NodeId(9))),
-            one("log.retention.ms", OpKind::Set, Some("1")),
+            single_op("log.retention.ms", ConfigOpKind::Set, Some("1")),
             ErrorCode::BROKER_ID_NOT_REGISTERED,
         ),
         (
             ConfigResource::Group(String::new()),
-            one("share.session.timeout.ms", OpKind::Set, Some("50000")),
+            single_op("share.session.timeout.ms", ConfigOpKind::Set, Some("50000")),
             ErrorCode::INVALID_REQUEST,
         ),
         (
             ConfigResource::Group("g".into()),
-            one("share.record.lock.duration.ms", OpKind::Set, Some("999")),
+            single_op("share.record.lock.duration.ms", ConfigOpKind::Set, Some("999")),
             ErrorCode::INVALID_CONFIG,
         ),
         (
             ConfigResource::Group("g".into()),
-            one("retention.ms", OpKind::Set, Some("1")),
+            single_op("retention.ms", ConfigOpKind::Set, Some("1")),
             ErrorCode::INVALID_CONFIG,
         ),
-        (ConfigResource::Broker(None), one("node.id", OpKind::Set, Some("1")), ErrorCode::INVALID_CONFIG),
         (
             ConfigResource::Broker(None),
-            one("retention.ms", OpKind::Set, Some("1")),
+            single_op("node.id", ConfigOpKind::Set, Some("1")),
+            ErrorCode::INVALID_CONFIG,
+        ),
+        (
+            ConfigResource::Broker(None),
+            single_op("retention.ms", ConfigOpKind::Set, Some("1")),
             ErrorCode::INVALID_CONFIG,
         ),
     ];
     for (resource, change, expected) in cases {
-        let shown = format!("{resource:?} {change:?}");
-        assert_eq!(alter_configs(&mut rig, resource, change), expected, "{shown}");
+        let description = format!("{resource:?} {change:?}");
+        assert_eq!(alter_configs(&mut fixture, resource, change), expected, "{description}");
     }
-    assert!(rig.controller.image().topic("t").expect("created").configs.is_empty());
-    assert!(rig.controller.image().broker_overrides(None).is_empty());
-    assert_eq!(rig.controller.image().configured_groups().len(), 0);
+    assert!(fixture.controller.image().topic("t").expect("created").configs.is_empty());
+    assert!(fixture.controller.image().broker_overrides(None).is_empty());
+    assert_eq!(fixture.controller.image().configured_groups().len(), 0);
 }
 
 #[test]
-fn broker_configs_are_kept_per_broker_and_for_all() {
-    let mut rig = Rig::new(2);
-    let set =
-        |value: &str| Change::Incremental(vec![op("log.flush.interval.messages", OpKind::Set, Some(value))]);
-    assert_eq!(alter_configs(&mut rig, ConfigResource::Broker(None), set("5")), ErrorCode::NONE);
-    assert_eq!(alter_configs(&mut rig, ConfigResource::Broker(Some(NodeId(2))), set("7")), ErrorCode::NONE);
-    let image = rig.controller.image();
-    let shown = |node: i32| {
+fn broker_configs_are_stored_per_broker_and_cluster_wide() {
+    let mut fixture = TestController::new(2);
+    let set = |value: &str| {
+        ConfigUpdate::Incremental(vec![op("log.flush.interval.messages", ConfigOpKind::Set, Some(value))])
+    };
+    assert_eq!(alter_configs(&mut fixture, ConfigResource::Broker(None), set("5")), ErrorCode::NONE);
+    assert_eq!(
+        alter_configs(&mut fixture, ConfigResource::Broker(Some(NodeId(2))), set("7")),
+        ErrorCode::NONE
+    );
+    let image = fixture.controller.image();
+    let value_on = |node: i32| {
         let resolved = image.broker_config("log.flush.interval.messages", NodeId(node), &Default::default());
         resolved.expect("a key").value
     };
-    assert_eq!((shown(1).as_deref(), shown(2).as_deref()), (Some("5"), Some("7")));
+    assert_eq!((value_on(1).as_deref(), value_on(2).as_deref()), (Some("5"), Some("7")));
 }
 
 #[test]
 fn group_configs_are_kept_per_group_and_survive_a_snapshot() {
-    let mut rig = Rig::new(1);
+    let mut fixture = TestController::new(1);
     let g = || ConfigResource::Group("g".into());
     let key = "share.session.timeout.ms";
-    let set = Change::Incremental(vec![op(key, OpKind::Set, Some("50000"))]);
-    assert_eq!(alter_configs(&mut rig, g(), set), ErrorCode::NONE);
-    let restored = Controller::restore(&rig.controller.snapshot()).expect("our own snapshot");
-    for image in [rig.controller.image(), restored.image()] {
+    let set = ConfigUpdate::Incremental(vec![op(key, ConfigOpKind::Set, Some("50000"))]);
+    assert_eq!(alter_configs(&mut fixture, g(), set), ErrorCode::NONE);
+    let restored = Controller::restore(&fixture.controller.snapshot()).expect("our own snapshot");
+    for image in [fixture.controller.image(), restored.image()] {
         assert_eq!(image.configured_groups().collect::<Vec<_>>(), ["g"]);
-        let shown = |group: &str| image.group_config(group, key, NodeId(1), &Default::default());
-        let (of_g, of_other) = (shown("g").expect("a key"), shown("other").expect("a key"));
+        let resolve = |group: &str| image.group_config(group, key, NodeId(1), &Default::default());
+        let (of_g, of_other) = (resolve("g").expect("a key"), resolve("other").expect("a key"));
         assert_eq!((of_g.value.as_deref(), of_g.source), (Some("50000"), ConfigSource::DynamicGroup));
         assert_eq!((of_other.value.as_deref(), of_other.source), (Some("45000"), ConfigSource::Default));
         let names: Vec<_> = of_g.synonyms.iter().map(|synonym| synonym.name.as_str()).collect();
         assert_eq!(names, [key, "group.share.session.timeout.ms"]);
     }
-    let delete = Change::Incremental(vec![op(key, OpKind::Delete, None)]);
-    assert_eq!(alter_configs(&mut rig, g(), delete), ErrorCode::NONE);
-    assert_eq!(rig.controller.image().configured_groups().len(), 0);
+    let delete = ConfigUpdate::Incremental(vec![op(key, ConfigOpKind::Delete, None)]);
+    assert_eq!(alter_configs(&mut fixture, g(), delete), ErrorCode::NONE);
+    assert_eq!(fixture.controller.image().configured_groups().len(), 0);
 }
 
 #[test]
-fn one_resource_twice_in_a_request_is_refused() {
-    let mut rig = Rig::new(1);
-    rig.create_topic(topic("t", 5));
-    let change =
-        ConfigChange { resource: ConfigResource::Topic("t".into()), change: Change::Incremental(vec![]) };
-    let reply = rig.run(Action::AlterConfigs(AlterConfigs::new(vec![change.clone(), change])));
+fn duplicate_config_resource_is_rejected() {
+    let mut fixture = TestController::new(1);
+    fixture.create_topic(topic("t", 5));
+    let change = ConfigChange {
+        resource: ConfigResource::Topic("t".into()),
+        change: ConfigUpdate::Incremental(vec![]),
+    };
+    let reply = fixture.apply(Action::AlterConfigs(AlterConfigs::new(vec![change.clone(), change])));
     let ReplyBody::ConfigsAltered(outcomes) = reply.body else { panic!("not an alteration") };
     assert!(outcomes.into_iter().all(|(_, outcome)| error_code(outcome.err()) == ErrorCode::INVALID_REQUEST));
 }
 
 #[test]
-fn nothing_new_is_led_by_a_broker_without_a_vote() {
-    let mut rig = Rig::new(3);
+fn broker_on_unadmitted_disk_leads_no_new_partitions() {
+    let mut fixture = TestController::new(3);
     let wiped = chronik_metadata::BrokerRegistration {
         votes: false,
         directory: chronik_wire::types::DirectoryId(99),
         ..broker(2)
     };
-    assert_eq!(rig.run(Action::RegisterBroker(wiped)).body, ReplyBody::Done);
+    assert_eq!(fixture.apply(Action::RegisterBroker(wiped)).body, ReplyBody::Done);
     for (name, id, live) in [("all", 5, vec![]), ("seen", 6, [1, 2].map(NodeId).to_vec())] {
         let defaults = TopicDefaults { partitions: 6, replication_factor: 1 };
-        rig.run(Action::CreateTopics(CreateTopics { topics: vec![topic(name, id)], live, defaults }));
-        let image = rig.controller.image();
+        fixture.apply(Action::CreateTopics(CreateTopics { topics: vec![topic(name, id)], live, defaults }));
+        let image = fixture.controller.image();
         let placed = &image.topic(name).expect("created").partitions;
         assert_eq!(placed.len(), 6);
         assert!(placed.iter().all(|partition| !partition.replicas.contains(&NodeId(2))), "{placed:?}");
     }
-    rig.create_topic(NewTopic { replication_factor: 3, ..topic("wide", 7) });
-    let image = rig.controller.image();
+    fixture.create_topic(NewTopic { replication_factor: 3, ..topic("wide", 7) });
+    let image = fixture.controller.image();
     let placed = &image.topic("wide").expect("created").partitions;
     assert!(placed.iter().all(|partition| partition.replicas.len() == 3), "it still holds replicas");
     assert!(placed.iter().all(|partition| partition.designated != NodeId(2)));
 }
 
 #[test]
-fn brokers_register_again_and_leave_only_when_empty() {
-    let mut rig = Rig::new(2);
+fn broker_can_register_again_and_unregisters_only_without_replicas() {
+    let mut fixture = TestController::new(2);
     let newer = chronik_metadata::BrokerRegistration { incarnation: 9, ..broker(1) };
-    assert_eq!(rig.run(Action::RegisterBroker(newer)).body, ReplyBody::Done);
-    assert_eq!(rig.controller.image().brokers[&NodeId(1)].incarnation, 9);
+    assert_eq!(fixture.apply(Action::RegisterBroker(newer)).body, ReplyBody::Done);
+    assert_eq!(fixture.controller.image().brokers[&NodeId(1)].incarnation, 9);
     let unreachable = Some(chronik_metadata::Endpoint { host: "localhost".into(), port: 0 });
     let unreachable = chronik_metadata::BrokerRegistration { peer: unreachable, ..broker(3) };
-    assert_eq!(rejection(&rig.run(Action::RegisterBroker(unreachable)).body), ErrorCode::INVALID_REQUEST);
-    let nowhere = chronik_metadata::BrokerRegistration { rack: Some(String::new()), ..broker(3) };
-    assert_eq!(rejection(&rig.run(Action::RegisterBroker(nowhere)).body), ErrorCode::INVALID_REQUEST);
+    assert_eq!(
+        rejection_code(&fixture.apply(Action::RegisterBroker(unreachable)).body),
+        ErrorCode::INVALID_REQUEST
+    );
+    let empty_rack = chronik_metadata::BrokerRegistration { rack: Some(String::new()), ..broker(3) };
+    assert_eq!(
+        rejection_code(&fixture.apply(Action::RegisterBroker(empty_rack)).body),
+        ErrorCode::INVALID_REQUEST
+    );
     let negative = chronik_metadata::BrokerRegistration { id: NodeId(-1), ..broker(1) };
-    assert_eq!(rejection(&rig.run(Action::RegisterBroker(negative)).body), ErrorCode::INVALID_REQUEST);
+    assert_eq!(
+        rejection_code(&fixture.apply(Action::RegisterBroker(negative)).body),
+        ErrorCode::INVALID_REQUEST
+    );
 
-    rig.create_topic(topic("t", 5));
-    let held = rig.run(Action::UnregisterBroker { id: NodeId(1) });
-    assert_eq!(rejection(&held.body), ErrorCode::INVALID_REQUEST);
-    let unknown = rig.run(Action::UnregisterBroker { id: NodeId(7) });
-    assert_eq!(rejection(&unknown.body), ErrorCode::BROKER_ID_NOT_REGISTERED);
-    rig.run(Action::DeleteTopics(DeleteTopics { topics: vec![TopicRef::Name("t".into())] }));
-    assert_eq!(rig.run(Action::UnregisterBroker { id: NodeId(1) }).body, ReplyBody::Done);
-    assert_eq!(rig.controller.image().brokers.len(), 1);
+    fixture.create_topic(topic("t", 5));
+    let with_replicas = fixture.apply(Action::UnregisterBroker { id: NodeId(1) });
+    assert_eq!(rejection_code(&with_replicas.body), ErrorCode::INVALID_REQUEST);
+    let unknown = fixture.apply(Action::UnregisterBroker { id: NodeId(7) });
+    assert_eq!(rejection_code(&unknown.body), ErrorCode::BROKER_ID_NOT_REGISTERED);
+    fixture.apply(Action::DeleteTopics(DeleteTopics { topics: vec![TopicRef::Name("t".into())] }));
+    assert_eq!(fixture.apply(Action::UnregisterBroker { id: NodeId(1) }).body, ReplyBody::Done);
+    assert_eq!(fixture.controller.image().brokers.len(), 1);
 }
 
 #[test]
-fn clients_of_a_listener_are_told_its_addresses_for_as_long_as_the_broker_has_it() {
-    let mut rig = Rig::at_level(Level::V1, 2);
-    let without = rig.controller.snapshot();
-    let own = Endpoint { host: "localhost".into(), port: 29_092 };
-    let named = |id: i32, name: &str, endpoint: &Endpoint| {
+fn named_listener_addresses_are_advertised_until_broker_unregisters() {
+    let mut fixture = TestController::at_level(Level::V1, 2);
+    let without = fixture.controller.snapshot();
+    let host_endpoint = Endpoint { host: "localhost".into(), port: 29_092 };
+    let set_listener = |id: i32, name: &str, endpoint: &Endpoint| {
         let endpoints = [(name.to_owned(), endpoint.clone())].into();
         Action::NameListeners(BrokerListeners { id: NodeId(id), endpoints })
     };
-    assert_eq!(rig.run(named(1, "HOST", &own)).body, ReplyBody::Done);
-    assert_eq!(rejection(&rig.run(named(7, "HOST", &own)).body), ErrorCode::BROKER_ID_NOT_REGISTERED);
-    let unusable = Endpoint { port: 0, ..own.clone() };
-    assert_eq!(rejection(&rig.run(named(2, "HOST", &unusable)).body), ErrorCode::INVALID_REQUEST);
-    let with = rig.controller.snapshot();
+    assert_eq!(fixture.apply(set_listener(1, "HOST", &host_endpoint)).body, ReplyBody::Done);
+    assert_eq!(
+        rejection_code(&fixture.apply(set_listener(7, "HOST", &host_endpoint)).body),
+        ErrorCode::BROKER_ID_NOT_REGISTERED
+    );
+    let unusable = Endpoint { port: 0, ..host_endpoint.clone() };
+    assert_eq!(
+        rejection_code(&fixture.apply(set_listener(2, "HOST", &unusable)).body),
+        ErrorCode::INVALID_REQUEST
+    );
+    let with = fixture.controller.snapshot();
     assert_ne!(without[0], with[0], "a cluster without further listeners is written as ever");
     let restored = Controller::restore(&with).expect("our own snapshot");
     let image = restored.image();
-    let first = |id: i32| Some(broker(id).endpoint);
-    assert_eq!(image.endpoint_of(NodeId(1), Some("HOST")), Some(&own));
-    assert_eq!(image.endpoint_of(NodeId(1), None).cloned(), first(1));
-    assert_eq!(image.endpoint_of(NodeId(2), Some("HOST")).cloned(), first(2), "it has none of that name");
-    assert_eq!(rig.run(Action::UnregisterBroker { id: NodeId(1) }).body, ReplyBody::Done);
-    assert_eq!(rig.controller.snapshot()[0], without[0]);
+    let default_endpoint = |id: i32| Some(broker(id).endpoint);
+    assert_eq!(image.endpoint_of(NodeId(1), Some("HOST")), Some(&host_endpoint));
+    assert_eq!(image.endpoint_of(NodeId(1), None).cloned(), default_endpoint(1));
+    assert_eq!(
+        image.endpoint_of(NodeId(2), Some("HOST")).cloned(),
+        default_endpoint(2),
+        "it has none of that name"
+    );
+    assert_eq!(fixture.apply(Action::UnregisterBroker { id: NodeId(1) }).body, ReplyBody::Done);
+    assert_eq!(fixture.controller.snapshot()[0], without[0]);
 }
 
 #[test]
-fn the_broker_limit_holds_at_the_limit_and_one_past_it() {
-    let mut rig = Rig::new(limits::BROKERS_MAX as i32);
-    let past = rig.run(Action::RegisterBroker(broker(limits::BROKERS_MAX as i32 + 1)));
-    assert_eq!(rejection(&past.body), ErrorCode::POLICY_VIOLATION);
-    assert_eq!(rig.run(Action::RegisterBroker(broker(1))).body, ReplyBody::Done, "a known one may come back");
+fn broker_limit_is_enforced_exactly() {
+    let mut fixture = TestController::new(limits::BROKERS_MAX as i32);
+    let over_limit = fixture.apply(Action::RegisterBroker(broker(limits::BROKERS_MAX as i32 + 1)));
+    assert_eq!(rejection_code(&over_limit.body), ErrorCode::POLICY_VIOLATION);
+    assert_eq!(
+        fixture.apply(Action::RegisterBroker(broker(1))).body,
+        ReplyBody::Done,
+        "a known one may come back"
+    );
 }
 
 #[test]
 fn producer_ids_never_overlap() {
-    let mut rig = Rig::new(2);
-    let block = |rig: &mut Rig, node: i32| rig.run(Action::AllocateProducerIds { broker: NodeId(node) }).body;
-    assert_eq!(block(&mut rig, 1), ReplyBody::ProducerIds { first: 0, count: 1_000 });
-    assert_eq!(block(&mut rig, 2), ReplyBody::ProducerIds { first: 1_000, count: 1_000 });
-    assert_eq!(rejection(&block(&mut rig, 3)), ErrorCode::BROKER_ID_NOT_REGISTERED);
+    let mut fixture = TestController::new(2);
+    let block = |fixture: &mut TestController, node: i32| {
+        fixture.apply(Action::AllocateProducerIds { broker: NodeId(node) }).body
+    };
+    assert_eq!(block(&mut fixture, 1), ReplyBody::ProducerIds { first: 0, count: 1_000 });
+    assert_eq!(block(&mut fixture, 2), ReplyBody::ProducerIds { first: 1_000, count: 1_000 });
+    assert_eq!(rejection_code(&block(&mut fixture, 3)), ErrorCode::BROKER_ID_NOT_REGISTERED);
 }
 
 #[test]
-fn the_first_cluster_id_stays() {
-    let mut rig = Rig::new(1);
+fn first_valid_cluster_id_cannot_be_changed() {
+    let mut fixture = TestController::new(1);
     let set = |id: &str| Action::SetClusterId { cluster_id: id.into() };
     for wrong in ["", "short", "AAAAAAAAAAAAAAAAAAAAA=", "AAAAAAAAAAAAAAAAAAAAAAA"] {
-        assert_eq!(rejection(&rig.run(set(wrong)).body), ErrorCode::INVALID_REQUEST, "{wrong}");
+        assert_eq!(rejection_code(&fixture.apply(set(wrong)).body), ErrorCode::INVALID_REQUEST, "{wrong}");
     }
     let first = "ABCDEFGHIJKLMNOPQRST-_".to_owned();
-    assert_eq!(rig.run(set(&first)).body, ReplyBody::ClusterId(first.clone()));
-    assert_eq!(rig.run(set("0000000000000000000000")).body, ReplyBody::ClusterId(first.clone()));
-    assert_eq!(rig.controller.image().cluster_id.as_deref(), Some(first.as_str()));
+    assert_eq!(fixture.apply(set(&first)).body, ReplyBody::ClusterId(first.clone()));
+    assert_eq!(fixture.apply(set("0000000000000000000000")).body, ReplyBody::ClusterId(first.clone()));
+    assert_eq!(fixture.controller.image().cluster_id.as_deref(), Some(first.as_str()));
 }
 
 #[test]
-fn a_check_says_what_apply_would_and_changes_nothing() {
-    let mut rig = Rig::new(3);
-    let action = create(vec![topic("a", 5), topic("__meta", 6)]);
-    let before = rig.controller.snapshot();
-    let checked = rig.controller.dry_run(&action);
-    assert_eq!(rig.controller.snapshot(), before);
-    assert_eq!(checked.at, Offset::UNKNOWN);
-    assert_eq!(rig.run(action).body, checked.body);
+fn dry_run_returns_same_reply_as_apply_and_changes_nothing() {
+    let mut fixture = TestController::new(3);
+    let action = create_topics_action(vec![topic("a", 5), topic("__meta", 6)]);
+    let before = fixture.controller.snapshot();
+    let checked = fixture.controller.dry_run(&action);
+    assert_eq!(fixture.controller.snapshot(), before);
+    assert_eq!(checked.offset, Offset::UNKNOWN);
+    assert_eq!(fixture.apply(action).body, checked.body);
 }

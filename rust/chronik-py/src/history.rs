@@ -45,6 +45,6 @@ pub(crate) fn timeline_page(
             histories.iter().map(|(lines, _)| History::read(&**lines)).collect::<Result<Vec<_>, _>>()?;
         let with_start_times: Vec<_> =
             read.iter().zip(histories.iter().map(|(_, began_ns)| *began_ns)).collect();
-        Ok::<_, Failure>(timeline::page(&events, &with_start_times))
+        Ok::<_, Failure>(timeline::render_page(&events, &with_start_times))
     })
 }

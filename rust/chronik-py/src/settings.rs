@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use chronik_node::config_catalogue::{Effect, broker_keys};
+use chronik_node::config_catalogue::{ConfigEffect, broker_keys};
 use pyo3::prelude::*;
 
 /// Maps the name of every broker setting to whether the setting has an effect.
 #[pyfunction]
 pub(crate) fn broker_settings() -> BTreeMap<&'static str, bool> {
-    broker_keys().iter().map(|key| (key.name, key.effect == Effect::Works)).collect()
+    broker_keys().iter().map(|key| (key.name, key.effect == ConfigEffect::Implemented)).collect()
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use chronik_node::config_catalogue::{SettingName, broker_key, shown_name};
+use chronik_node::config_catalogue::{SettingName, broker_key, displayable_name};
 use chronik_wire::level::LevelSupport;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -181,7 +181,7 @@ const STRAY_ARGUMENT: &str = "unexpected argument, not shown because it may be p
 
 fn sets_secret(args: &[std::ffi::OsString]) -> bool {
     args.iter().filter_map(|arg| arg.to_str()).any(|arg| {
-        let name = shown_name(arg.strip_prefix("--set=").unwrap_or(arg));
+        let name = displayable_name(arg.strip_prefix("--set=").unwrap_or(arg));
         broker_key(SettingName::parse(name).key).is_some_and(|key| key.sensitive)
     })
 }

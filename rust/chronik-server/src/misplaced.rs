@@ -1,6 +1,6 @@
 //! Security settings and secrets in places where the server does not read them.
 
-use chronik_node::config_catalogue::{SettingName, broker_key, is_guard, shown_name};
+use chronik_node::config_catalogue::{SettingName, broker_key, displayable_name, is_security_critical};
 
 /// Returns the security setting that a key outside `[config]` or a variable spells: `raft_secret`, `SSL_CLIENT_AUTH`,
 /// or `security.ssl.client.auth` in a table of the user's invention.
@@ -9,13 +9,13 @@ pub(crate) fn guard_in(path: &str, value: &str) -> Option<String> {
     [path, &dotted].into_iter().find_map(|path| {
         let starts = std::iter::once(0).chain(path.match_indices('.').map(|(at, _)| at + 1));
         let mut names = starts.flat_map(|at| [path[at..].to_owned(), format!("chronik.{}", &path[at..])]);
-        names.find(|name| is_guard(name, value))
+        names.find(|name| is_security_critical(name, value))
     })
 }
 
 /// Describes a `--set` argument without `=`. Only a known name is repeated, because anything else may be a secret.
 pub(crate) fn argument_without_value(argument: &str) -> String {
-    let name = shown_name(argument);
+    let name = displayable_name(argument);
     if broker_key(SettingName::parse(name).key).is_some() {
         format!("{name:?} has no value; expected name=value")
     } else {

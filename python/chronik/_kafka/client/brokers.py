@@ -147,7 +147,7 @@ class Brokers:
 
         found = self.retry(lambda: self.find_topic(topic, create=create))
         if found is None:
-            raise self.unknown_topic(topic)
+            raise self.unknown_topic_error(topic)
         return dict(sorted((partition["partition_index"], partition) for partition in found["partitions"]))
 
     def find_topic(self, topic: str, *, create: bool = False) -> FieldDict | None:
@@ -171,7 +171,7 @@ class Brokers:
         """Returns the sorted names of all topics except the internal ones."""
         return sorted(topic["name"] for topic in self.retry(self.metadata)["topics"] if not topic["is_internal"])
 
-    def unknown_topic(self, topic: str, remedy: str | None = None) -> NotFoundError:
+    def unknown_topic_error(self, topic: str, remedy: str | None = None) -> NotFoundError:
         """Returns the error for a topic that does not exist, with a similar name or else with a remedy."""
         advice = did_you_mean(topic, self.topic_names()) or f"; {remedy or self.settings.hints.unknown_topic}"
         return NotFoundError(f"topic {topic!r} does not exist{advice}")

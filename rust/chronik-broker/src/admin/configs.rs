@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use chronik_metadata::config_catalogue;
 use chronik_metadata::{
-    Action, AlterConfigs, Change, ConfigChange, ConfigResource, ItemError, OpKind, ReplyBody,
+    Action, AlterConfigs, ConfigChange, ConfigOpKind, ConfigResource, ConfigUpdate, ItemError, ReplyBody,
     check_legal_topic_name,
 };
 use chronik_wire::error_code::ErrorCode;
@@ -88,12 +88,12 @@ impl ConfigAdmin {
     pub(crate) fn validate_change(
         &self,
         resource: ConfigResource,
-        mut change: Change,
+        mut change: ConfigUpdate,
     ) -> CheckedConfigChange {
         let (image, config) = (self.metadata.image(), &self.config);
-        if let Change::Incremental(ops) = &mut change {
+        if let ConfigUpdate::Incremental(ops) = &mut change {
             // Nothing is left of a setting that nobody could make.
-            ops.retain(|op| op.kind != OpKind::Delete || is_known_key(&resource, &op.name));
+            ops.retain(|op| op.kind != ConfigOpKind::Delete || is_known_key(&resource, &op.name));
         }
         let change = ConfigChange { resource, change };
         image.check_group_change(&change, config.node, &config.broker_config)?;
@@ -152,7 +152,7 @@ impl ConfigAdmin {
         };
         let mut outcomes: Vec<_> = outcomes.into_iter().map(|(_, outcome)| outcome).collect();
         let changed = !validate_only && outcomes.iter().any(Result::is_ok);
-        if changed && !self.controller.await_topics(reply.at, &[], deadline_ms).await {
+        if changed && !self.controller.await_topics(reply.offset, &[], deadline_ms).await {
             let message = "The request timed out. The configs were changed, but not every broker has applied the change yet.".to_owned();
             let timeout_error = ItemError { code: ErrorCode::REQUEST_TIMED_OUT, message };
             outcomes

@@ -65,7 +65,7 @@ impl TopicAdmin {
             outcomes.iter().filter_map(|outcome| outcome.as_ref().ok().copied()).collect();
         let is_propagated = validate_only
             || topic_ids.is_empty()
-            || self.controller.await_topics(reply.at, &topic_ids, deadline_ms).await;
+            || self.controller.await_topics(reply.offset, &topic_ids, deadline_ms).await;
         let to_result = |outcome: Result<TopicId, ItemError>| match outcome {
             Ok(_) if !is_propagated => Err(propagation_timeout_error()),
             outcome => outcome.map(|_| ()),

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use chronik_metadata::{EntityKind, MetaImage, QuotaEntity};
+use chronik_metadata::{MetaImage, QuotaEntity, QuotaEntityKind};
 use parking_lot::Mutex;
 
 use crate::config::BrokerConfig;
@@ -123,7 +123,7 @@ impl Quota {
 }
 
 fn quota_entity(user: Option<Option<&str>>, client: Option<Option<&str>>) -> QuotaEntity {
-    let parts = [(EntityKind::User, user), (EntityKind::ClientId, client)];
+    let parts = [(QuotaEntityKind::User, user), (QuotaEntityKind::ClientId, client)];
     parts.into_iter().filter_map(|(kind, name)| Some((kind, name?.map(str::to_owned)))).collect()
 }
 

@@ -187,7 +187,7 @@ impl TopicAdmin {
         };
         let ids: Vec<TopicId> =
             outcomes.iter().filter_map(|(_, outcome)| Some(outcome.as_ref().ok()?.id)).collect();
-        if !self.controller.await_topics(reply.at, &ids, deadline_ms).await {
+        if !self.controller.await_topics(reply.offset, &ids, deadline_ms).await {
             for (_, outcome) in outcomes.iter_mut().filter(|(_, outcome)| outcome.is_ok()) {
                 *outcome = Err(timed_out(
                     "The request timed out. The topic was created, but not every broker knows its leaders yet.",
@@ -226,7 +226,7 @@ impl TopicAdmin {
         let error = match self.controller.call(action, deadline_ms).await {
             Ok(reply) => match reply.body {
                 ReplyBody::TopicsDeleted(mut outcomes) => {
-                    if !self.controller.await_topics(reply.at, &[], deadline_ms).await {
+                    if !self.controller.await_topics(reply.offset, &[], deadline_ms).await {
                         for (_, outcome) in outcomes.iter_mut().filter(|(_, outcome)| outcome.is_ok()) {
                             *outcome = Err(timed_out(
                                 "The request timed out. The topic was deleted, but not every broker has applied the deletion yet.",

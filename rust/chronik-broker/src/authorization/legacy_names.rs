@@ -1,6 +1,6 @@
 //! Clients whose principal had another form in release 0.1 (see `chronik_security::LegacyPrincipal`).
 
-use chronik_metadata::EntityKind;
+use chronik_metadata::QuotaEntityKind;
 use chronik_security::USER;
 
 use super::access_control::AccessControl;
@@ -34,8 +34,9 @@ impl AccessControl {
         let mut quota_entities = image.quotas.keys().flatten();
         if (self.authorizer.is_unrestricted(legacy) && !self.authorizer.is_unrestricted(auth.principal()))
             || self.authorizer.acl_index(&image.acls).mention(legacy)
-            || quota_entities
-                .any(|(kind, name)| *kind == EntityKind::User && name.as_deref() == legacy.strip_prefix(USER))
+            || quota_entities.any(|(kind, name)| {
+                *kind == QuotaEntityKind::User && name.as_deref() == legacy.strip_prefix(USER)
+            })
         {
             self.audit.warn_of_legacy_name_once(auth.principal(), legacy);
         }

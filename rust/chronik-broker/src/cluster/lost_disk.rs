@@ -9,7 +9,7 @@ const REPLICAS_MIN: usize = 3;
 
 /// Whether the other replicas of a partition can replace the one that `node` has lost.
 pub fn survives_lost_disk(assignment: &Assignment, node: NodeId) -> bool {
-    assignment.adding.contains(&node) || assignment.original().len() >= REPLICAS_MIN
+    assignment.adding.contains(&node) || assignment.original_replicas().len() >= REPLICAS_MIN
 }
 
 /// Describes the partitions that stay offline after `node` is readmitted with a new disk, if there are any. `was_lost`

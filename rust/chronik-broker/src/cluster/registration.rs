@@ -188,10 +188,10 @@ impl Registration {
                     let Ok(reply) = self.controller.call(readmit, deadline_ms).await else { return false };
                     reply.body.rejection().into_iter().for_each(log_rejection);
                     if is_new_disk {
-                        self.runtime.spawn(Box::pin(Rc::clone(self).report_lost_partitions(reply.at)));
+                        self.runtime.spawn(Box::pin(Rc::clone(self).report_lost_partitions(reply.offset)));
                     }
                 }
-                self.membership.startup.set_registered(reply.at);
+                self.membership.startup.set_registered(reply.offset);
             }
         }
         true

@@ -9,7 +9,7 @@ use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_metadata::removal::{PartitionList, RemovalCheck, nodes_are};
+use chronik_metadata::removal::{PartitionList, RemovalCheck, format_nodes_with_verb};
 use chronik_metadata::{Action, DrainBroker, MetaImage};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
@@ -64,7 +64,7 @@ impl fmt::Display for RemovalProgress {
             write!(formatter, "waiting for {} to move", self.remaining)?;
         }
         if !self.down.is_empty() {
-            write!(formatter, "; {} down", nodes_are(&self.down))?;
+            write!(formatter, "; {} down", format_nodes_with_verb(&self.down))?;
         }
         if !self.leaderless.is_empty() {
             write!(formatter, "; there is no leader for {}", self.leaderless)?;
@@ -227,7 +227,7 @@ impl Removal {
         let reply = self.controller.call(action, deadline_ms).await?;
         match reply.body.rejection() {
             Some(_) => Err(ControllerError::from_reply(&reply.body)),
-            None => Ok(reply.at),
+            None => Ok(reply.offset),
         }
     }
 

@@ -62,7 +62,7 @@ async fn alter_quotas(
     let ReplyBody::QuotasAltered(mut outcomes) = reply.body else {
         return Err(errors::to_item_error(&ControllerError::from_reply(&reply.body)));
     };
-    if !request.validate_only && !broker.controller.await_topics(reply.at, &[], deadline_ms).await {
+    if !request.validate_only && !broker.controller.await_topics(reply.offset, &[], deadline_ms).await {
         let message = "The request timed out. The quotas were changed, but not every broker has applied the change yet.".to_owned();
         let timed_out = ItemError { code: ErrorCode::REQUEST_TIMED_OUT, message };
         outcomes

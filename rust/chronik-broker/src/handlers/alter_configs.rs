@@ -9,7 +9,7 @@
 //! Not done: client metrics and loggers have no configuration here.
 //! Tests: tests/administration/configs.rs.
 
-use chronik_metadata::Change;
+use chronik_metadata::ConfigUpdate;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::alter_configs::{
     AlterConfigsRequest, AlterConfigsResource, AlterConfigsResourceResponse, AlterConfigsResponse,
@@ -42,5 +42,5 @@ fn to_config_change(context: &Context, resource: &AlterConfigsResource) -> Check
     let config_resource =
         context.broker.configs.parse_resource(resource.resource_type, &resource.resource_name)?;
     let configs = resource.configs.iter().map(|config| (config.name.clone(), config.value.clone()));
-    context.broker.configs.validate_change(config_resource, Change::Replace(configs.collect()))
+    context.broker.configs.validate_change(config_resource, ConfigUpdate::Replace(configs.collect()))
 }

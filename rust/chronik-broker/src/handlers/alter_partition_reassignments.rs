@@ -32,7 +32,11 @@ pub(crate) async fn handle(
         Ok(reply) => match reply.body {
             ReplyBody::ReassignmentsAltered(outcomes) => {
                 // Whoever asks this node next sees what was begun.
-                context.broker.controller.await_image(deadline_ms, |image| image.offset >= reply.at).await;
+                context
+                    .broker
+                    .controller
+                    .await_image(deadline_ms, |image| image.offset >= reply.offset)
+                    .await;
                 Ok(outcomes)
             }
             other => Err(ControllerError::from_reply(&other)),

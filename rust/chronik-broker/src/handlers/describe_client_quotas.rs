@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use chronik_metadata::{EntityKind, ItemError, QuotaEntity};
+use chronik_metadata::{ItemError, QuotaEntity, QuotaEntityKind};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::describe_client_quotas::{
     ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData, EntryData,
@@ -71,7 +71,9 @@ enum EntityNameFilter {
     Any,
 }
 
-fn parse_filter(components: &[ComponentData]) -> Result<BTreeMap<EntityKind, EntityNameFilter>, ItemError> {
+fn parse_filter(
+    components: &[ComponentData],
+) -> Result<BTreeMap<QuotaEntityKind, EntityNameFilter>, ItemError> {
     let mut filter = BTreeMap::new();
     for component in components {
         let entity_type = &component.entity_type;
@@ -80,7 +82,7 @@ fn parse_filter(components: &[ComponentData]) -> Result<BTreeMap<EntityKind, Ent
                 "Invalid empty entity type. Expected user, client-id or ip.".to_owned(),
             ));
         }
-        let kind = EntityKind::from_name(entity_type).ok_or_else(|| ItemError {
+        let kind = QuotaEntityKind::from_name(entity_type).ok_or_else(|| ItemError {
             code: ErrorCode::UNSUPPORTED_VERSION,
             message: format!("Unsupported entity type {entity_type}. Expected user, client-id or ip."),
         })?;
@@ -111,7 +113,7 @@ fn parse_filter(components: &[ComponentData]) -> Result<BTreeMap<EntityKind, Ent
             )));
         }
     }
-    if filter.contains_key(&EntityKind::Ip) && filter.len() > 1 {
+    if filter.contains_key(&QuotaEntityKind::Ip) && filter.len() > 1 {
         return Err(invalid_request("Invalid entity filter component combination. IP filter component should not be used with user or \
              clientId filter component.".to_owned()));
     }
@@ -119,11 +121,11 @@ fn parse_filter(components: &[ComponentData]) -> Result<BTreeMap<EntityKind, Ent
 }
 
 fn matches_filter(
-    filter: &BTreeMap<EntityKind, EntityNameFilter>,
+    filter: &BTreeMap<QuotaEntityKind, EntityNameFilter>,
     strict: bool,
     entity: &QuotaEntity,
 ) -> bool {
-    let matches_component = |(kind, name_filter): (&EntityKind, &EntityNameFilter)| {
+    let matches_component = |(kind, name_filter): (&QuotaEntityKind, &EntityNameFilter)| {
         entity.get(kind).is_some_and(|name| match name_filter {
             EntityNameFilter::Name(name_filter) => name.as_ref() == Some(name_filter),
             EntityNameFilter::Default => name.is_none(),

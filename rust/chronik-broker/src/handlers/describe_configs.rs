@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use chronik_metadata::config_catalogue::{self, ConfigKey, Scope, SettingName};
+use chronik_metadata::config_catalogue::{self, ConfigKey, ConfigScope, SettingName};
 use chronik_metadata::{ConfigSource, ConfigSynonym, ItemError, ResolvedConfig};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::describe_configs::{
@@ -143,7 +143,7 @@ fn broker_entries(
     }
     let entry = |key: &'static ConfigKey| {
         let resolved = metadata.image.broker_config(key.name, node, static_configs)?;
-        Some(ConfigEntry::new(key, resolved, key.scope == Scope::ReadOnly))
+        Some(ConfigEntry::new(key, resolved, key.scope == ConfigScope::ReadOnly))
     };
     let listener_entry = |(name, value): (&String, &String)| {
         let parsed = Some(SettingName::parse(name)).filter(|parsed| parsed.listener.is_some())?;

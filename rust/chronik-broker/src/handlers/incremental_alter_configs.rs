@@ -10,7 +10,7 @@
 //! Not done: client metrics and loggers have no configuration here.
 //! Tests: tests/administration/configs.rs.
 
-use chronik_metadata::{Change, ConfigOp, ItemError, OpKind};
+use chronik_metadata::{ConfigOp, ConfigOpKind, ConfigUpdate, ItemError};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterConfigsResourceResponse, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -44,11 +44,11 @@ fn to_config_change(context: &Context, resource: &AlterConfigsResource) -> Check
     let config_resource =
         context.broker.configs.parse_resource(resource.resource_type, &resource.resource_name)?;
     let ops: Vec<ConfigOp> = resource.configs.iter().map(to_config_op).collect::<Result<_, _>>()?;
-    context.broker.configs.validate_change(config_resource, Change::Incremental(ops))
+    context.broker.configs.validate_change(config_resource, ConfigUpdate::Incremental(ops))
 }
 
 fn to_config_op(config: &AlterableConfig) -> Result<ConfigOp, ItemError> {
-    let kind = OpKind::try_from(config.config_operation).map_err(|unknown| {
+    let kind = ConfigOpKind::try_from(config.config_operation).map_err(|unknown| {
         invalid_request(format!(
             "Unknown operations type {unknown} for {}. Expected 0 (set), 1 (delete), 2 (append) or 3 (subtract).",
             config.name

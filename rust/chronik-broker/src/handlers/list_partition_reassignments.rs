@@ -46,7 +46,7 @@ pub(crate) async fn handle(
 
 fn ongoing_reassignments(topic: &Topic, requested: Option<&[i32]>) -> Option<OngoingTopicReassignment> {
     let is_listed = |(index, assignment): &(i32, &Assignment)| {
-        assignment.is_moving() && requested.is_none_or(|requested| requested.contains(index))
+        assignment.is_reassigning() && requested.is_none_or(|requested| requested.contains(index))
     };
     let partitions: Vec<_> = (0..)
         .zip(&topic.partitions)

@@ -205,7 +205,7 @@ impl ControllerClient {
         let error = self.metadata.check_size_limit(&Command::decode(command).ok()?.action).err()?;
         count(&self.counters.state_limit_rejections);
         tracing::warn!(node = self.config.node.0, reason = error.message, "rejecting a metadata change");
-        Some(CommandReply { at: self.metadata.image().offset, body: ReplyBody::Rejected(error) })
+        Some(CommandReply { offset: self.metadata.image().offset, body: ReplyBody::Rejected(error) })
     }
 
     /// Sends a command to another node. `None` when that node cannot do it or does not answer for a while.

@@ -111,7 +111,7 @@ impl StateMachine for MetadataStateMachine {
         for (command, offset) in commands {
             match command {
                 Some(command) => drop(controller.apply(&command, offset)),
-                None => controller.pass_over(offset),
+                None => controller.skip_record(offset),
             }
         }
         let image = controller.image();

@@ -142,7 +142,7 @@ impl CorruptReplicas {
                 let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
                 let action = Action::ReplaceReplicas { broker: self.config.node, replicas };
                 if let Ok(reply) = self.controller.call(action, deadline_ms).await {
-                    self.controller.await_image(deadline_ms, |image| image.offset >= reply.at).await;
+                    self.controller.await_image(deadline_ms, |image| image.offset >= reply.offset).await;
                     tracing::warn!(
                         node = self.config.node.0,
                         replaced,

@@ -52,7 +52,7 @@ impl ReassignmentReports {
         }
         let image = self.metadata.image();
         let is_reassigning =
-            |key: &PartitionKey| image.assignment(*key).is_some_and(|assignment| assignment.is_moving());
+            |key: &PartitionKey| image.assignment(*key).is_some_and(|assignment| assignment.is_reassigning());
         let mut pending = self.pending.borrow_mut();
         pending.extend(completed.into_iter().filter(is_reassigning));
         if !pending.is_empty() {
@@ -86,7 +86,7 @@ impl ReassignmentReports {
         let host = self.hosts.own().borrow();
         let mut pending = self.pending.borrow_mut();
         pending.retain(|key| {
-            let is_reassigning = image.assignment(*key).is_some_and(|assignment| assignment.is_moving());
+            let is_reassigning = image.assignment(*key).is_some_and(|assignment| assignment.is_reassigning());
             is_reassigning && host.replica(*key).is_some_and(|replica| replica.has_reached_target())
         });
         let next = pending.iter().take(limits::COMPLETIONS_PER_REPORT_MAX);

@@ -268,7 +268,7 @@ impl Partitions {
                 host.set_log_config(key, Arc::clone(&log));
                 if state.is_current {
                     host.set_target(key, target_members(assignment));
-                    if assignment.is_moving() {
+                    if assignment.is_reassigning() {
                         host.request_completion_report(key);
                     }
                 }

@@ -53,7 +53,7 @@ impl fmt::Display for Release {
 
 #[cfg(test)]
 mod tests {
-    use chronik_metadata::config_catalogue::{Rule, broker_key};
+    use chronik_metadata::config_catalogue::{ValueRule, broker_key};
 
     use super::*;
 
@@ -67,7 +67,7 @@ mod tests {
     #[test]
     fn the_catalogue_accepts_every_release_of_the_table() {
         let key = broker_key("chronik.kafka.version").expect("the key exists");
-        let Rule::OneOf(names) = key.rule else { panic!("the key lists its values") };
+        let ValueRule::OneOf(names) = key.rule else { panic!("the key lists its values") };
         assert_eq!(key.default.and_then(Release::parse), Some(Release::LATEST));
         for (major, minor, _) in table::CHANGES.iter().copied().flatten() {
             assert!(names.contains(&Release(*major, *minor).to_string().as_str()), "{major}.{minor}");

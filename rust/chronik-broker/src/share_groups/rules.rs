@@ -3,7 +3,7 @@
 use chronik_coordinator::share::DeliveryRules;
 use chronik_metadata::MetaImage;
 use chronik_metadata::config_catalogue::AutoOffsetReset;
-use chronik_metadata::group_settings::{Isolation, ShareSettings};
+use chronik_metadata::group_settings::{ShareIsolationLevel, ShareSettings};
 
 use crate::config::BrokerConfig;
 use crate::limits;
@@ -31,7 +31,7 @@ impl ShareRules {
                 delivery_count_max: settings.delivery_count_limit,
                 in_flight_records_max: i64::try_from(settings.partition_max_record_locks).unwrap_or(i64::MAX),
             },
-            committed_only: settings.isolation == Isolation::ReadCommitted,
+            committed_only: settings.isolation == ShareIsolationLevel::ReadCommitted,
             auto_offset_reset: settings.auto_offset_reset,
             may_renew: settings.renew_acknowledge,
         }

@@ -39,7 +39,7 @@ impl TestCluster {
             let reply = broker.call_controller(action, deadline_ms).await.expect("the controller answers");
             let ReplyBody::TopicsCreated(created) = &reply.body else { panic!("{reply:?}") };
             assert!(created.iter().all(|(_, result)| result.is_ok()), "{created:?}");
-            broker.await_topics(reply.at, &[id], deadline_ms).await
+            broker.await_topics(reply.offset, &[id], deadline_ms).await
         });
         assert!(ready, "every node knows every leader");
     }

@@ -177,7 +177,7 @@ impl TestCluster {
         }
     }
 
-    /// A request that is under way on a connection of its own: poll it with [`TestCluster::run`].
+    /// A request that is under way on a connection of its own: poll it with [`TestCluster::apply`].
     pub fn start_request<R: Request>(
         &self,
         node: NodeId,

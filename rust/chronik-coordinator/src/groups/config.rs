@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
-use chronik_metadata::group_settings::{Bounded, BrokerValues};
+use chronik_metadata::group_settings::{BoundedGroupSetting, BrokerValues};
 use chronik_wire::types::NodeId;
 
 /// Bounds and defaults of groups, with the topics they may be about.
@@ -51,9 +51,9 @@ pub struct ConsumerConfig {
     /// Whether `group.coordinator.rebalance.protocols` names it.
     pub enabled: bool,
     /// `group.consumer.session.timeout.ms`, or a group's own.
-    pub session_timeout_ms: Bounded,
+    pub session_timeout_ms: BoundedGroupSetting,
     /// `group.consumer.heartbeat.interval.ms`, or a group's own.
-    pub heartbeat_interval_ms: Bounded,
+    pub heartbeat_interval_ms: BoundedGroupSetting,
     /// `group.consumer.max.size`.
     pub members_max: usize,
     /// `group.consumer.assignors`: those we have, the default first.
@@ -66,9 +66,9 @@ pub struct ConsumerConfig {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareConfig {
     /// `group.share.session.timeout.ms`, or a group's own.
-    pub session_timeout_ms: Bounded,
+    pub session_timeout_ms: BoundedGroupSetting,
     /// `group.share.heartbeat.interval.ms`, or a group's own.
-    pub heartbeat_interval_ms: Bounded,
+    pub heartbeat_interval_ms: BoundedGroupSetting,
     /// `group.share.max.size`.
     pub members_max: usize,
     /// `group.share.initialize.retry.interval.ms`: when a state that was ordered is ordered again.
@@ -81,15 +81,15 @@ pub struct StreamsConfig {
     /// Whether `group.coordinator.rebalance.protocols` names them.
     pub enabled: bool,
     /// `group.streams.session.timeout.ms`.
-    pub session_timeout_ms: Bounded,
+    pub session_timeout_ms: BoundedGroupSetting,
     /// `group.streams.heartbeat.interval.ms`.
-    pub heartbeat_interval_ms: Bounded,
+    pub heartbeat_interval_ms: BoundedGroupSetting,
     /// `group.streams.initial.rebalance.delay.ms`: how long an empty group waits for more members.
-    pub initial_rebalance_delay_ms: Bounded,
+    pub initial_rebalance_delay_ms: BoundedGroupSetting,
     /// `group.streams.assignment.interval.ms`: how much time there is between two assignments.
-    pub assignment_interval_ms: Bounded,
+    pub assignment_interval_ms: BoundedGroupSetting,
     /// `group.streams.num.standby.replicas`.
-    pub standby_replicas: Bounded,
+    pub standby_replicas: BoundedGroupSetting,
     /// `group.streams.max.size`.
     pub members_max: usize,
 }
@@ -134,9 +134,9 @@ impl GroupsConfig {
     pub fn from_image(
         image: &Arc<MetaImage>,
         node: NodeId,
-        statics: &BTreeMap<String, String>,
+        static_config: &BTreeMap<String, String>,
     ) -> GroupsConfig {
-        let source = BrokerValues { image, node, statics };
+        let source = BrokerValues { image, node, static_config };
         let minute_ms = 60_000;
         GroupsConfig {
             topics: image.clone(),
@@ -154,8 +154,8 @@ impl GroupsConfig {
             },
             consumer: consumer(&source),
             share: ShareConfig {
-                session_timeout_ms: Bounded::resolve(&source, "share.session.timeout.ms"),
-                heartbeat_interval_ms: Bounded::resolve(&source, "share.heartbeat.interval.ms"),
+                session_timeout_ms: BoundedGroupSetting::resolve(&source, "share.session.timeout.ms"),
+                heartbeat_interval_ms: BoundedGroupSetting::resolve(&source, "share.heartbeat.interval.ms"),
                 members_max: usize::try_from(source.number("group.share.max.size")).unwrap_or(0),
                 initialize_retry_ms: source.number("group.share.initialize.retry.interval.ms"),
             },
@@ -169,7 +169,7 @@ impl GroupsConfig {
     }
 
     /// What holds for a group.
-    pub(super) fn for_group(&self, setting: Bounded, group: &str) -> i64 {
+    pub(super) fn for_group(&self, setting: BoundedGroupSetting, group: &str) -> i64 {
         setting.for_group(self.overrides(group))
     }
 
@@ -214,11 +214,14 @@ fn offers(source: &BrokerValues<'_>, protocol: &str) -> bool {
 fn streams(source: &BrokerValues<'_>) -> StreamsConfig {
     StreamsConfig {
         enabled: offers(source, "streams"),
-        session_timeout_ms: Bounded::resolve(source, "streams.session.timeout.ms"),
-        heartbeat_interval_ms: Bounded::resolve(source, "streams.heartbeat.interval.ms"),
-        initial_rebalance_delay_ms: Bounded::resolve(source, "streams.initial.rebalance.delay.ms"),
-        assignment_interval_ms: Bounded::resolve(source, "streams.assignment.interval.ms"),
-        standby_replicas: Bounded::resolve(source, "streams.num.standby.replicas"),
+        session_timeout_ms: BoundedGroupSetting::resolve(source, "streams.session.timeout.ms"),
+        heartbeat_interval_ms: BoundedGroupSetting::resolve(source, "streams.heartbeat.interval.ms"),
+        initial_rebalance_delay_ms: BoundedGroupSetting::resolve(
+            source,
+            "streams.initial.rebalance.delay.ms",
+        ),
+        assignment_interval_ms: BoundedGroupSetting::resolve(source, "streams.assignment.interval.ms"),
+        standby_replicas: BoundedGroupSetting::resolve(source, "streams.num.standby.replicas"),
         members_max: members(source, "group.streams.max.size"),
     }
 }
@@ -233,8 +236,8 @@ fn consumer(source: &BrokerValues<'_>) -> ConsumerConfig {
     }
     ConsumerConfig {
         enabled: offers(source, "consumer"),
-        session_timeout_ms: Bounded::resolve(source, "consumer.session.timeout.ms"),
-        heartbeat_interval_ms: Bounded::resolve(source, "consumer.heartbeat.interval.ms"),
+        session_timeout_ms: BoundedGroupSetting::resolve(source, "consumer.session.timeout.ms"),
+        heartbeat_interval_ms: BoundedGroupSetting::resolve(source, "consumer.heartbeat.interval.ms"),
         members_max: members(source, "group.consumer.max.size"),
         assignors,
         migration: MigrationPolicy::from_name(&source.text("group.consumer.migration.policy")),

@@ -101,7 +101,7 @@ fn check_fetch_for_gaps(
     let mut shown: Vec<i64> = fetch.result.records.iter().map(|record| record.offset).collect();
     // Disorder is another rule's matter.
     shown.sort_unstable();
-    shown.push(fetch.next());
+    shown.push(fetch.next_offset());
     let mut skips = Vec::new();
     for stop in shown {
         if position == fetch.args.offset {

@@ -85,7 +85,7 @@ fn check_consumer_positions(
             continue;
         }
         check_fetch_offset(findings, gaps, values, *position, &fetch);
-        *position = Position { offset: fetch.next(), by: id, since_ns: fetch.returned_ns };
+        *position = Position { offset: fetch.next_offset(), by: id, since_ns: fetch.returned_ns };
     }
 }
 

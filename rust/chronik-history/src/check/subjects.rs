@@ -169,7 +169,7 @@ impl SuccessfulFetch<'_> {
     }
 
     /// Where the reader goes on.
-    pub(super) fn next(&self) -> i64 {
+    pub(super) fn next_offset(&self) -> i64 {
         let after_last =
             self.result.records.last().map_or(self.args.offset, |record| record.offset.saturating_add(1));
         self.result.next.map_or(after_last, |next| next.max(after_last))
@@ -177,6 +177,6 @@ impl SuccessfulFetch<'_> {
 
     /// True if the answer says that there is nothing at or above the asked offset.
     pub(super) fn reports_end_of_log(&self) -> bool {
-        self.result.records.is_empty() && self.next() <= self.args.offset && !self.is_redirect()
+        self.result.records.is_empty() && self.next_offset() <= self.args.offset && !self.is_redirect()
     }
 }

@@ -35,7 +35,7 @@ const SCRIPTS: &[&str] = &[
 ///
 /// Each history comes with the time on its clock, in nanoseconds, at which the timeline began. Where the events hold
 /// no requests, those of the histories fill the lanes, and so do their faults and leaders unless the events have some.
-pub fn page(events: &str, histories: &[(&History, i64)]) -> String {
+pub fn render_page(events: &str, histories: &[(&History, i64)]) -> String {
     let mut lines = format!("{events}\n");
     if !histories.is_empty() {
         let kinds = kinds(events);

@@ -93,7 +93,7 @@ fn write_leaders(out: &mut Exposition, context: &RequestContext<'_>) {
     let led = || all.iter().filter(|partition| partition.leader == Some(context.id()));
     out.add(LEADERS, led().count());
     out.add(UNDER_REPLICATED, led().filter(|partition| partition.is_under_replicated()).count());
-    out.add(REASSIGNING, led().filter(|partition| partition.assignment.is_moving()).count());
+    out.add(REASSIGNING, led().filter(|partition| partition.assignment.is_reassigning()).count());
     let is_controller = controller(context.state()) == Some(context.id());
     out.add(CONTROLLER, u8::from(is_controller));
     if is_controller {

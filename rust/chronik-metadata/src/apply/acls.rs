@@ -6,7 +6,7 @@ use chronik_wire::error_code::ErrorCode;
 
 use crate::command::acls::{LITERAL, PREFIXED};
 use crate::command::{Acl, AclFilter};
-use crate::controller::State;
+use crate::controller::ControllerState;
 use crate::limits;
 use crate::reply::ItemError;
 
@@ -20,12 +20,12 @@ const OPERATIONS: std::ops::RangeInclusive<u8> = 2..=15;
 const PERMISSIONS: std::ops::RangeInclusive<u8> = 2..=3;
 
 /// Adds each entry on its own; one that is there already stays as it is.
-pub(crate) fn create(state: &mut State, acls: &[Acl]) -> Vec<Result<(), ItemError>> {
-    acls.iter().map(|acl| create_one(state, acl)).collect()
+pub(crate) fn create(state: &mut ControllerState, acls: &[Acl]) -> Vec<Result<(), ItemError>> {
+    acls.iter().map(|acl| create_acl(state, acl)).collect()
 }
 
-fn create_one(state: &mut State, acl: &Acl) -> Result<(), ItemError> {
-    check(acl)?;
+fn create_acl(state: &mut ControllerState, acl: &Acl) -> Result<(), ItemError> {
+    validate_acl(acl)?;
     if !state.image.acls.contains(acl) && state.image.acls.len() >= limits::ACLS_MAX {
         let message = format!(
             "The cluster has reached its limit of {} ACLs. Delete unused ACLs first.",
@@ -37,7 +37,7 @@ fn create_one(state: &mut State, acl: &Acl) -> Result<(), ItemError> {
     Ok(())
 }
 
-fn check(acl: &Acl) -> Result<(), ItemError> {
+fn validate_acl(acl: &Acl) -> Result<(), ItemError> {
     let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_REQUEST, message));
     if !RESOURCE_TYPES.contains(&acl.resource_type) {
         return reject(format!(
@@ -77,11 +77,11 @@ fn check(acl: &Acl) -> Result<(), ItemError> {
 }
 
 /// Removes what matches each filter, one after the other, and tells what that was.
-pub(crate) fn delete(state: &mut State, filters: &[AclFilter]) -> Vec<Vec<Acl>> {
-    let one = |filter: &AclFilter| {
+pub(crate) fn delete(state: &mut ControllerState, filters: &[AclFilter]) -> Vec<Vec<Acl>> {
+    let delete_matching = |filter: &AclFilter| {
         let matching: Vec<Acl> = state.image.acls.iter().filter(|acl| filter.matches(acl)).cloned().collect();
         Arc::make_mut(&mut state.image.acls).retain(|acl| !filter.matches(acl));
         matching
     };
-    filters.iter().map(one).collect()
+    filters.iter().map(delete_matching).collect()
 }

@@ -4,20 +4,20 @@ use std::sync::Arc;
 
 use chronik_wire::types::NodeId;
 
-use super::reassignments::{fill_vacancies, forget_displaced};
+use super::reassignments::{fill_vacancies, prune_displaced_replicas};
 use crate::command::{BrokerListeners, BrokerRegistration, Endpoint};
-use crate::controller::State;
+use crate::controller::ControllerState;
 use crate::limits;
 use crate::reply::{ItemError, ReplyBody};
 use chronik_wire::error_code::ErrorCode;
 
 /// Names the cluster, unless it has a name.
-pub(crate) fn set_cluster_id(state: &mut State, cluster_id: &str) -> Result<ReplyBody, ItemError> {
-    if let Some(in_force) = &state.image.cluster_id {
-        return Ok(ReplyBody::ClusterId(in_force.clone()));
+pub(crate) fn set_cluster_id(state: &mut ControllerState, cluster_id: &str) -> Result<ReplyBody, ItemError> {
+    if let Some(existing_id) = &state.image.cluster_id {
+        return Ok(ReplyBody::ClusterId(existing_id.clone()));
     }
-    let legal = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
-    if cluster_id.len() != limits::CLUSTER_ID_BYTES || !cluster_id.bytes().all(legal) {
+    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
+    if cluster_id.len() != limits::CLUSTER_ID_BYTES || !cluster_id.bytes().all(is_legal) {
         return Err(ItemError::new(
             ErrorCode::INVALID_REQUEST,
             format!(
@@ -31,10 +31,13 @@ pub(crate) fn set_cluster_id(state: &mut State, cluster_id: &str) -> Result<Repl
 
 /// Adds a broker or replaces its registration. One that has left does not come back on the disk it had: a registration
 /// that was under way while it left would bring back a node that nobody runs, and everybody would wait for it.
-pub(crate) fn register(state: &mut State, registration: &BrokerRegistration) -> Result<ReplyBody, ItemError> {
+pub(crate) fn register(
+    state: &mut ControllerState,
+    registration: &BrokerRegistration,
+) -> Result<ReplyBody, ItemError> {
     check_registration(registration)?;
-    let known = state.image.brokers.contains_key(&registration.id);
-    if state.image.has_left_with(registration.id, registration.directory) {
+    let is_registered = state.image.brokers.contains_key(&registration.id);
+    if state.image.has_left_with_directory(registration.id, registration.directory) {
         return Err(ItemError::new(
             ErrorCode::INVALID_REQUEST,
             format!(
@@ -43,7 +46,7 @@ pub(crate) fn register(state: &mut State, registration: &BrokerRegistration) -> 
             ),
         ));
     }
-    if !known && state.image.brokers.len() >= limits::BROKERS_MAX {
+    if !is_registered && state.image.brokers.len() >= limits::BROKERS_MAX {
         return Err(ItemError::new(
             ErrorCode::POLICY_VIOLATION,
             format!(
@@ -91,13 +94,16 @@ fn check_endpoint(endpoint: &Endpoint) -> Result<(), ItemError> {
 }
 
 /// Replaces the addresses of a broker's named listeners.
-pub(crate) fn name_listeners(state: &mut State, listeners: &BrokerListeners) -> Result<ReplyBody, ItemError> {
+pub(crate) fn set_listeners(
+    state: &mut ControllerState,
+    listeners: &BrokerListeners,
+) -> Result<ReplyBody, ItemError> {
     if !state.image.brokers.contains_key(&listeners.id) {
-        return Err(not_registered(listeners.id));
+        return Err(not_registered_error(listeners.id));
     }
-    let (given, most) = (listeners.endpoints.len(), limits::LISTENERS_PER_BROKER_MAX);
-    if given > most {
-        let message = format!("Broker {} has {given} listeners, but the limit is {most}.", listeners.id);
+    let (count, max) = (listeners.endpoints.len(), limits::LISTENERS_PER_BROKER_MAX);
+    if count > max {
+        let message = format!("Broker {} has {count} listeners, but the limit is {max}.", listeners.id);
         return Err(ItemError::new(ErrorCode::INVALID_REQUEST, message));
     }
     for (name, endpoint) in &listeners.endpoints {
@@ -113,32 +119,35 @@ pub(crate) fn name_listeners(state: &mut State, listeners: &BrokerListeners) -> 
 }
 
 /// Removes a broker that holds no replica, with its overrides.
-pub(crate) fn unregister(state: &mut State, id: NodeId) -> Result<ReplyBody, ItemError> {
-    let Some(broker) = state.image.brokers.get(&id).cloned() else { return Err(not_registered(id)) };
-    let held = state.image.partitions_of(id).count();
-    if held > 0 {
+pub(crate) fn unregister(state: &mut ControllerState, id: NodeId) -> Result<ReplyBody, ItemError> {
+    let Some(broker) = state.image.brokers.get(&id).cloned() else { return Err(not_registered_error(id)) };
+    let replica_count = state.image.partitions_of(id).count();
+    if replica_count > 0 {
         return Err(ItemError::new(
             ErrorCode::INVALID_REQUEST,
-            format!("Broker {id} still hosts {held} replica(s). Reassign or delete them first."),
+            format!("Broker {id} still hosts {replica_count} replica(s). Reassign or delete them first."),
         ));
     }
     Arc::make_mut(&mut state.image.brokers).remove(&id);
     state.image.set_broker_overrides(Some(id), Default::default());
     state.image.set_listeners(id, Default::default());
-    state.image.remember_left(&broker);
-    forget_displaced(&mut state.image);
+    state.image.record_removed_broker(&broker);
+    prune_displaced_replicas(&mut state.image);
     Ok(ReplyBody::Done)
 }
 
 /// The error of naming a broker that nobody registered.
-pub(crate) fn not_registered(id: NodeId) -> ItemError {
+pub(crate) fn not_registered_error(id: NodeId) -> ItemError {
     ItemError::new(ErrorCode::BROKER_ID_NOT_REGISTERED, format!("Broker ID {id} is not currently registered"))
 }
 
 /// Reserves the next block of producer ids.
-pub(crate) fn allocate_producer_ids(state: &mut State, broker: NodeId) -> Result<ReplyBody, ItemError> {
+pub(crate) fn allocate_producer_ids(
+    state: &mut ControllerState,
+    broker: NodeId,
+) -> Result<ReplyBody, ItemError> {
     if !state.image.brokers.contains_key(&broker) {
-        return Err(not_registered(broker));
+        return Err(not_registered_error(broker));
     }
     let (first, count) = (state.image.next_producer_id, limits::PRODUCER_ID_BLOCK);
     let next = first.checked_add(count.into()).ok_or_else(|| {

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::apply::brokers::not_registered;
-use crate::apply::topics::{repeated, unknown_topic};
+use crate::apply::brokers::not_registered_error;
+use crate::apply::topics::{find_duplicates, unknown_topic_error};
 use crate::command::{
-    AlterConfigs, Change, ConfigChange, ConfigOp, ConfigResource, ConfigRules, OpKind, TopicRef,
+    AlterConfigs, ConfigChange, ConfigOp, ConfigOpKind, ConfigResource, ConfigRules, ConfigUpdate, TopicRef,
 };
 use crate::config_catalogue::{self, ConfigKey, ConfigKind};
-use crate::controller::State;
+use crate::controller::ControllerState;
 use crate::image::{MetaImage, Topic};
 use crate::limits;
 use crate::reply::ItemError;
@@ -17,40 +17,47 @@ use chronik_wire::error_code::ErrorCode;
 type Overrides = BTreeMap<String, String>;
 
 /// Changes each resource on its own.
-pub(crate) fn alter(state: &mut State, alter: &AlterConfigs) -> Vec<(ConfigResource, Result<(), ItemError>)> {
-    let twice = repeated(alter.resources.iter().map(|change| &change.resource));
-    let one = |change: &ConfigChange| {
-        if twice.contains(&change.resource) {
+pub(crate) fn alter(
+    state: &mut ControllerState,
+    alter: &AlterConfigs,
+) -> Vec<(ConfigResource, Result<(), ItemError>)> {
+    let duplicates = find_duplicates(alter.resources.iter().map(|change| &change.resource));
+    let apply_to_resource = |change: &ConfigChange| {
+        if duplicates.contains(&change.resource) {
             return Err(ItemError::new(
                 ErrorCode::INVALID_REQUEST,
                 "Each resource must appear at most once.",
             ));
         }
-        alter_one(state, change, alter.rules)
+        alter_resource(state, change, alter.rules)
     };
-    let outcomes: Vec<_> = alter.resources.iter().map(one).collect();
+    let outcomes: Vec<_> = alter.resources.iter().map(apply_to_resource).collect();
     alter.resources.iter().map(|change| change.resource.clone()).zip(outcomes).collect()
 }
 
-fn alter_one(state: &mut State, change: &ConfigChange, rules: ConfigRules) -> Result<(), ItemError> {
+fn alter_resource(
+    state: &mut ControllerState,
+    change: &ConfigChange,
+    rules: ConfigRules,
+) -> Result<(), ItemError> {
     match &change.resource {
         ConfigResource::Topic(name) => {
             let topic =
-                state.image.topic(name).ok_or_else(|| unknown_topic(&TopicRef::Name(name.clone())))?;
-            let configs = changed(&topic.configs, change, rules)?;
+                state.image.topic(name).ok_or_else(|| unknown_topic_error(&TopicRef::Name(name.clone())))?;
+            let configs = overrides_after_change(&topic.configs, change, rules)?;
             let topic = Topic { configs, ..Topic::clone(topic) };
             state.image.put_topic(topic);
         }
         ConfigResource::Broker(node) => {
             if let Some(id) = node.filter(|id| !state.image.brokers.contains_key(id)) {
-                return Err(not_registered(id));
+                return Err(not_registered_error(id));
             }
-            let configs = changed(state.image.broker_overrides(*node), change, rules)?;
+            let configs = overrides_after_change(state.image.broker_overrides(*node), change, rules)?;
             state.image.set_broker_overrides(*node, configs);
         }
         ConfigResource::Group(group) => {
             check_group(&state.image, group)?;
-            let configs = changed(state.image.group_overrides(group), change, rules)?;
+            let configs = overrides_after_change(state.image.group_overrides(group), change, rules)?;
             state.image.set_group_overrides(group.clone(), configs);
         }
     }
@@ -80,18 +87,18 @@ fn check_group(image: &MetaImage, group: &str) -> Result<(), ItemError> {
 ///
 /// # Errors
 /// An unknown name, a bad value, an operation that makes no sense.
-pub(crate) fn changed(
+pub(crate) fn overrides_after_change(
     current: &Overrides,
     change: &ConfigChange,
     rules: ConfigRules,
 ) -> Result<Overrides, ItemError> {
     let ConfigChange { resource, change } = change;
     let configs = match change {
-        Change::Replace(configs) => replaced(configs)?,
-        Change::Incremental(ops) => stepped(current, ops, resource)?,
+        ConfigUpdate::Replace(configs) => replace_overrides(configs)?,
+        ConfigUpdate::Incremental(ops) => apply_incremental_ops(current, ops, resource)?,
     };
     if configs.len() > limits::CONFIGS_PER_RESOURCE_MAX {
-        return Err(invalid(format!(
+        return Err(invalid_config_error(format!(
             "The resource would have {} configs, but the limit is {}.",
             configs.len(),
             limits::CONFIGS_PER_RESOURCE_MAX
@@ -110,29 +117,33 @@ pub(crate) fn changed(
     Ok(configs)
 }
 
-fn replaced(configs: &[(String, Option<String>)]) -> Result<Overrides, ItemError> {
+fn replace_overrides(configs: &[(String, Option<String>)]) -> Result<Overrides, ItemError> {
     reject_duplicate_keys(configs.iter().map(|(name, _)| name.as_str()))?;
     let mut overrides = Overrides::new();
     for (name, value) in configs {
-        overrides.insert(name.clone(), operand(name, value)?.to_owned());
+        overrides.insert(name.clone(), require_value(name, value)?.to_owned());
     }
     Ok(overrides)
 }
 
-fn stepped(current: &Overrides, ops: &[ConfigOp], resource: &ConfigResource) -> Result<Overrides, ItemError> {
+fn apply_incremental_ops(
+    current: &Overrides,
+    ops: &[ConfigOp],
+    resource: &ConfigResource,
+) -> Result<Overrides, ItemError> {
     reject_duplicate_keys(ops.iter().map(|op| op.name.as_str()))?;
     let mut overrides = current.clone();
     for op in ops {
         let key = find_key(resource, &op.name)?;
         match op.kind {
-            OpKind::Set => {
-                overrides.insert(op.name.clone(), operand(&op.name, &op.value)?.to_owned());
+            ConfigOpKind::Set => {
+                overrides.insert(op.name.clone(), require_value(&op.name, &op.value)?.to_owned());
             }
-            OpKind::Delete => {
+            ConfigOpKind::Delete => {
                 overrides.remove(&op.name);
             }
-            OpKind::Append | OpKind::Subtract => {
-                let list = edited_list(key, overrides.get(&op.name), op)?;
+            ConfigOpKind::Append | ConfigOpKind::Subtract => {
+                let list = apply_list_op(key, overrides.get(&op.name), op)?;
                 overrides.insert(op.name.clone(), list);
             }
         }
@@ -141,17 +152,20 @@ fn stepped(current: &Overrides, ops: &[ConfigOp], resource: &ConfigResource) -> 
 }
 
 /// The list after adding or taking elements; without an override Kafka starts from the default.
-fn edited_list(key: &ConfigKey, current: Option<&String>, op: &ConfigOp) -> Result<String, ItemError> {
+fn apply_list_op(key: &ConfigKey, current: Option<&String>, op: &ConfigOp) -> Result<String, ItemError> {
     if key.kind != ConfigKind::List {
-        let operation = if op.kind == OpKind::Subtract { "SUBTRACT" } else { "APPEND" };
-        return Err(invalid(format!("Can't {operation} to key {} because its type is not LIST.", op.name)));
+        let operation = if op.kind == ConfigOpKind::Subtract { "SUBTRACT" } else { "APPEND" };
+        return Err(invalid_config_error(format!(
+            "Can't {operation} to key {} because its type is not LIST.",
+            op.name
+        )));
     }
-    let parts = |text: &str| -> Vec<String> {
+    let split_list = |text: &str| -> Vec<String> {
         text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect()
     };
-    let mut list = parts(current.map_or(key.default.unwrap_or(""), String::as_str));
-    let operands = parts(operand(&op.name, &op.value)?);
-    if op.kind == OpKind::Subtract {
+    let mut list = split_list(current.map_or(key.default.unwrap_or(""), String::as_str));
+    let operands = split_list(require_value(&op.name, &op.value)?);
+    if op.kind == ConfigOpKind::Subtract {
         list.retain(|part| !operands.contains(part));
     } else {
         for part in operands {
@@ -176,7 +190,7 @@ fn find_key(resource: &ConfigResource, name: &str) -> Result<&'static ConfigKey,
     }
 }
 
-fn operand<'a>(name: &str, value: &'a Option<String>) -> Result<&'a str, ItemError> {
+fn require_value<'a>(name: &str, value: &'a Option<String>) -> Result<&'a str, ItemError> {
     value.as_deref().ok_or_else(|| {
         ItemError::new(
             ErrorCode::INVALID_REQUEST,
@@ -186,7 +200,7 @@ fn operand<'a>(name: &str, value: &'a Option<String>) -> Result<&'a str, ItemErr
 }
 
 fn reject_duplicate_keys<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), ItemError> {
-    match repeated(names).first() {
+    match find_duplicates(names).first() {
         Some(name) => Err(ItemError::new(
             ErrorCode::INVALID_REQUEST,
             format!("Error due to duplicate config keys: {name}"),
@@ -195,6 +209,6 @@ fn reject_duplicate_keys<'a>(names: impl Iterator<Item = &'a str>) -> Result<(),
     }
 }
 
-fn invalid(message: String) -> ItemError {
+fn invalid_config_error(message: String) -> ItemError {
     ItemError::new(ErrorCode::INVALID_CONFIG, message)
 }

@@ -5,12 +5,15 @@ use std::sync::Arc;
 use chronik_wire::error_code::ErrorCode;
 
 use crate::command::{CreateDelegationToken, DelegationToken};
-use crate::controller::State;
+use crate::controller::ControllerState;
 use crate::limits::{DELEGATION_TOKEN_PRINCIPAL_BYTES_MAX, DELEGATION_TOKENS_MAX};
 use crate::reply::{ItemError, ReplyBody};
 
 /// Keeps a token, and forgets those that expired long ago.
-pub(crate) fn create(state: &mut State, create: &CreateDelegationToken) -> Result<ReplyBody, ItemError> {
+pub(crate) fn create(
+    state: &mut ControllerState,
+    create: &CreateDelegationToken,
+) -> Result<ReplyBody, ItemError> {
     let CreateDelegationToken { id, token, forget_before_ms } = create;
     if token.principals().map(String::len).sum::<usize>() > DELEGATION_TOKEN_PRINCIPAL_BYTES_MAX {
         let message = format!(
@@ -18,27 +21,33 @@ pub(crate) fn create(state: &mut State, create: &CreateDelegationToken) -> Resul
         );
         return Err(ItemError::new(ErrorCode::POLICY_VIOLATION, message));
     }
-    let stays = |known: &DelegationToken| known.expires_at_ms >= *forget_before_ms;
-    if state.image.delegation_tokens.values().filter(|known| stays(known)).count() >= DELEGATION_TOKENS_MAX {
+    let is_retained = |existing: &DelegationToken| existing.expires_at_ms >= *forget_before_ms;
+    if state.image.delegation_tokens.values().filter(|existing| is_retained(existing)).count()
+        >= DELEGATION_TOKENS_MAX
+    {
         let message = format!(
             "The cluster has reached its limit of {DELEGATION_TOKENS_MAX} delegation tokens. Expire some first."
         );
         return Err(ItemError::new(ErrorCode::POLICY_VIOLATION, message));
     }
     let tokens = Arc::make_mut(&mut state.image.delegation_tokens);
-    tokens.retain(|_, known| stays(known));
+    tokens.retain(|_, existing| is_retained(existing));
     tokens.insert(id.clone(), token.clone());
     Ok(ReplyBody::Done)
 }
 
 /// Gives a token another time of expiry, or with `None` removes it. One that was removed meanwhile stays so.
-pub(crate) fn expire(state: &mut State, id: &str, at_ms: Option<i64>) -> Result<ReplyBody, ItemError> {
+pub(crate) fn expire(
+    state: &mut ControllerState,
+    id: &str,
+    at_ms: Option<i64>,
+) -> Result<ReplyBody, ItemError> {
     let tokens = Arc::make_mut(&mut state.image.delegation_tokens);
     let found = match at_ms {
         Some(at_ms) => tokens.get_mut(id).map(|token| token.expires_at_ms = at_ms),
         None => tokens.remove(id).map(drop),
     };
-    let gone =
+    let not_found =
         || ItemError::new(ErrorCode::DELEGATION_TOKEN_NOT_FOUND, "Delegation Token is not found on server.");
-    found.map(|()| ReplyBody::Done).ok_or_else(gone)
+    found.map(|()| ReplyBody::Done).ok_or_else(not_found)
 }

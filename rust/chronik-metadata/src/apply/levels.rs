@@ -4,11 +4,11 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
 
 use crate::command::Action;
-use crate::controller::State;
+use crate::controller::ControllerState;
 use crate::reply::{ItemError, ReplyBody};
 
 /// Raises the level. It never falls, so several nodes may propose the same rise.
-pub(crate) fn raise(state: &mut State, level: Level) -> ReplyBody {
+pub(crate) fn raise(state: &mut ControllerState, level: Level) -> ReplyBody {
     state.image.level = state.image.level.max(level);
     ReplyBody::Done
 }

@@ -14,13 +14,13 @@ pub(crate) mod scram;
 pub(crate) mod topics;
 
 use crate::command::Action;
-use crate::controller::State;
+use crate::controller::ControllerState;
 use crate::limits;
 use crate::reply::{ItemError, ReplyBody};
 use chronik_wire::error_code::ErrorCode;
 
 /// Carries out one action.
-pub(crate) fn run(state: &mut State, action: &Action) -> ReplyBody {
+pub(crate) fn apply_action(state: &mut ControllerState, action: &Action) -> ReplyBody {
     if !matches!(action, Action::RaiseLevel { .. })
         && let Err(error) = action.check_level(state.image.level)
     {
@@ -30,47 +30,45 @@ pub(crate) fn run(state: &mut State, action: &Action) -> ReplyBody {
         Action::RaiseLevel { level } => Ok(levels::raise(state, *level)),
         Action::SetClusterId { cluster_id } => brokers::set_cluster_id(state, cluster_id),
         Action::RegisterBroker(registration) => brokers::register(state, registration),
-        Action::NameListeners(listeners) => brokers::name_listeners(state, listeners),
+        Action::NameListeners(listeners) => brokers::set_listeners(state, listeners),
         Action::UnregisterBroker { id } => brokers::unregister(state, *id),
-        Action::CreateTopics(create) => {
-            bounded(create.topics.len()).map(|()| ReplyBody::TopicsCreated(topics::create(state, create)))
-        }
-        Action::DeleteTopics(delete) => {
-            bounded(delete.topics.len()).map(|()| ReplyBody::TopicsDeleted(topics::delete(state, delete)))
-        }
-        Action::AlterConfigs(alter) => {
-            bounded(alter.resources.len()).map(|()| ReplyBody::ConfigsAltered(configs::alter(state, alter)))
-        }
-        Action::AlterReassignments(alter) => bounded(alter.partitions.len())
+        Action::CreateTopics(create) => check_item_count(create.topics.len())
+            .map(|()| ReplyBody::TopicsCreated(topics::create(state, create))),
+        Action::DeleteTopics(delete) => check_item_count(delete.topics.len())
+            .map(|()| ReplyBody::TopicsDeleted(topics::delete(state, delete))),
+        Action::AlterConfigs(alter) => check_item_count(alter.resources.len())
+            .map(|()| ReplyBody::ConfigsAltered(configs::alter(state, alter))),
+        Action::AlterReassignments(alter) => check_item_count(alter.partitions.len())
             .map(|()| ReplyBody::ReassignmentsAltered(reassignments::alter(state, alter))),
         Action::CompleteReassignments { arrived } => {
-            bounded(arrived.len()).map(|()| reassignments::complete(state, arrived))
+            check_item_count(arrived.len()).map(|()| reassignments::complete(state, arrived))
         }
-        Action::CreatePartitions(create) => bounded(create.topics.len())
+        Action::CreatePartitions(create) => check_item_count(create.topics.len())
             .map(|()| ReplyBody::PartitionsCreated(partitions::create(state, create))),
-        Action::AlterQuotas(alter) => {
-            bounded(alter.entries.len()).map(|()| ReplyBody::QuotasAltered(quotas::alter(state, alter)))
-        }
+        Action::AlterQuotas(alter) => check_item_count(alter.entries.len())
+            .map(|()| ReplyBody::QuotasAltered(quotas::alter(state, alter))),
         Action::CreateAcls { acls } => {
-            bounded(acls.len()).map(|()| ReplyBody::AclsCreated(acls::create(state, acls)))
+            check_item_count(acls.len()).map(|()| ReplyBody::AclsCreated(acls::create(state, acls)))
         }
         Action::DeleteAcls { filters } => {
-            bounded(filters.len()).map(|()| ReplyBody::AclsDeleted(acls::delete(state, filters)))
+            check_item_count(filters.len()).map(|()| ReplyBody::AclsDeleted(acls::delete(state, filters)))
         }
-        Action::AlterScramCredentials(alter) => bounded(alter.changes.len())
+        Action::AlterScramCredentials(alter) => check_item_count(alter.changes.len())
             .map(|()| ReplyBody::ScramCredentialsAltered(scram::alter(state, alter))),
         Action::CreateDelegationToken(create) => delegation_tokens::create(state, create),
         Action::ExpireDelegationToken { id, at_ms } => delegation_tokens::expire(state, id, *at_ms),
         Action::DrainBroker(drain) => reassignments::drain(state, drain),
         Action::CancelRemoval { id } => reassignments::cancel_removal(state, *id),
         Action::ReadmitBroker { id } => reassignments::readmit(state, *id),
-        Action::ReplaceReplicas { broker, replicas } => reassignments::replace(state, *broker, replicas),
+        Action::ReplaceReplicas { broker, replicas } => {
+            reassignments::replace_corrupt_replicas(state, *broker, replicas)
+        }
         Action::AllocateProducerIds { broker } => brokers::allocate_producer_ids(state, *broker),
     };
     outcome.unwrap_or_else(ReplyBody::Rejected)
 }
 
-fn bounded(items: usize) -> Result<(), ItemError> {
+fn check_item_count(items: usize) -> Result<(), ItemError> {
     if items > limits::ITEMS_PER_COMMAND_MAX {
         return Err(ItemError::new(
             ErrorCode::POLICY_VIOLATION,

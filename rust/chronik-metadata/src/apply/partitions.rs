@@ -4,52 +4,60 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, TopicId};
 
 use crate::apply::topics::{
-    check_partition_limit, check_replicas, circle, partition_count, repeated, replication_factor,
-    unknown_topic,
+    build_placement, check_partition_limit, check_replicas, find_duplicates, resolve_partition_count,
+    resolve_replication_factor, unknown_topic_error,
 };
 use crate::assignment::Assignment;
 use crate::command::{CreatePartitions, MorePartitions, TopicRef};
-use crate::controller::State;
+use crate::controller::ControllerState;
 use crate::image::Topic;
 use crate::reply::ItemError;
 
 /// Lets each topic grow on its own.
-pub(crate) fn create(state: &mut State, create: &CreatePartitions) -> Vec<Result<TopicId, ItemError>> {
-    let twice = repeated(create.topics.iter().map(|topic| topic.name.as_str()));
-    let one = |topic: &MorePartitions| {
-        if twice.contains(topic.name.as_str()) {
+pub(crate) fn create(
+    state: &mut ControllerState,
+    create: &CreatePartitions,
+) -> Vec<Result<TopicId, ItemError>> {
+    let duplicates = find_duplicates(create.topics.iter().map(|topic| topic.name.as_str()));
+    let add_to_topic = |topic: &MorePartitions| {
+        if duplicates.contains(topic.name.as_str()) {
             return Err(ItemError::new(ErrorCode::INVALID_REQUEST, "Duplicate topic name."));
         }
-        create_one(state, topic, &create.live)
+        add_partitions(state, topic, &create.live)
     };
-    create.topics.iter().map(one).collect()
+    create.topics.iter().map(add_to_topic).collect()
 }
 
-fn create_one(state: &mut State, request: &MorePartitions, live: &[NodeId]) -> Result<TopicId, ItemError> {
-    let known = state.image.topic(&request.name);
-    let topic = known.cloned().ok_or_else(|| unknown_topic(&TopicRef::Name(request.name.clone())))?;
-    let present = topic.partitions.len();
+fn add_partitions(
+    state: &mut ControllerState,
+    request: &MorePartitions,
+    live: &[NodeId],
+) -> Result<TopicId, ItemError> {
+    let existing = state.image.topic(&request.name);
+    let topic =
+        existing.cloned().ok_or_else(|| unknown_topic_error(&TopicRef::Name(request.name.clone())))?;
+    let current_count = topic.partitions.len();
     let requested_count = usize::try_from(request.count).unwrap_or(0);
-    if requested_count <= present {
-        let message = if requested_count == present {
-            format!("Topic already has {present} partition(s).")
+    if requested_count <= current_count {
+        let message = if requested_count == current_count {
+            format!("Topic already has {current_count} partition(s).")
         } else {
             format!(
-                "The topic {} currently has {present} partition(s); {} would not be an increase.",
+                "The topic {} currently has {current_count} partition(s); {} would not be an increase.",
                 request.name, request.count
             )
         };
         return Err(ItemError::new(ErrorCode::INVALID_PARTITIONS, message));
     }
-    partition_count(request.count, 1)?;
-    let added = requested_count - present;
+    resolve_partition_count(request.count, 1)?;
+    let added = requested_count - current_count;
     // What a reassignment adds for a while is no part of the factor.
     let factor = topic.partitions.first().map_or(1, Assignment::replication_factor);
     // While removed brokers are not replaced, new partitions begin with the same vacancies as the first one.
     let vacancies: Vec<NodeId> = topic.partitions.iter().take(1).flat_map(Assignment::vacancies).collect();
     let replicas = factor - vacancies.len();
     let mut partitions = match &request.assignments {
-        Some(by_hand) => check_manual(state, added, replicas, by_hand)?,
+        Some(manual_assignments) => check_manual_assignments(state, added, replicas, manual_assignments)?,
         None => assign_replicas(state, live, added, replicas)?,
     };
     check_partition_limit(state, added)?;
@@ -63,33 +71,33 @@ fn create_one(state: &mut State, request: &MorePartitions, live: &[NodeId]) -> R
     Ok(id)
 }
 
-fn check_manual(
-    state: &State,
+fn check_manual_assignments(
+    state: &ControllerState,
     added: usize,
     replicas: usize,
-    by_hand: &[Vec<NodeId>],
+    manual_assignments: &[Vec<NodeId>],
 ) -> Result<Vec<Assignment>, ItemError> {
-    if by_hand.len() != added {
+    if manual_assignments.len() != added {
         return Err(ItemError::new(
             ErrorCode::INVALID_REPLICA_ASSIGNMENT,
             format!(
                 "Attempted to add {added} additional partition(s), but only {} assignment(s) were specified.",
-                by_hand.len()
+                manual_assignments.len()
             ),
         ));
     }
-    by_hand.iter().map(|nodes| check_replicas(state, nodes, replicas)).collect()
+    manual_assignments.iter().map(|nodes| check_replicas(state, nodes, replicas)).collect()
 }
 
 fn assign_replicas(
-    state: &State,
+    state: &ControllerState,
     live: &[NodeId],
     added: usize,
     replicas: usize,
 ) -> Result<Vec<Assignment>, ItemError> {
-    let placement = circle(state, live);
+    let placement = build_placement(state, live);
     let requested_factor = i16::try_from(replicas).unwrap_or(i16::MAX);
-    let replicas = replication_factor(requested_factor, requested_factor, placement.broker_count())?;
+    let replicas = resolve_replication_factor(requested_factor, requested_factor, placement.broker_count())?;
     let cursors = (0..added).map(|partition| state.cursor.wrapping_add(partition as u64));
     let assign =
         |cursor| Assignment::initial(placement.choose_replicas(cursor, replicas), &state.image.brokers);

@@ -4,60 +4,64 @@ use std::collections::BTreeMap;
 
 use chronik_wire::error_code::ErrorCode;
 
-use crate::apply::topics::repeated;
-use crate::command::{AlterQuotas, EntityKind, QuotaChange, QuotaEntity, QuotaValue};
-use crate::controller::State;
+use crate::apply::topics::find_duplicates;
+use crate::command::{AlterQuotas, QuotaChange, QuotaEntity, QuotaEntityKind, QuotaValue};
+use crate::controller::ControllerState;
 use crate::limits;
 use crate::reply::ItemError;
 
 /// What the value of a quota must be.
 #[derive(Clone, Copy)]
-enum Number {
+enum QuotaValueType {
     Long,
     Int,
     Double,
 }
 
 /// The quotas of users and client ids.
-const OF_CLIENTS: &[(&str, Number)] = &[
-    ("producer_byte_rate", Number::Long),
-    ("consumer_byte_rate", Number::Long),
-    ("request_percentage", Number::Double),
-    ("controller_mutation_rate", Number::Double),
+const CLIENT_QUOTAS: &[(&str, QuotaValueType)] = &[
+    ("producer_byte_rate", QuotaValueType::Long),
+    ("consumer_byte_rate", QuotaValueType::Long),
+    ("request_percentage", QuotaValueType::Double),
+    ("controller_mutation_rate", QuotaValueType::Double),
 ];
 /// The quotas of addresses.
-const OF_ADDRESSES: &[(&str, Number)] = &[("connection_creation_rate", Number::Int)];
+const IP_QUOTAS: &[(&str, QuotaValueType)] = &[("connection_creation_rate", QuotaValueType::Int)];
 
 /// Whether there is a quota of that name, for whatever entity.
 pub fn is_quota(name: &str) -> bool {
-    OF_CLIENTS.iter().chain(OF_ADDRESSES).any(|(known, _)| *known == name)
+    CLIENT_QUOTAS.iter().chain(IP_QUOTAS).any(|(known, _)| *known == name)
 }
 
 /// Changes the quotas of each entity on its own.
-pub(crate) fn alter(state: &mut State, alter: &AlterQuotas) -> Vec<Result<(), ItemError>> {
+pub(crate) fn alter(state: &mut ControllerState, alter: &AlterQuotas) -> Vec<Result<(), ItemError>> {
     let entities: Vec<Result<QuotaEntity, ItemError>> =
-        alter.entries.iter().map(|change| entity(&change.entity)).collect();
-    let twice = repeated(entities.iter().flatten());
+        alter.entries.iter().map(|change| parse_entity(&change.entity)).collect();
+    let duplicates = find_duplicates(entities.iter().flatten());
     let mut outcomes = Vec::with_capacity(alter.entries.len());
     for (change, entity) in alter.entries.iter().zip(&entities) {
         outcomes.push(match entity {
-            Ok(entity) if twice.contains(entity) => Err(invalid_request_error(
+            Ok(entity) if duplicates.contains(entity) => Err(invalid_request_error(
                 "Ignoring duplicate entity. Each entity must appear at most once.".to_owned(),
             )),
-            Ok(entity) => alter_one(state, entity, change),
+            Ok(entity) => alter_entity(state, entity, change),
             Err(error) => Err(error.clone()),
         });
     }
     outcomes
 }
 
-fn alter_one(state: &mut State, entity: &QuotaEntity, change: &QuotaChange) -> Result<(), ItemError> {
+fn alter_entity(
+    state: &mut ControllerState,
+    entity: &QuotaEntity,
+    change: &QuotaChange,
+) -> Result<(), ItemError> {
     let mut quotas = state.image.quotas.get(entity).cloned().unwrap_or_default();
     for (name, value) in &change.ops {
-        let number = rule(entity, name)?;
+        let value_type = quota_value_type(entity, name)?;
         match value {
             Some(value) => {
-                check(name, number, value.get())?;
+                validate_quota_value(name, value_type, value.get())?;
                 quotas.insert(name.clone(), *value);
             }
             None => {
@@ -78,10 +82,10 @@ fn alter_one(state: &mut State, entity: &QuotaEntity, change: &QuotaChange) -> R
 }
 
 /// The entity a client names: a user, a client id, both, or an address.
-fn entity(parts: &[(String, Option<String>)]) -> Result<QuotaEntity, ItemError> {
+fn parse_entity(parts: &[(String, Option<String>)]) -> Result<QuotaEntity, ItemError> {
     let mut entity = QuotaEntity::new();
     for (kind, name) in parts {
-        let known = EntityKind::from_name(kind).ok_or_else(|| {
+        let entity_kind = QuotaEntityKind::from_name(kind).ok_or_else(|| {
             invalid_request_error(format!(
                 "Unhandled client quota entity type: {kind}. Expected user, client-id or ip."
             ))
@@ -91,7 +95,7 @@ fn entity(parts: &[(String, Option<String>)]) -> Result<QuotaEntity, ItemError> 
                 "Empty {kind} not supported. Use a null name for the default quota."
             )));
         }
-        if entity.insert(known, name.clone()).is_some() {
+        if entity.insert(entity_kind, name.clone()).is_some() {
             return Err(invalid_request_error(format!(
                 "Invalid client quota entity, duplicate entity entry {kind}"
             )));
@@ -102,7 +106,7 @@ fn entity(parts: &[(String, Option<String>)]) -> Result<QuotaEntity, ItemError> 
             "Invalid empty client quota entity. Specify a user, a client-id or an ip.".to_owned(),
         ));
     }
-    if entity.contains_key(&EntityKind::Ip) && entity.len() > 1 {
+    if entity.contains_key(&QuotaEntityKind::Ip) && entity.len() > 1 {
         return Err(invalid_request_error(
             "Invalid quota entity combination, IP entity should not be combined with User or ClientId"
                 .to_owned(),
@@ -111,10 +115,10 @@ fn entity(parts: &[(String, Option<String>)]) -> Result<QuotaEntity, ItemError> 
     Ok(entity)
 }
 
-fn rule(entity: &QuotaEntity, name: &str) -> Result<Number, ItemError> {
-    let rules = if entity.contains_key(&EntityKind::Ip) { OF_ADDRESSES } else { OF_CLIENTS };
+fn quota_value_type(entity: &QuotaEntity, name: &str) -> Result<QuotaValueType, ItemError> {
+    let rules = if entity.contains_key(&QuotaEntityKind::Ip) { IP_QUOTAS } else { CLIENT_QUOTAS };
     let known = rules.iter().find(|(known, _)| *known == name);
-    known.map(|(_, number)| *number).ok_or_else(|| {
+    known.map(|(_, value_type)| *value_type).ok_or_else(|| {
         let names: Vec<&str> = rules.iter().map(|(name, _)| *name).collect();
         invalid_request_error(format!(
             "Invalid configuration key {name}. Expected one of: {}",
@@ -123,21 +127,21 @@ fn rule(entity: &QuotaEntity, name: &str) -> Result<Number, ItemError> {
     })
 }
 
-fn check(name: &str, number: Number, value: f64) -> Result<(), ItemError> {
-    let most = match number {
-        Number::Int => f64::from(i32::MAX),
-        Number::Long => i64::MAX as f64,
-        Number::Double => f64::MAX,
+fn validate_quota_value(name: &str, value_type: QuotaValueType, value: f64) -> Result<(), ItemError> {
+    let max = match value_type {
+        QuotaValueType::Int => f64::from(i32::MAX),
+        QuotaValueType::Long => i64::MAX as f64,
+        QuotaValueType::Double => f64::MAX,
     };
-    let whole = matches!(number, Number::Double) || value.fract() == 0.0;
-    if value > 0.0 && value <= most && whole {
+    let has_valid_precision = matches!(value_type, QuotaValueType::Double) || value.fract() == 0.0;
+    if value > 0.0 && value <= max && has_valid_precision {
         return Ok(());
     }
-    Err(invalid_request_error(if value > most {
-        let kind = match number {
-            Number::Int => "an INT",
-            Number::Long => "a LONG",
-            Number::Double => "a DOUBLE",
+    Err(invalid_request_error(if value > max {
+        let kind = match value_type {
+            QuotaValueType::Int => "an INT",
+            QuotaValueType::Long => "a LONG",
+            QuotaValueType::Double => "a DOUBLE",
         };
         format!("Proposed value for {name} is too large for {kind}.")
     } else if value > 0.0 {

@@ -6,23 +6,31 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use super::brokers::not_registered;
+use super::brokers::not_registered_error;
 use super::topics::check_replica_list;
 use crate::assignment::Assignment;
 use crate::command::{AlterReassignment, AlterReassignments, ArrivedPartition, DamagedReplica, DrainBroker};
-use crate::controller::State;
+use crate::controller::ControllerState;
 use crate::image::{MetaImage, Topic};
 use crate::reply::{ItemError, ReplyBody};
 
 /// Begins, replaces or cancels reassignments, each on its own.
-pub(crate) fn alter(state: &mut State, alter: &AlterReassignments) -> Vec<Result<(), ItemError>> {
-    let same_factor = !alter.allow_replication_factor_change;
-    alter.partitions.iter().map(|partition| alter_one(state, partition, same_factor)).collect()
+pub(crate) fn alter(state: &mut ControllerState, alter: &AlterReassignments) -> Vec<Result<(), ItemError>> {
+    let keep_replication_factor = !alter.allow_replication_factor_change;
+    alter
+        .partitions
+        .iter()
+        .map(|partition| alter_partition(state, partition, keep_replication_factor))
+        .collect()
 }
 
-fn alter_one(state: &mut State, request: &AlterReassignment, same_factor: bool) -> Result<(), ItemError> {
+fn alter_partition(
+    state: &mut ControllerState,
+    request: &AlterReassignment,
+    keep_replication_factor: bool,
+) -> Result<(), ItemError> {
     let topic = state.image.topic(&request.topic).cloned();
-    let Some((topic, known)) =
+    let Some((topic, current)) =
         topic.and_then(|topic| Some((topic.clone(), topic.partition(request.partition)?.clone())))
     else {
         let message = match state.image.topic(&request.topic) {
@@ -31,9 +39,9 @@ fn alter_one(state: &mut State, request: &AlterReassignment, same_factor: bool) 
         };
         return Err(ItemError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message));
     };
-    let mut assignment = known;
+    let mut assignment = current;
     match &request.replicas {
-        None if !assignment.is_moving() => {
+        None if !assignment.is_reassigning() => {
             return Err(ItemError::new(
                 ErrorCode::NO_REASSIGNMENT_IN_PROGRESS,
                 format!(
@@ -43,13 +51,13 @@ fn alter_one(state: &mut State, request: &AlterReassignment, same_factor: bool) 
             ));
         }
         None => {
-            check_not_draining(&state.image, &assignment.original())?;
+            check_not_draining(&state.image, &assignment.original_replicas())?;
             assignment.cancel(&state.image.brokers);
         }
         Some(target) => {
             check_target(&state.image, target)?;
             let factor = assignment.replication_factor();
-            if same_factor && target.len() != factor {
+            if keep_replication_factor && target.len() != factor {
                 return Err(ItemError::new(
                     ErrorCode::INVALID_REPLICATION_FACTOR,
                     format!(
@@ -58,20 +66,20 @@ fn alter_one(state: &mut State, request: &AlterReassignment, same_factor: bool) 
                     ),
                 ));
             }
-            assignment.retarget(target, &state.image.brokers);
+            assignment.set_target(target, &state.image.brokers);
             // An explicit target also sets the replication factor.
             assignment.displaced.clear();
         }
     }
-    put(&mut state.image, &topic, [(PartitionKey::new(topic.id, request.partition), assignment)]);
+    put_assignments(&mut state.image, &topic, [(PartitionKey::new(topic.id, request.partition), assignment)]);
     Ok(())
 }
 
 fn check_target(image: &MetaImage, target: &[NodeId]) -> Result<(), ItemError> {
     check_replica_list(image, target)?;
-    if let Some(leaving) = target.iter().find(|node| image.is_draining(**node)) {
+    if let Some(draining_broker) = target.iter().find(|node| image.is_draining(**node)) {
         let message = format!(
-            "The manual partition assignment includes broker {leaving}, which is being removed from the cluster."
+            "The manual partition assignment includes broker {draining_broker}, which is being removed from the cluster."
         );
         return Err(ItemError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     }
@@ -94,20 +102,24 @@ pub(crate) fn check_not_draining(image: &MetaImage, replicas: &[NodeId]) -> Resu
 }
 
 /// Notes which Raft groups consist of their target members now. What is out of date is ignored: its leader reports again.
-pub(crate) fn complete(state: &mut State, completed: &[ArrivedPartition]) -> ReplyBody {
+pub(crate) fn complete(state: &mut ControllerState, completed: &[ArrivedPartition]) -> ReplyBody {
     for partition in completed {
         let Some(topic) = state.image.topic_by_id(partition.topic).cloned() else { continue };
         let Some(assignment) = topic.partition(partition.partition) else { continue };
         let mut target: Vec<_> =
             assignment.target_members().map(|member| (member.node, member.generation)).collect();
         target.sort_unstable();
-        let mut reached = partition.members.clone();
-        reached.sort_unstable();
-        if assignment.is_moving() && target == reached {
+        let mut reported = partition.members.clone();
+        reported.sort_unstable();
+        if assignment.is_reassigning() && target == reported {
             let mut assignment = assignment.clone();
             assignment.complete();
-            assignment.forget_displaced(|node| state.image.is_draining(node));
-            put(&mut state.image, &topic, [(PartitionKey::new(topic.id, partition.partition), assignment)]);
+            assignment.prune_displaced(|node| state.image.is_draining(node));
+            put_assignments(
+                &mut state.image,
+                &topic,
+                [(PartitionKey::new(topic.id, partition.partition), assignment)],
+            );
         }
     }
     ReplyBody::Done
@@ -115,28 +127,28 @@ pub(crate) fn complete(state: &mut State, completed: &[ArrivedPartition]) -> Rep
 
 /// Begins to move everything away from a broker, which gets nothing new from now on. Where no other broker is left the
 /// partition keeps a vacancy; at level 1 its replication factor drops instead.
-pub(crate) fn drain(state: &mut State, drain: &DrainBroker) -> Result<ReplyBody, ItemError> {
+pub(crate) fn drain(state: &mut ControllerState, drain: &DrainBroker) -> Result<ReplyBody, ItemError> {
     let id = drain.id;
     if !state.image.brokers.contains_key(&id) {
-        return Err(not_registered(id));
+        return Err(not_registered_error(id));
     }
     if !state.image.brokers.keys().any(|other| *other != id && !state.image.is_draining(*other)) {
         let message = format!("Broker {id} cannot be removed because it is the last broker of the cluster.");
         return Err(ItemError::new(ErrorCode::INVALID_REQUEST, message));
     }
     state.image.set_draining(id);
-    let mut load = load_of(&state.image);
+    let mut load = replica_counts_by_broker(&state.image);
     let topics: Vec<_> = state.image.topics().cloned().collect();
     for topic in topics {
         let mut moved = Vec::new();
         for (key, assignment) in topic.keyed_partitions() {
             let mut target: Vec<NodeId> = assignment.target_members().map(|member| member.node).collect();
             let Some(position) = target.iter().position(|node| *node == id) else { continue };
-            let successor = replacement(&state.image, &target, &drain.live, &load);
+            let successor = choose_replacement_broker(&state.image, &target, &drain.live, &load);
             match successor {
-                Some(heir) => {
-                    target[position] = heir;
-                    *load.entry(heir).or_default() += 1;
+                Some(new_broker) => {
+                    target[position] = new_broker;
+                    *load.entry(new_broker).or_default() += 1;
                 }
                 None => {
                     target.remove(position);
@@ -144,23 +156,23 @@ pub(crate) fn drain(state: &mut State, drain: &DrainBroker) -> Result<ReplyBody,
             }
             if !target.is_empty() {
                 let mut assignment = assignment.clone();
-                assignment.retarget(&target, &state.image.brokers);
+                assignment.set_target(&target, &state.image.brokers);
                 if state.image.level >= Level::V2 {
                     assignment.displace(id, successor);
                 }
                 moved.push((key, assignment));
             }
         }
-        put(&mut state.image, &topic, moved);
+        put_assignments(&mut state.image, &topic, moved);
     }
     Ok(ReplyBody::Done)
 }
 
 /// Cancels the removal of a broker. It returns to the metadata group and gets its replicas back, including those that
 /// have already moved.
-pub(crate) fn cancel_removal(state: &mut State, id: NodeId) -> Result<ReplyBody, ItemError> {
+pub(crate) fn cancel_removal(state: &mut ControllerState, id: NodeId) -> Result<ReplyBody, ItemError> {
     if !state.image.brokers.contains_key(&id) {
-        return Err(not_registered(id));
+        return Err(not_registered_error(id));
     }
     if !state.image.is_draining(id) {
         let message = format!("Broker {id} is not being removed, so there is nothing to cancel.");
@@ -170,16 +182,16 @@ pub(crate) fn cancel_removal(state: &mut State, id: NodeId) -> Result<ReplyBody,
     let before = state.image.clone();
     let is_unrecorded = |assignment: &Assignment| {
         // A removal that began at level 1 recorded nothing, so only its unfinished moves can be undone.
-        let original = assignment.original();
+        let original = assignment.original_replicas();
         assignment.removing.contains(&id)
             && original.contains(&id)
             && !original.iter().any(|node| before.is_draining(*node))
     };
-    update_where(
+    update_matching_assignments(
         &mut state.image,
         |assignment| !assignment.displaced.is_empty() || assignment.removing.contains(&id),
         |assignment| {
-            if !assignment.give_back(id, &before.brokers) && is_unrecorded(assignment) {
+            if !assignment.restore_displaced(id, &before.brokers) && is_unrecorded(assignment) {
                 assignment.cancel(&before.brokers);
             }
         },
@@ -192,7 +204,7 @@ pub(crate) fn cancel_removal(state: &mut State, id: NodeId) -> Result<ReplyBody,
 pub(crate) fn fill_vacancies(image: &mut MetaImage, id: NodeId) {
     if image.has_vote(id) {
         let brokers = image.brokers.clone();
-        update_where(
+        update_matching_assignments(
             image,
             |assignment| assignment.vacancies().next().is_some(),
             |assignment| assignment.fill_vacancy(id, &brokers),
@@ -201,26 +213,26 @@ pub(crate) fn fill_vacancies(image: &mut MetaImage, id: NodeId) {
 }
 
 /// Drops the records that were kept only to cancel a removal that has now finished.
-pub(crate) fn forget_displaced(image: &mut MetaImage) {
+pub(crate) fn prune_displaced_replicas(image: &mut MetaImage) {
     let draining = image.draining().clone();
-    update_where(
+    update_matching_assignments(
         image,
         |assignment| !assignment.displaced.is_empty(),
-        |assignment| assignment.forget_displaced(|node| draining.contains(&node)),
+        |assignment| assignment.prune_displaced(|node| draining.contains(&node)),
     );
 }
 
-/// Applies `update` to every assignment that `selects` accepts. Topics that do not change stay shared with earlier
+/// Applies `update` to every assignment that `predicate` accepts. Topics that do not change stay shared with earlier
 /// images.
-fn update_where(
+fn update_matching_assignments(
     image: &mut MetaImage,
-    selects: impl Fn(&Assignment) -> bool,
+    predicate: impl Fn(&Assignment) -> bool,
     update: impl Fn(&mut Assignment),
 ) {
-    let selected = image.topics().filter(|topic| topic.partitions.iter().any(&selects));
+    let selected = image.topics().filter(|topic| topic.partitions.iter().any(&predicate));
     for topic in selected.cloned().collect::<Vec<_>>() {
         let mut next = Topic::clone(&topic);
-        next.partitions.iter_mut().filter(|assignment| selects(assignment)).for_each(&update);
+        next.partitions.iter_mut().filter(|assignment| predicate(assignment)).for_each(&update);
         if next != *topic {
             image.put_topic(next);
         }
@@ -228,7 +240,7 @@ fn update_where(
 }
 
 /// Replicas per broker.
-fn load_of(image: &MetaImage) -> BTreeMap<NodeId, usize> {
+fn replica_counts_by_broker(image: &MetaImage) -> BTreeMap<NodeId, usize> {
     let mut load = BTreeMap::new();
     let members = image.topics().flat_map(|topic| &topic.partitions).flat_map(Assignment::target_members);
     members.for_each(|member| *load.entry(member.node).or_default() += 1);
@@ -237,25 +249,27 @@ fn load_of(image: &MetaImage) -> BTreeMap<NodeId, usize> {
 
 /// The broker that takes the place of a leaving one: alive if any is, in a rack that the others do not use if there is
 /// one, with the fewest replicas.
-fn replacement(
+fn choose_replacement_broker(
     image: &MetaImage,
     replicas: &[NodeId],
     live: &[NodeId],
     load: &BTreeMap<NodeId, usize>,
 ) -> Option<NodeId> {
     let rack = |node: &NodeId| image.brokers.get(node).and_then(|broker| broker.rack.as_deref());
-    let stay: Vec<_> = replicas.iter().filter(|node| !image.is_draining(**node)).map(rack).collect();
-    let free = image.brokers.keys().filter(|node| !replicas.contains(node) && !image.is_draining(**node));
-    free.copied().min_by_key(|node| {
-        let used_rack = rack(node).is_some() && stay.contains(&rack(node));
-        (!live.is_empty() && !live.contains(node), used_rack, load.get(node).copied().unwrap_or(0), *node)
+    let remaining_racks: Vec<_> =
+        replicas.iter().filter(|node| !image.is_draining(**node)).map(rack).collect();
+    let candidates =
+        image.brokers.keys().filter(|node| !replicas.contains(node) && !image.is_draining(**node));
+    candidates.copied().min_by_key(|node| {
+        let is_rack_used = rack(node).is_some() && remaining_racks.contains(&rack(node));
+        (!live.is_empty() && !live.contains(node), is_rack_used, load.get(node).copied().unwrap_or(0), *node)
     })
 }
 
 /// Makes every replica of a broker whose disk was replaced a new member on the disk it is registered with now.
-pub(crate) fn readmit(state: &mut State, id: NodeId) -> Result<ReplyBody, ItemError> {
+pub(crate) fn readmit(state: &mut ControllerState, id: NodeId) -> Result<ReplyBody, ItemError> {
     if !state.image.brokers.contains_key(&id) {
-        return Err(not_registered(id));
+        return Err(not_registered_error(id));
     }
     state.image.readmit_to_quorum(id);
     let topics: Vec<_> = state.image.topics().cloned().collect();
@@ -267,7 +281,7 @@ pub(crate) fn readmit(state: &mut State, id: NodeId) -> Result<ReplyBody, ItemEr
                 changed.push((key, assignment));
             }
         }
-        put(&mut state.image, &topic, changed);
+        put_assignments(&mut state.image, &topic, changed);
     }
     fill_vacancies(&mut state.image, id);
     Ok(ReplyBody::Done)
@@ -275,36 +289,44 @@ pub(crate) fn readmit(state: &mut State, id: NodeId) -> Result<ReplyBody, ItemEr
 
 /// Names a new member in place of each damaged replica of a broker. What is out of date is ignored, and so is a replica
 /// on a disk that nobody has admitted: it has no vote that it could get back.
-pub(crate) fn replace(
-    state: &mut State,
+pub(crate) fn replace_corrupt_replicas(
+    state: &mut ControllerState,
     broker: NodeId,
     replicas: &[DamagedReplica],
 ) -> Result<ReplyBody, ItemError> {
     let registered = state.image.brokers.get(&broker).map(|broker| broker.directory);
-    let Some(directory) = registered else { return Err(not_registered(broker)) };
+    let Some(directory) = registered else { return Err(not_registered_error(broker)) };
     for corrupt in replicas {
         let Some(topic) = state.image.topic_by_id(corrupt.topic).cloned() else { continue };
         let Some(mut assignment) = topic.partition(corrupt.partition).cloned() else { continue };
         let admitted = assignment.member(broker).is_some_and(|member| member.directory == directory);
-        if admitted && assignment.replace(broker, corrupt.generation, &state.image.brokers) {
-            put(&mut state.image, &topic, [(PartitionKey::new(topic.id, corrupt.partition), assignment)]);
+        if admitted && assignment.replace_member(broker, corrupt.generation, &state.image.brokers) {
+            put_assignments(
+                &mut state.image,
+                &topic,
+                [(PartitionKey::new(topic.id, corrupt.partition), assignment)],
+            );
         }
     }
     Ok(ReplyBody::Done)
 }
 
 /// Replaces some assignments of a topic.
-fn put(image: &mut MetaImage, topic: &Topic, changed: impl IntoIterator<Item = (PartitionKey, Assignment)>) {
+fn put_assignments(
+    image: &mut MetaImage,
+    topic: &Topic,
+    changed: impl IntoIterator<Item = (PartitionKey, Assignment)>,
+) {
     let mut next = topic.clone();
-    let mut any = false;
+    let mut has_changes = false;
     for (key, assignment) in changed {
         let index = usize::try_from(key.partition.0).ok();
         if let Some(slot) = index.and_then(|index| next.partitions.get_mut(index)) {
             *slot = assignment;
-            any = true;
+            has_changes = true;
         }
     }
-    if any {
+    if has_changes {
         image.put_topic(next);
     }
 }

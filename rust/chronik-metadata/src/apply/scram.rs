@@ -5,29 +5,32 @@ use std::sync::Arc;
 use chronik_wire::error_code::ErrorCode;
 
 use crate::command::{AlterScramCredentials, ScramCredential, ScramMechanism};
-use crate::controller::State;
+use crate::controller::ControllerState;
 use crate::limits;
 use crate::reply::ItemError;
 
 /// Makes each change on its own.
-pub(crate) fn alter(state: &mut State, alter: &AlterScramCredentials) -> Vec<Result<(), ItemError>> {
+pub(crate) fn alter(
+    state: &mut ControllerState,
+    alter: &AlterScramCredentials,
+) -> Vec<Result<(), ItemError>> {
     alter
         .changes
         .iter()
-        .map(|((user, kind), credential)| one(state, user, *kind, credential.as_ref()))
+        .map(|((user, mechanism), credential)| alter_credential(state, user, *mechanism, credential.as_ref()))
         .collect()
 }
 
-fn one(
-    state: &mut State,
+fn alter_credential(
+    state: &mut ControllerState,
     user: &str,
     mechanism: ScramMechanism,
     credential: Option<&ScramCredential>,
 ) -> Result<(), ItemError> {
-    let known = &state.image.scram_credentials;
+    let existing = &state.image.scram_credentials;
     let key = (user.to_owned(), mechanism);
     match credential {
-        Some(_) if !known.contains_key(&key) && known.len() >= limits::SCRAM_CREDENTIALS_MAX => {
+        Some(_) if !existing.contains_key(&key) && existing.len() >= limits::SCRAM_CREDENTIALS_MAX => {
             let message = format!(
                 "The cluster has reached its limit of {} SCRAM credentials. Delete unused credentials first.",
                 limits::SCRAM_CREDENTIALS_MAX
@@ -37,7 +40,7 @@ fn one(
         Some(credential) => {
             Arc::make_mut(&mut state.image.scram_credentials).insert(key, credential.clone());
         }
-        None if !known.contains_key(&key) => {
+        None if !existing.contains_key(&key) => {
             let message = "Attempt to delete a user credential that does not exist".to_owned();
             return Err(ItemError::new(ErrorCode::RESOURCE_NOT_FOUND, message));
         }

@@ -7,7 +7,7 @@ use chronik_wire::types::{NodeId, TopicId};
 use crate::assignment::Assignment;
 use crate::command::{CreateTopics, DeleteTopics, NewTopic, TopicDefaults, TopicRef};
 use crate::config_catalogue;
-use crate::controller::State;
+use crate::controller::ControllerState;
 use crate::image::{MetaImage, Topic};
 use crate::limits;
 use crate::placement::Placement;
@@ -19,22 +19,22 @@ const REPLICATION_FACTOR_DEFAULT: usize = 3;
 
 /// Creates each topic on its own.
 pub(crate) fn create(
-    state: &mut State,
+    state: &mut ControllerState,
     create: &CreateTopics,
 ) -> Vec<(String, Result<CreatedTopic, ItemError>)> {
-    let twice = repeated(create.topics.iter().map(|topic| topic.name.as_str()));
-    let one = |topic: &NewTopic| {
-        if twice.contains(topic.name.as_str()) {
+    let duplicates = find_duplicates(create.topics.iter().map(|topic| topic.name.as_str()));
+    let create_unless_duplicate = |topic: &NewTopic| {
+        if duplicates.contains(topic.name.as_str()) {
             return Err(ItemError::new(ErrorCode::INVALID_REQUEST, "Duplicate topic name."));
         }
-        create_one(state, topic, &create.live, create.defaults)
+        create_topic(state, topic, &create.live, create.defaults)
     };
-    let outcomes: Vec<_> = create.topics.iter().map(one).collect();
+    let outcomes: Vec<_> = create.topics.iter().map(create_unless_duplicate).collect();
     create.topics.iter().map(|topic| topic.name.clone()).zip(outcomes).collect()
 }
 
-fn create_one(
-    state: &mut State,
+fn create_topic(
+    state: &mut ControllerState,
     topic: &NewTopic,
     live: &[NodeId],
     defaults: TopicDefaults,
@@ -64,7 +64,7 @@ fn create_one(
 /// it.
 pub const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 /// What the log of the metadata is called, here and by Kafka: no topic of either name exists.
-const METADATA_LOGS: [&str; 2] = ["__meta", "__cluster_metadata"];
+const METADATA_LOG_NAMES: [&str; 2] = ["__meta", "__cluster_metadata"];
 
 /// Demands a name that a new topic may have: a legal one that is not reserved.
 ///
@@ -72,8 +72,8 @@ const METADATA_LOGS: [&str; 2] = ["__meta", "__cluster_metadata"];
 /// INVALID_TOPIC_EXCEPTION with the rule that is broken.
 pub fn check_topic_name(name: &str) -> Result<(), ItemError> {
     check_legal_topic_name(name)?;
-    if METADATA_LOGS.contains(&name) {
-        return Err(illegal_name(&format!("'{name}' is reserved for the metadata log")));
+    if METADATA_LOG_NAMES.contains(&name) {
+        return Err(illegal_name_error(&format!("'{name}' is reserved for the metadata log")));
     }
     Ok(())
 }
@@ -84,7 +84,7 @@ pub fn check_topic_name(name: &str) -> Result<(), ItemError> {
 /// INVALID_TOPIC_EXCEPTION with the rule that is broken.
 pub fn check_legal_topic_name(name: &str) -> Result<(), ItemError> {
     // The message is bounded even if the name is not.
-    let shown = || -> String { name.escape_debug().take(limits::TOPIC_NAME_BYTES_MAX).collect() };
+    let truncated_name = || -> String { name.escape_debug().take(limits::TOPIC_NAME_BYTES_MAX).collect() };
     let reason = if name.is_empty() {
         "the empty string is not allowed".to_owned()
     } else if name == "." || name == ".." {
@@ -92,25 +92,25 @@ pub fn check_legal_topic_name(name: &str) -> Result<(), ItemError> {
     } else if name.len() > limits::TOPIC_NAME_BYTES_MAX {
         format!(
             "the length of '{}' is longer than the max allowed length {}",
-            shown(),
+            truncated_name(),
             limits::TOPIC_NAME_BYTES_MAX
         )
     } else if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-')) {
         format!(
             "'{}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'",
-            shown()
+            truncated_name()
         )
     } else {
         return Ok(());
     };
-    Err(illegal_name(&reason))
+    Err(illegal_name_error(&reason))
 }
 
-fn illegal_name(reason: &str) -> ItemError {
+fn illegal_name_error(reason: &str) -> ItemError {
     ItemError::new(ErrorCode::INVALID_TOPIC_EXCEPTION, format!("Topic name is invalid: {reason}"))
 }
 
-fn check_is_new(state: &State, topic: &NewTopic) -> Result<(), ItemError> {
+fn check_is_new(state: &ControllerState, topic: &NewTopic) -> Result<(), ItemError> {
     if state.image.topic(&topic.name).is_some() {
         let message = format!("Topic '{}' already exists.", topic.name);
         return Err(ItemError::new(ErrorCode::TOPIC_ALREADY_EXISTS, message));
@@ -144,15 +144,18 @@ fn check_configs(topic: &NewTopic) -> Result<BTreeMap<String, String>, ItemError
 }
 
 fn assign_replicas(
-    state: &State,
+    state: &ControllerState,
     topic: &NewTopic,
     live: &[NodeId],
     defaults: TopicDefaults,
 ) -> Result<Vec<Assignment>, ItemError> {
-    let placement = circle(state, live);
-    let replicas =
-        replication_factor(topic.replication_factor, defaults.replication_factor, placement.broker_count())?;
-    let partitions = partition_count(topic.partitions, defaults.partitions)?;
+    let placement = build_placement(state, live);
+    let replicas = resolve_replication_factor(
+        topic.replication_factor,
+        defaults.replication_factor,
+        placement.broker_count(),
+    )?;
+    let partitions = resolve_partition_count(topic.partitions, defaults.partitions)?;
     let cursors = (0..partitions).map(|partition| state.cursor.wrapping_add(partition as u64));
     Ok(cursors
         .map(|cursor| Assignment::initial(placement.choose_replicas(cursor, replicas), &state.image.brokers))
@@ -160,37 +163,42 @@ fn assign_replicas(
 }
 
 /// The circle of brokers for new partitions, with leaders among those that are alive.
-pub(crate) fn circle<'a>(state: &'a State, live: &[NodeId]) -> Placement<'a> {
+pub(crate) fn build_placement<'a>(state: &'a ControllerState, live: &[NodeId]) -> Placement<'a> {
     let candidates = state.image.brokers.values().filter(|broker| !state.image.is_draining(broker.id));
     let racks = candidates.map(|broker| (broker.id, broker.rack.as_deref()));
     // A broker on a disk that nobody has admitted is not trusted to lead.
-    let votes = |id: &NodeId| state.image.has_vote(*id);
+    let has_vote = |id: &NodeId| state.image.has_vote(*id);
     let all_brokers = state.image.brokers.keys().copied();
     let live: Vec<NodeId> = if live.is_empty() {
-        all_brokers.filter(votes).collect()
+        all_brokers.filter(has_vote).collect()
     } else {
-        live.iter().copied().filter(votes).collect()
+        live.iter().copied().filter(has_vote).collect()
     };
     Placement::new(racks, &live)
 }
 
-pub(crate) fn replication_factor(requested: i16, default: i16, brokers: usize) -> Result<usize, ItemError> {
+pub(crate) fn resolve_replication_factor(
+    requested: i16,
+    default: i16,
+    brokers: usize,
+) -> Result<usize, ItemError> {
     let effective = match (requested, default) {
         (-1, -1) => REPLICATION_FACTOR_DEFAULT.min(brokers).try_into().unwrap_or(i16::MAX),
         (-1, default) => default,
         (requested, _) => requested,
     };
-    let most = brokers.min(limits::REPLICAS_MAX);
+    let max = brokers.min(limits::REPLICAS_MAX);
     match usize::try_from(effective) {
-        Ok(count) if (1..=most).contains(&count) => Ok(count),
-        _ => {
-            Err(ItemError::new(ErrorCode::INVALID_REPLICATION_FACTOR, unreachable_factor(effective, brokers)))
-        }
+        Ok(count) if (1..=max).contains(&count) => Ok(count),
+        _ => Err(ItemError::new(
+            ErrorCode::INVALID_REPLICATION_FACTOR,
+            invalid_replication_factor_message(effective, brokers),
+        )),
     }
 }
 
 /// Explains why a replication factor is impossible with this number of brokers.
-fn unreachable_factor(factor: i16, brokers: usize) -> String {
+fn invalid_replication_factor_message(factor: i16, brokers: usize) -> String {
     let reason = match usize::try_from(factor) {
         Ok(0) | Err(_) => {
             return "Replication factor must be larger than 0, or -1 to use the default value.".to_owned();
@@ -204,7 +212,7 @@ fn unreachable_factor(factor: i16, brokers: usize) -> String {
     )
 }
 
-pub(crate) fn partition_count(requested: i32, default: i32) -> Result<usize, ItemError> {
+pub(crate) fn resolve_partition_count(requested: i32, default: i32) -> Result<usize, ItemError> {
     let effective = if requested == -1 { default } else { requested };
     match usize::try_from(effective) {
         Ok(count) if (1..=limits::PARTITIONS_PER_TOPIC_MAX).contains(&count) => Ok(count),
@@ -222,7 +230,7 @@ pub(crate) fn partition_count(requested: i32, default: i32) -> Result<usize, Ite
     }
 }
 
-fn check_manual_assignment(state: &State, topic: &NewTopic) -> Result<Vec<Assignment>, ItemError> {
+fn check_manual_assignment(state: &ControllerState, topic: &NewTopic) -> Result<Vec<Assignment>, ItemError> {
     if topic.partitions != -1 || topic.replication_factor != -1 {
         let field = if topic.replication_factor == -1 { "numPartitions" } else { "replication factor" };
         return Err(ItemError::new(
@@ -231,13 +239,13 @@ fn check_manual_assignment(state: &State, topic: &NewTopic) -> Result<Vec<Assign
         ));
     }
     let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
-    partition_count(i32::try_from(topic.assignments.len()).unwrap_or(i32::MAX), 1)?;
+    resolve_partition_count(i32::try_from(topic.assignments.len()).unwrap_or(i32::MAX), 1)?;
     let by_index: BTreeMap<_, _> =
         topic.assignments.iter().map(|(index, replicas)| (*index, replicas)).collect();
-    if let Some(index) = repeated(topic.assignments.iter().map(|(index, _)| *index)).first() {
+    if let Some(index) = find_duplicates(topic.assignments.iter().map(|(index, _)| *index)).first() {
         return reject(format!("Found multiple manual partition assignments for partition {index}"));
     }
-    let width = topic.assignments.first().map_or(0, |(_, replicas)| replicas.len());
+    let expected_count = topic.assignments.first().map_or(0, |(_, replicas)| replicas.len());
     let mut partitions = Vec::with_capacity(by_index.len());
     for (expected, (index, replicas)) in (0..).zip(by_index) {
         if index.0 != expected {
@@ -245,23 +253,23 @@ fn check_manual_assignment(state: &State, topic: &NewTopic) -> Result<Vec<Assign
                 "partitions should be a consecutive 0-based integer sequence, but partition {expected} is missing"
             ));
         }
-        partitions.push(check_replicas(state, replicas, width)?);
+        partitions.push(check_replicas(state, replicas, expected_count)?);
     }
     Ok(partitions)
 }
 
-/// The assignment of a new partition to brokers chosen by hand, of which there must be `width`.
+/// The assignment of a new partition to brokers chosen by hand, of which there must be `expected_count`.
 pub(crate) fn check_replicas(
-    state: &State,
+    state: &ControllerState,
     replicas: &[NodeId],
-    width: usize,
+    expected_count: usize,
 ) -> Result<Assignment, ItemError> {
     check_replica_list(&state.image, replicas)?;
     super::reassignments::check_not_draining(&state.image, replicas)?;
-    if replicas.len() != width {
+    if replicas.len() != expected_count {
         let message = format!(
             "The manual partition assignment includes a partition with {} replica(s), but this is not consistent \
-             with previous partitions, which have {width} replica(s).",
+             with previous partitions, which have {expected_count} replica(s).",
             replicas.len()
         );
         return Err(ItemError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
@@ -275,8 +283,8 @@ pub(crate) fn check_replica_list(image: &MetaImage, replicas: &[NodeId]) -> Resu
         "an empty replica list".to_owned()
     } else if replicas.len() > limits::REPLICAS_MAX {
         format!("a partition with {} replicas, but the limit is {}", replicas.len(), limits::REPLICAS_MAX)
-    } else if let Some(twice) = repeated(replicas.iter()).first() {
-        format!("the broker {twice} more than once")
+    } else if let Some(duplicate) = find_duplicates(replicas.iter()).first() {
+        format!("the broker {duplicate} more than once")
     } else if let Some(unknown) = replicas.iter().find(|node| !image.brokers.contains_key(node)) {
         format!("broker {unknown}, but no such broker is registered")
     } else {
@@ -286,7 +294,7 @@ pub(crate) fn check_replica_list(image: &MetaImage, replicas: &[NodeId]) -> Resu
     Err(ItemError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message))
 }
 
-fn check_cluster_limits(state: &State, partitions: usize) -> Result<(), ItemError> {
+fn check_cluster_limits(state: &ControllerState, partitions: usize) -> Result<(), ItemError> {
     let reject = |message: String| Err(ItemError::new(ErrorCode::POLICY_VIOLATION, message));
     if state.image.topic_count() >= limits::TOPICS_MAX {
         return reject(format!(
@@ -298,7 +306,7 @@ fn check_cluster_limits(state: &State, partitions: usize) -> Result<(), ItemErro
 }
 
 /// Demands room for so many more partitions.
-pub(crate) fn check_partition_limit(state: &State, added: usize) -> Result<(), ItemError> {
+pub(crate) fn check_partition_limit(state: &ControllerState, added: usize) -> Result<(), ItemError> {
     let total = state.image.partition_count() + added;
     if total > limits::PARTITIONS_MAX {
         let message = format!(
@@ -312,26 +320,26 @@ pub(crate) fn check_partition_limit(state: &State, added: usize) -> Result<(), I
 
 /// Deletes each topic on its own.
 pub(crate) fn delete(
-    state: &mut State,
+    state: &mut ControllerState,
     delete: &DeleteTopics,
 ) -> Vec<(TopicRef, Result<DeletedTopic, ItemError>)> {
-    let outcomes: Vec<_> = delete.topics.iter().map(|topic| delete_one(state, topic)).collect();
+    let outcomes: Vec<_> = delete.topics.iter().map(|topic| delete_topic(state, topic)).collect();
     delete.topics.iter().cloned().zip(outcomes).collect()
 }
 
-fn delete_one(state: &mut State, topic: &TopicRef) -> Result<DeletedTopic, ItemError> {
+fn delete_topic(state: &mut ControllerState, topic: &TopicRef) -> Result<DeletedTopic, ItemError> {
     let name = match topic {
         TopicRef::Name(name) => Some(name.clone()),
         TopicRef::Id(id) => state.image.topic_by_id(*id).map(|topic| topic.name.to_string()),
     };
     match name.and_then(|name| state.image.remove_topic(&name)) {
         Some(removed) => Ok(DeletedTopic { name: removed.name.to_string(), id: removed.id }),
-        None => Err(unknown_topic(topic)),
+        None => Err(unknown_topic_error(topic)),
     }
 }
 
 /// The error of naming a topic that does not exist.
-pub(crate) fn unknown_topic(topic: &TopicRef) -> ItemError {
+pub(crate) fn unknown_topic_error(topic: &TopicRef) -> ItemError {
     match topic {
         TopicRef::Name(name) => ItemError::new(
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
@@ -345,7 +353,7 @@ pub(crate) fn unknown_topic(topic: &TopicRef) -> ItemError {
 }
 
 /// The values that occur more than once.
-pub(crate) fn repeated<T: Ord + Copy>(values: impl Iterator<Item = T>) -> BTreeSet<T> {
+pub(crate) fn find_duplicates<T: Ord + Copy>(values: impl Iterator<Item = T>) -> BTreeSet<T> {
     let mut seen = BTreeSet::new();
     values.filter(|value| !seen.insert(*value)).collect()
 }

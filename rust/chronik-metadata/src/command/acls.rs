@@ -72,16 +72,16 @@ coded_struct!(AclFilter {
 impl AclFilter {
     /// Whether an entry is meant.
     pub fn matches(&self, acl: &Acl) -> bool {
-        let number = |expected: u8, actual: u8| expected == ANY || expected == actual;
-        let text = |expected: &Option<String>, actual: &str| {
+        let matches_code = |expected: u8, actual: u8| expected == ANY || expected == actual;
+        let matches_text = |expected: &Option<String>, actual: &str| {
             expected.as_deref().is_none_or(|expected| expected == actual)
         };
-        number(self.resource_type, acl.resource_type)
+        matches_code(self.resource_type, acl.resource_type)
             && self.matches_name(acl)
-            && text(&self.principal, &acl.principal)
-            && text(&self.host, &acl.host)
-            && number(self.operation, acl.operation)
-            && number(self.permission, acl.permission)
+            && matches_text(&self.principal, &acl.principal)
+            && matches_text(&self.host, &acl.host)
+            && matches_code(self.operation, acl.operation)
+            && matches_code(self.permission, acl.permission)
     }
 
     fn matches_name(&self, acl: &Acl) -> bool {

@@ -38,7 +38,7 @@ coded_struct!(DelegationToken {
 
 impl DelegationToken {
     /// Whether somebody may renew and end it.
-    pub fn is_renewed_by(&self, principal: &str) -> bool {
+    pub fn is_renewable_by(&self, principal: &str) -> bool {
         self.owner == principal || self.renewers.iter().any(|renewer| renewer == principal)
     }
 

@@ -28,7 +28,7 @@ coded_struct!(QuotaChange {
 
 /// What a quota can be for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum EntityKind {
+pub enum QuotaEntityKind {
     /// An authenticated user.
     User = 0,
     /// A client id.
@@ -37,23 +37,25 @@ pub enum EntityKind {
     Ip = 2,
 }
 
-impl EntityKind {
+impl QuotaEntityKind {
     /// Kafka's name of the kind.
     pub const fn name(self) -> &'static str {
         match self {
-            EntityKind::User => "user",
-            EntityKind::ClientId => "client-id",
-            EntityKind::Ip => "ip",
+            QuotaEntityKind::User => "user",
+            QuotaEntityKind::ClientId => "client-id",
+            QuotaEntityKind::Ip => "ip",
         }
     }
 
     /// The kind of that name.
-    pub fn from_name(name: &str) -> Option<EntityKind> {
-        [EntityKind::User, EntityKind::ClientId, EntityKind::Ip].into_iter().find(|kind| kind.name() == name)
+    pub fn from_name(name: &str) -> Option<QuotaEntityKind> {
+        [QuotaEntityKind::User, QuotaEntityKind::ClientId, QuotaEntityKind::Ip]
+            .into_iter()
+            .find(|kind| kind.name() == name)
     }
 }
 
-impl Coded for EntityKind {
+impl Coded for QuotaEntityKind {
     const BYTES_MIN: usize = 1;
 
     fn put(&self, out: &mut Vec<u8>) {
@@ -62,16 +64,16 @@ impl Coded for EntityKind {
 
     fn get(from: &mut Reader) -> Result<Self, DecodeError> {
         Ok(match u8::get(from)? {
-            0 => EntityKind::User,
-            1 => EntityKind::ClientId,
-            2 => EntityKind::Ip,
+            0 => QuotaEntityKind::User,
+            1 => QuotaEntityKind::ClientId,
+            2 => QuotaEntityKind::Ip,
             value => return Err(DecodeError::unknown("kind of quota entity", value)),
         })
     }
 }
 
 /// Whose quotas: a name per kind, `None` for the default of the kind.
-pub type QuotaEntity = BTreeMap<EntityKind, Option<String>>;
+pub type QuotaEntity = BTreeMap<QuotaEntityKind, Option<String>>;
 
 /// What a quota allows: a floating-point number, compared and stored by its bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

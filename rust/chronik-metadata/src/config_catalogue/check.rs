@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use chronik_wire::error_code::ErrorCode;
 
-use super::key::{ConfigKey, ConfigKind, Effect, Rule, Scope};
+use super::key::{ConfigEffect, ConfigKey, ConfigKind, ConfigScope, ValueRule};
 use super::{
-    AutoOffsetReset, SettingName, broker_key, controller_broker_key, group_key, security, shown_name,
+    AutoOffsetReset, SettingName, broker_key, controller_broker_key, displayable_name, group_key, security,
     topic_key, unknown_broker_key, unknown_group_key, unknown_topic_key,
 };
 use crate::command::ConfigRules;
@@ -14,23 +14,23 @@ use crate::limits;
 use crate::reply::ItemError;
 
 /// What [`check_broker_config`] accepts: the configuration and a warning per key without use.
-pub type Accepted = (BTreeMap<String, String>, Vec<String>);
+pub type ValidatedBrokerConfig = (BTreeMap<String, String>, Vec<String>);
 
 /// Checks the configuration a broker is started with. Values come back trimmed.
 ///
 /// # Errors
 /// One line per mistake: a name that Kafka does not know (with the nearest it does), a value of the
 /// wrong type or out of range.
-pub fn check_broker_config(config: &BTreeMap<String, String>) -> Result<Accepted, Vec<String>> {
+pub fn check_broker_config(config: &BTreeMap<String, String>) -> Result<ValidatedBrokerConfig, Vec<String>> {
     let (mut accepted, mut warnings, mut errors) = (BTreeMap::new(), Vec::new(), Vec::new());
     for (name, value) in config {
         match broker_key(SettingName::parse(name).key) {
-            None if shown_name(name) != name => errors.push(format!(
+            None if displayable_name(name) != name => errors.push(format!(
                 "invalid setting name that begins with {:?}; expected name=value",
-                shown_name(name)
+                displayable_name(name)
             )),
             None => errors.push(unknown_broker_key(name).message),
-            Some(_) if name.ends_with("jwks.endpoint.url") && has_user(value) => {
+            Some(_) if name.ends_with("jwks.endpoint.url") && url_has_credentials(value) => {
                 errors.push(format!(
                     "{name}: the URL contains credentials, which DescribeConfigs would reveal; use a URL without \
                      them, and write any other @ as %40"
@@ -40,13 +40,15 @@ pub fn check_broker_config(config: &BTreeMap<String, String>) -> Result<Accepted
                 "{name}: the value contains PEM text, a JAAS entry or another setting's secret; {}",
                 security::remedy_for_secret(key)
             )),
-            Some(key) => match check_value(key, value).and_then(|()| security::check(key, value.trim())) {
-                Err(broken) if key.sensitive || name.contains("secret") => {
-                    errors.push(format!("{name}: {broken}"))
+            Some(key) => match check_value(key, value)
+                .and_then(|()| security::check_security_value(key, value.trim()))
+            {
+                Err(reason) if key.sensitive || name.contains("secret") => {
+                    errors.push(format!("{name}: {reason}"))
                 }
-                Err(broken) => errors.push(format!("{name}={value}: {broken}")),
+                Err(reason) => errors.push(format!("{name}={value}: {reason}")),
                 Ok(()) => {
-                    if key.effect == Effect::None {
+                    if key.effect == ConfigEffect::None {
                         warnings.push(format!("{name} has no effect in chronik; it is accepted and ignored"));
                     }
                     accepted.insert(name.clone(), value.trim().to_owned());
@@ -58,7 +60,7 @@ pub fn check_broker_config(config: &BTreeMap<String, String>) -> Result<Accepted
 }
 
 /// Any `@` in a remote URL counts, because a password with an unescaped `/` looks like the start of the path.
-fn has_user(url: &str) -> bool {
+fn url_has_credentials(url: &str) -> bool {
     let is_local = |scheme: &str| ["file", "data"].iter().any(|local| scheme.eq_ignore_ascii_case(local));
     url.trim().split_once(':').is_some_and(|(scheme, rest)| !is_local(scheme) && rest.contains('@'))
 }
@@ -74,7 +76,7 @@ pub fn is_secret(name: &str) -> bool {
 /// INVALID_CONFIG.
 pub fn check_topic_config(name: &str, value: &str) -> Result<(), ItemError> {
     let key = topic_key(name).ok_or_else(|| unknown_topic_key(name))?;
-    check_value(key, value).map_err(|broken| invalid_value(name, value, &broken))
+    check_value(key, value).map_err(|reason| invalid_value_error(name, value, &reason))
 }
 
 /// Checks one override of a group, its broker's bounds aside.
@@ -83,7 +85,7 @@ pub fn check_topic_config(name: &str, value: &str) -> Result<(), ItemError> {
 /// INVALID_CONFIG.
 pub fn check_group_config(name: &str, value: &str) -> Result<(), ItemError> {
     let key = group_key(name).ok_or_else(|| unknown_group_key(name))?;
-    check_value(key, value).map_err(|broken| invalid_value(name, value, &broken))
+    check_value(key, value).map_err(|reason| invalid_value_error(name, value, &reason))
 }
 
 /// Checks one override of a broker that comes at run time.
@@ -93,32 +95,32 @@ pub fn check_group_config(name: &str, value: &str) -> Result<(), ItemError> {
 pub fn check_dynamic_broker_config(
     name: &str,
     value: &str,
-    one_broker: bool,
+    is_per_broker: bool,
     rules: ConfigRules,
 ) -> Result<(), ItemError> {
     let key = controller_broker_key(name).ok_or_else(|| unknown_broker_key(name))?;
     let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
-    if key.scope == Scope::ReadOnly || rules < key.live_since {
+    if key.scope == ConfigScope::ReadOnly || rules < key.dynamic_since {
         return reject(format!(
             "Cannot update these configs dynamically: [{name}]. Set the config when the broker starts."
         ));
     }
-    if key.sensitive && !one_broker {
+    if key.sensitive && !is_per_broker {
         return reject(format!(
             "Cannot update these configs at default cluster level, broker id must be specified: [{name}]"
         ));
     }
-    check_value(key, value).map_err(|broken| {
-        let shown = if key.sensitive { "[hidden]" } else { value };
-        invalid_value(name, shown, &broken)
+    check_value(key, value).map_err(|reason| {
+        let displayed_value = if key.sensitive { "[hidden]" } else { value };
+        invalid_value_error(name, displayed_value, &reason)
     })
 }
 
-pub(super) fn invalid_value(name: &str, value: &str, broken: &str) -> ItemError {
-    let shown: String = value.escape_debug().take(100).collect();
+pub(super) fn invalid_value_error(name: &str, value: &str, reason: &str) -> ItemError {
+    let displayed_value: String = value.escape_debug().take(100).collect();
     ItemError::new(
         ErrorCode::INVALID_CONFIG,
-        format!("Invalid value {shown} for configuration {name}: {broken}"),
+        format!("Invalid value {displayed_value} for configuration {name}: {reason}"),
     )
 }
 
@@ -140,14 +142,14 @@ fn check_value(key: &ConfigKey, value: &str) -> Result<(), String> {
 }
 
 fn check_boolean(key: &ConfigKey, value: &str) -> Result<(), String> {
-    let truth = if value.eq_ignore_ascii_case("true") {
+    let is_true = if value.eq_ignore_ascii_case("true") {
         true
     } else if value.eq_ignore_ascii_case("false") {
         false
     } else {
         return Err("Expected value to be either true or false".to_owned());
     };
-    if truth && key.rule == Rule::OnlyFalse {
+    if is_true && key.rule == ValueRule::OnlyFalse {
         return Err(
             "Value must be false, because true would break chronik's consistency guarantees".to_owned()
         );
@@ -157,30 +159,30 @@ fn check_boolean(key: &ConfigKey, value: &str) -> Result<(), String> {
 
 fn check_integer(key: &ConfigKey, value: &str, type_min: i64, type_max: i64) -> Result<(), String> {
     let number = value.parse::<i64>().ok().filter(|number| (type_min..=type_max).contains(number));
-    let number = number.ok_or_else(|| not_a_number(key))?;
-    let (least, most) = match key.rule {
-        Rule::AtLeast(least) => (least, type_max),
-        Rule::MinusOneOrAtLeast(_) if number == -1 => return Ok(()),
-        Rule::MinusOneOrAtLeast(least) => (least, type_max),
-        Rule::Between(least, most) => (least, most),
+    let number = number.ok_or_else(|| not_a_number_message(key))?;
+    let (min, max) = match key.rule {
+        ValueRule::AtLeast(min) => (min, type_max),
+        ValueRule::MinusOneOrAtLeast(_) if number == -1 => return Ok(()),
+        ValueRule::MinusOneOrAtLeast(min) => (min, type_max),
+        ValueRule::Between(min, max) => (min, max),
         _ => (type_min, type_max),
     };
-    if number < least {
-        Err(format!("Value must be at least {least}"))
-    } else if number > most {
-        Err(format!("Value must be no more than {most}"))
+    if number < min {
+        Err(format!("Value must be at least {min}"))
+    } else if number > max {
+        Err(format!("Value must be no more than {max}"))
     } else {
         Ok(())
     }
 }
 
-fn not_a_number(key: &ConfigKey) -> String {
+fn not_a_number_message(key: &ConfigKey) -> String {
     format!("Not a number of type {}", format!("{:?}", key.kind).to_ascii_uppercase())
 }
 
 fn check_double(key: &ConfigKey, value: &str) -> Result<(), String> {
-    let number: f64 = value.parse().map_err(|_| not_a_number(key))?;
-    if key.rule == Rule::Fraction && !(0.0..=1.0).contains(&number) {
+    let number: f64 = value.parse().map_err(|_| not_a_number_message(key))?;
+    if key.rule == ValueRule::Fraction && !(0.0..=1.0).contains(&number) {
         let bound = if number > 1.0 { "no more than 1" } else { "at least 0" };
         return Err(format!("Value must be {bound}"));
     }
@@ -189,10 +191,10 @@ fn check_double(key: &ConfigKey, value: &str) -> Result<(), String> {
 
 fn check_string(key: &ConfigKey, value: &str) -> Result<(), String> {
     match key.rule {
-        Rule::OneOf(allowed) if !allowed.contains(&value) => {
+        ValueRule::OneOf(allowed) if !allowed.contains(&value) => {
             Err(format!("String must be one of: {}", allowed.join(", ")))
         }
-        Rule::OffsetReset if AutoOffsetReset::from_name(value).is_none() => {
+        ValueRule::OffsetReset if AutoOffsetReset::from_name(value).is_none() => {
             Err("String must be earliest, latest or by_duration:PnDTnHnMn.nS".to_owned())
         }
         _ => Ok(()),
@@ -200,7 +202,7 @@ fn check_string(key: &ConfigKey, value: &str) -> Result<(), String> {
 }
 
 fn check_list(key: &ConfigKey, value: &str) -> Result<(), String> {
-    let Rule::ListOf(allowed) = key.rule else { return Ok(()) };
+    let ValueRule::ListOf(allowed) = key.rule else { return Ok(()) };
     let parts = value.split(',').map(str::trim).filter(|part| !part.is_empty());
     match parts.into_iter().find(|part| !allowed.contains(part)) {
         Some(_) => Err(format!("String must be one of: {}", allowed.join(", "))),
@@ -217,13 +219,13 @@ mod tests {
     }
 
     #[test]
-    fn known_keys_pass_and_those_without_use_warn() {
-        let given = config(&[
+    fn known_keys_are_accepted_and_keys_without_effect_warn() {
+        let settings = config(&[
             ("num.partitions", " 4 "),
             ("num.io.threads", "2"),
             ("listener.name.x.ssl.protocol", "T"),
         ]);
-        let (accepted, warnings) = check_broker_config(&given).expect("all known");
+        let (accepted, warnings) = check_broker_config(&settings).expect("all known");
         assert_eq!(accepted.get("num.partitions").map(String::as_str), Some("4"));
         assert_eq!(accepted.len(), 3);
         assert_eq!(warnings.len(), 2);
@@ -231,8 +233,8 @@ mod tests {
     }
 
     #[test]
-    fn every_mistake_is_one_line_and_names_the_way_out() {
-        let given = config(&[
+    fn each_invalid_setting_yields_one_error_and_typos_get_a_suggestion() {
+        let settings = config(&[
             ("num.partition", "4"),
             ("num.partitions", "0"),
             ("unclean.leader.election.enable", "true"),
@@ -240,8 +242,8 @@ mod tests {
             ("log.cleanup.policy", "delete,shred"),
             ("default.replication.factor", "0"),
         ]);
-        let errors = check_broker_config(&given).expect_err("all wrong");
-        assert_eq!(errors.len(), given.len(), "{errors:#?}");
+        let errors = check_broker_config(&settings).expect_err("all wrong");
+        assert_eq!(errors.len(), settings.len(), "{errors:#?}");
         assert!(errors.iter().any(|line| line.contains("did you mean \"num.partitions\"")));
     }
 
@@ -280,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn the_controller_does_not_know_keys_that_were_added_after_the_first_release() {
+    fn controller_rejects_keys_added_after_first_release_as_unknown() {
         let name = "chronik.delegation.token.max.per.user";
         let error = check_dynamic_broker_config(name, "1", true, ConfigRules::CURRENT).expect_err("unknown");
         assert_eq!(error.message, format!("unknown configuration {name:?}"));
@@ -288,9 +290,9 @@ mod tests {
     }
 
     #[test]
-    fn a_value_at_the_length_bound_passes_and_one_past_it_does_not() {
-        let at = "x".repeat(limits::CONFIG_VALUE_BYTES_MAX);
-        assert!(check_topic_config("leader.replication.throttled.replicas", &at).is_ok());
-        assert!(check_topic_config("leader.replication.throttled.replicas", &(at + "x")).is_err());
+    fn value_is_accepted_at_length_limit_and_rejected_above_it() {
+        let at_limit = "x".repeat(limits::CONFIG_VALUE_BYTES_MAX);
+        assert!(check_topic_config("leader.replication.throttled.replicas", &at_limit).is_ok());
+        assert!(check_topic_config("leader.replication.throttled.replicas", &(at_limit + "x")).is_err());
     }
 }

@@ -1,28 +1,30 @@
 //! What each working setting does, in Markdown, for the settings page of the manual.
 
-use super::{ConfigKey, Effect, broker_keys, broker_synonyms, group_bounds, group_keys, topic_keys};
+use super::{ConfigEffect, ConfigKey, broker_keys, broker_synonyms, group_bounds, group_keys, topic_keys};
 
 /// Describes a topic setting.
-pub(super) fn of_topic_key(name: &str) -> Option<String> {
+pub(super) fn describe_topic_key(name: &str) -> Option<String> {
     find(TOPICS, name)
 }
 
 /// Describes a group setting.
-pub(super) fn of_group_key(name: &str) -> Option<String> {
+pub(super) fn describe_group_key(name: &str) -> Option<String> {
     find(GROUPS, name)
 }
 
 /// Describes a broker setting. One that is only the default or a bound of another setting refers to that setting.
-pub(super) fn of_broker_key(name: &str) -> Option<String> {
-    find(BROKERS, name).or_else(|| topic_default(name)).or_else(|| group_default_or_bound(name))
+pub(super) fn describe_broker_key(name: &str) -> Option<String> {
+    find(BROKERS, name)
+        .or_else(|| describe_topic_default(name))
+        .or_else(|| describe_group_default_or_bound(name))
 }
 
-fn topic_default(name: &str) -> Option<String> {
+fn describe_topic_default(name: &str) -> Option<String> {
     let key = topic_keys().iter().find(|key| broker_synonyms(key.name).any(|synonym| synonym == name))?;
     Some(format!("The default of the topic setting `{}`.", key.name))
 }
 
-fn group_default_or_bound(name: &str) -> Option<String> {
+fn describe_group_default_or_bound(name: &str) -> Option<String> {
     group_keys().iter().find_map(|key| {
         let bounds = group_bounds(key.name)?;
         let roles = [(Some(bounds.broker), "default"), (bounds.min, "minimum"), (bounds.max, "maximum")];
@@ -549,10 +551,10 @@ static BROKERS: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn only_working_settings_are_described() {
+fn only_settings_with_an_effect_are_described() {
     for (descriptions, keys) in [(TOPICS, topic_keys()), (GROUPS, group_keys()), (BROKERS, broker_keys())] {
         for (name, _) in descriptions {
-            let is_described = |key: &ConfigKey| key.name == *name && key.effect == Effect::Works;
+            let is_described = |key: &ConfigKey| key.name == *name && key.effect == ConfigEffect::Implemented;
             assert!(keys.iter().any(is_described), "{name} has a description but no effect");
         }
     }

@@ -6,22 +6,22 @@ use super::key::{ConfigKey, boolean, int, string};
 /// The group keys of Kafka 4.x, by name.
 pub(super) static GROUP_KEYS: &[ConfigKey] = &[
     int("consumer.assignment.interval.ms", "1000").at_least(0),
-    int("consumer.heartbeat.interval.ms", "5000").at_least(1).works(),
-    int("consumer.session.timeout.ms", "45000").at_least(1).works(),
+    int("consumer.heartbeat.interval.ms", "5000").at_least(1).implemented(),
+    int("consumer.session.timeout.ms", "45000").at_least(1).implemented(),
     int("share.assignment.interval.ms", "1000").at_least(0),
-    string("share.auto.offset.reset", "latest").offset_reset().works(),
-    int("share.delivery.count.limit", "5").at_least(2).works(),
-    int("share.heartbeat.interval.ms", "5000").at_least(1).works(),
-    string("share.isolation.level", "read_uncommitted").one_of(allowed_values::ISOLATION_LEVEL).works(),
-    int("share.partition.max.record.locks", "2000").at_least(100).works(),
-    int("share.record.lock.duration.ms", "30000").at_least(1_000).works(),
-    boolean("share.renew.acknowledge.enable", "true").works(),
-    int("share.session.timeout.ms", "45000").at_least(1).works(),
-    int("streams.assignment.interval.ms", "1000").at_least(0).works(),
-    int("streams.heartbeat.interval.ms", "5000").at_least(1).works(),
-    int("streams.initial.rebalance.delay.ms", "3000").at_least(0).works(),
-    int("streams.num.standby.replicas", "0").at_least(0).works(),
-    int("streams.session.timeout.ms", "45000").at_least(1).works(),
+    string("share.auto.offset.reset", "latest").offset_reset().implemented(),
+    int("share.delivery.count.limit", "5").at_least(2).implemented(),
+    int("share.heartbeat.interval.ms", "5000").at_least(1).implemented(),
+    string("share.isolation.level", "read_uncommitted").one_of(allowed_values::ISOLATION_LEVEL).implemented(),
+    int("share.partition.max.record.locks", "2000").at_least(100).implemented(),
+    int("share.record.lock.duration.ms", "30000").at_least(1_000).implemented(),
+    boolean("share.renew.acknowledge.enable", "true").implemented(),
+    int("share.session.timeout.ms", "45000").at_least(1).implemented(),
+    int("streams.assignment.interval.ms", "1000").at_least(0).implemented(),
+    int("streams.heartbeat.interval.ms", "5000").at_least(1).implemented(),
+    int("streams.initial.rebalance.delay.ms", "3000").at_least(0).implemented(),
+    int("streams.num.standby.replicas", "0").at_least(0).implemented(),
+    int("streams.session.timeout.ms", "45000").at_least(1).implemented(),
 ];
 
 /// How brokers stand by a group key.
@@ -37,7 +37,7 @@ pub(crate) struct GroupBounds {
     pub(crate) max: Option<&'static str>,
 }
 
-const fn within(
+const fn with_bounds(
     key: &'static str,
     broker: &'static str,
     min: &'static str,
@@ -48,67 +48,67 @@ const fn within(
 
 /// The group keys that brokers have a key for, by name.
 static BOUNDS: &[GroupBounds] = &[
-    within(
+    with_bounds(
         "consumer.assignment.interval.ms",
         "group.consumer.assignment.interval.ms",
         "group.consumer.min.assignment.interval.ms",
         "group.consumer.max.assignment.interval.ms",
     ),
-    within(
+    with_bounds(
         "consumer.heartbeat.interval.ms",
         "group.consumer.heartbeat.interval.ms",
         "group.consumer.min.heartbeat.interval.ms",
         "group.consumer.max.heartbeat.interval.ms",
     ),
-    within(
+    with_bounds(
         "consumer.session.timeout.ms",
         "group.consumer.session.timeout.ms",
         "group.consumer.min.session.timeout.ms",
         "group.consumer.max.session.timeout.ms",
     ),
-    within(
+    with_bounds(
         "share.assignment.interval.ms",
         "group.share.assignment.interval.ms",
         "group.share.min.assignment.interval.ms",
         "group.share.max.assignment.interval.ms",
     ),
-    within(
+    with_bounds(
         "share.delivery.count.limit",
         "group.share.delivery.count.limit",
         "group.share.min.delivery.count.limit",
         "group.share.max.delivery.count.limit",
     ),
-    within(
+    with_bounds(
         "share.heartbeat.interval.ms",
         "group.share.heartbeat.interval.ms",
         "group.share.min.heartbeat.interval.ms",
         "group.share.max.heartbeat.interval.ms",
     ),
-    within(
+    with_bounds(
         "share.partition.max.record.locks",
         "group.share.partition.max.record.locks",
         "group.share.min.partition.max.record.locks",
         "group.share.max.partition.max.record.locks",
     ),
-    within(
+    with_bounds(
         "share.record.lock.duration.ms",
         "group.share.record.lock.duration.ms",
         "group.share.min.record.lock.duration.ms",
         "group.share.max.record.lock.duration.ms",
     ),
-    within(
+    with_bounds(
         "share.session.timeout.ms",
         "group.share.session.timeout.ms",
         "group.share.min.session.timeout.ms",
         "group.share.max.session.timeout.ms",
     ),
-    within(
+    with_bounds(
         "streams.assignment.interval.ms",
         "group.streams.assignment.interval.ms",
         "group.streams.min.assignment.interval.ms",
         "group.streams.max.assignment.interval.ms",
     ),
-    within(
+    with_bounds(
         "streams.heartbeat.interval.ms",
         "group.streams.heartbeat.interval.ms",
         "group.streams.min.heartbeat.interval.ms",
@@ -126,7 +126,7 @@ static BOUNDS: &[GroupBounds] = &[
         min: None,
         max: Some("group.streams.max.standby.replicas"),
     },
-    within(
+    with_bounds(
         "streams.session.timeout.ms",
         "group.streams.session.timeout.ms",
         "group.streams.min.session.timeout.ms",
@@ -135,7 +135,7 @@ static BOUNDS: &[GroupBounds] = &[
 ];
 
 /// A session must be longer than the time between two heartbeats: session and heartbeat keys.
-pub(crate) static SESSIONS: &[(&str, &str)] = &[
+pub(crate) static SESSION_AND_HEARTBEAT_KEYS: &[(&str, &str)] = &[
     ("consumer.session.timeout.ms", "consumer.heartbeat.interval.ms"),
     ("share.session.timeout.ms", "share.heartbeat.interval.ms"),
     ("streams.session.timeout.ms", "streams.heartbeat.interval.ms"),
@@ -163,7 +163,7 @@ mod tests {
             let broker = broker_key(bounds.broker).and_then(|key| key.default);
             assert_eq!(key.default, broker, "{} and {} differ in default", key.name, bounds.broker);
         }
-        for (session, heartbeat) in SESSIONS {
+        for (session, heartbeat) in SESSION_AND_HEARTBEAT_KEYS {
             assert!(bounds(session).is_some() && bounds(heartbeat).is_some());
         }
     }

@@ -31,7 +31,7 @@ pub enum ConfigKind {
 
 /// When a broker key may change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Scope {
+pub enum ConfigScope {
     /// Only at start.
     ReadOnly,
     /// At run time, for one broker or for all of them.
@@ -42,16 +42,16 @@ pub enum Scope {
 
 /// What a key does in chronik.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Effect {
+pub enum ConfigEffect {
     /// Something reads it.
-    Works,
+    Implemented,
     /// Known to Kafka, kept and shown, and read by nothing here.
     None,
 }
 
 /// What a value must satisfy beyond its type.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Rule {
+pub enum ValueRule {
     /// Nothing.
     Any,
     /// A number of at least this.
@@ -82,15 +82,15 @@ pub struct ConfigKey {
     /// The value in force when nobody sets one; `None` for Kafka's null.
     pub default: Option<&'static str>,
     /// What a value must satisfy.
-    pub rule: Rule,
+    pub rule: ValueRule,
     /// When it may change; topic and group keys always may.
-    pub scope: Scope,
+    pub scope: ConfigScope,
     /// Whether its value is kept from clients.
     pub sensitive: bool,
     /// What it does here.
-    pub effect: Effect,
+    pub effect: ConfigEffect,
     /// The first rules by which it may change while a broker runs, if it may.
-    pub(crate) live_since: ConfigRules,
+    pub(crate) dynamic_since: ConfigRules,
     /// Whether the controller knows the key. See [`super::controller_broker_keys`].
     pub(super) is_known_to_controller: bool,
 }
@@ -102,11 +102,11 @@ impl ConfigKey {
             name,
             kind,
             default,
-            rule: Rule::Any,
-            scope: Scope::ReadOnly,
+            rule: ValueRule::Any,
+            scope: ConfigScope::ReadOnly,
             sensitive,
-            effect: Effect::None,
-            live_since: ConfigRules::First,
+            effect: ConfigEffect::None,
+            dynamic_since: ConfigRules::First,
             is_known_to_controller: true,
         }
     }
@@ -119,77 +119,77 @@ impl ConfigKey {
     /// A sentence or two for people: what the value must be, when it may change, what it does here.
     pub fn documentation(&self) -> String {
         let effect = match self.effect {
-            Effect::Works => "",
-            Effect::None => " Known to Kafka; has no effect in chronik.",
+            ConfigEffect::Implemented => "",
+            ConfigEffect::None => " Known to Kafka; has no effect in chronik.",
         };
-        format!("{}.{effect}", self.values())
+        format!("{}.{effect}", self.describe_valid_values())
     }
 
     /// What a value must be.
-    pub(super) fn values(&self) -> String {
+    pub(super) fn describe_valid_values(&self) -> String {
         let rule = match self.rule {
-            Rule::Any => String::new(),
-            Rule::AtLeast(least) => format!(", at least {least}"),
-            Rule::MinusOneOrAtLeast(least) => format!(", -1 or at least {least}"),
-            Rule::Between(least, most) => format!(", {least} to {most}"),
-            Rule::Fraction => ", 0 to 1".to_owned(),
-            Rule::OffsetReset => ", earliest, latest or by_duration:PnDTnHnMn.nS".to_owned(),
-            Rule::OneOf(allowed) => format!(", one of {}", allowed.join(", ")),
-            Rule::ListOf(allowed) => format!(" of {}", allowed.join(", ")),
-            Rule::OnlyFalse => ", always false".to_owned(),
+            ValueRule::Any => String::new(),
+            ValueRule::AtLeast(min) => format!(", at least {min}"),
+            ValueRule::MinusOneOrAtLeast(min) => format!(", -1 or at least {min}"),
+            ValueRule::Between(min, max) => format!(", {min} to {max}"),
+            ValueRule::Fraction => ", 0 to 1".to_owned(),
+            ValueRule::OffsetReset => ", earliest, latest or by_duration:PnDTnHnMn.nS".to_owned(),
+            ValueRule::OneOf(allowed) => format!(", one of {}", allowed.join(", ")),
+            ValueRule::ListOf(allowed) => format!(" of {}", allowed.join(", ")),
+            ValueRule::OnlyFalse => ", always false".to_owned(),
         };
         format!("{:?}{rule}", self.kind)
     }
 
-    const fn rule(mut self, rule: Rule) -> Self {
+    const fn rule(mut self, rule: ValueRule) -> Self {
         self.rule = rule;
         self
     }
 
-    pub(super) const fn at_least(self, least: i64) -> Self {
-        self.rule(Rule::AtLeast(least))
+    pub(super) const fn at_least(self, min: i64) -> Self {
+        self.rule(ValueRule::AtLeast(min))
     }
 
-    pub(super) const fn minus_one_or_at_least(self, least: i64) -> Self {
-        self.rule(Rule::MinusOneOrAtLeast(least))
+    pub(super) const fn minus_one_or_at_least(self, min: i64) -> Self {
+        self.rule(ValueRule::MinusOneOrAtLeast(min))
     }
 
-    pub(super) const fn between(self, least: i64, most: i64) -> Self {
-        self.rule(Rule::Between(least, most))
+    pub(super) const fn between(self, min: i64, max: i64) -> Self {
+        self.rule(ValueRule::Between(min, max))
     }
 
     pub(super) const fn fraction(self) -> Self {
-        self.rule(Rule::Fraction)
+        self.rule(ValueRule::Fraction)
     }
 
     pub(super) const fn offset_reset(self) -> Self {
-        self.rule(Rule::OffsetReset)
+        self.rule(ValueRule::OffsetReset)
     }
 
     pub(super) const fn one_of(self, allowed: &'static [&'static str]) -> Self {
-        self.rule(Rule::OneOf(allowed))
+        self.rule(ValueRule::OneOf(allowed))
     }
 
     pub(super) const fn list_of(self, allowed: &'static [&'static str]) -> Self {
-        self.rule(Rule::ListOf(allowed))
+        self.rule(ValueRule::ListOf(allowed))
     }
 
     pub(super) const fn only_false(self) -> Self {
-        self.rule(Rule::OnlyFalse)
+        self.rule(ValueRule::OnlyFalse)
     }
 
     pub(super) const fn per_broker(mut self) -> Self {
-        self.scope = Scope::PerBroker;
+        self.scope = ConfigScope::PerBroker;
         self
     }
 
     pub(super) const fn cluster_wide(mut self) -> Self {
-        self.scope = Scope::ClusterWide;
+        self.scope = ConfigScope::ClusterWide;
         self
     }
 
-    pub(super) const fn live_since(mut self, rules: ConfigRules) -> Self {
-        self.live_since = rules;
+    pub(super) const fn dynamic_since(mut self, rules: ConfigRules) -> Self {
+        self.dynamic_since = rules;
         self
     }
 
@@ -198,8 +198,8 @@ impl ConfigKey {
         self
     }
 
-    pub(super) const fn works(mut self) -> Self {
-        self.effect = Effect::Works;
+    pub(super) const fn implemented(mut self) -> Self {
+        self.effect = ConfigEffect::Implemented;
         self
     }
 }

@@ -15,25 +15,25 @@ mod nearest;
 mod offset_reset;
 #[cfg(test)]
 mod page;
+mod pre_proposal;
 mod security;
-mod strict;
 mod topic_keys;
 mod unknown;
 
 use std::sync::OnceLock;
 
 pub use check::{
-    Accepted, check_broker_config, check_dynamic_broker_config, check_group_config, check_topic_config,
-    is_secret,
+    ValidatedBrokerConfig, check_broker_config, check_dynamic_broker_config, check_group_config,
+    check_topic_config, is_secret,
 };
-pub(crate) use group_keys::{SESSIONS, bounds as group_bounds};
-pub use key::{ConfigKey, ConfigKind, Effect, Rule, Scope};
+pub(crate) use group_keys::{SESSION_AND_HEARTBEAT_KEYS, bounds as group_bounds};
+pub use key::{ConfigEffect, ConfigKey, ConfigKind, ConfigScope, ValueRule};
 pub use listener_prefix::SettingName;
 pub use nearest::{did_you_mean, nearest_among};
 pub use offset_reset::AutoOffsetReset;
-pub use security::{is_guard, shown_name};
-pub use strict::check_new_topic_settings;
-pub(crate) use topic_keys::{Conversion, synonyms};
+pub use pre_proposal::check_new_topic_settings;
+pub use security::{displayable_name, is_security_critical};
+pub(crate) use topic_keys::{UnitConversion, synonyms};
 pub(crate) use unknown::{unknown_broker_key, unknown_group_key, unknown_topic_key};
 
 /// All broker keys, by name.
@@ -85,7 +85,7 @@ pub fn group_key(name: &str) -> Option<&'static ConfigKey> {
 
 /// Those of a topic's settings that change nothing here.
 pub fn topic_keys_without_effect<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
-    names.filter(|name| topic_key(name).is_some_and(|key| key.effect == Effect::None)).collect()
+    names.filter(|name| topic_key(name).is_some_and(|key| key.effect == ConfigEffect::None)).collect()
 }
 
 /// The broker keys that stand in for a topic key, the strongest first.
@@ -113,7 +113,7 @@ mod tests {
     }
 
     /// The text of every source that is not the catalogue, a test or a tool.
-    fn readers() -> String {
+    fn read_production_source() -> String {
         let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let (mut folders, mut text) = (vec![crates], String::new());
         while let Some(folder) = folders.pop() {
@@ -135,18 +135,18 @@ mod tests {
 
     /// The tests beside the tables see to it that a broker key agrees with the topic key or group key it stands in for.
     #[test]
-    fn a_key_works_if_and_only_if_something_reads_it() {
-        let readers = readers();
-        let stands_in = |name: &str| {
+    fn key_is_marked_implemented_if_and_only_if_code_reads_it() {
+        let all_code = read_production_source();
+        let is_default_or_bound = |name: &str| {
             topic_keys().iter().any(|key| broker_synonyms(key.name).any(|synonym| synonym == name))
                 || group_keys().iter().filter_map(|key| group_bounds(key.name)).any(|bounds| {
                     bounds.broker == name || bounds.min == Some(name) || bounds.max == Some(name)
                 })
         };
-        let own = broker_keys().iter().filter(|key| !stands_in(key.name));
-        for key in own.chain(topic_keys()).chain(group_keys()) {
-            let is_read = readers.contains(&format!("{:?}", key.name));
-            assert_eq!(key.effect == Effect::Works, is_read, "{}", key.name);
+        let standalone_keys = broker_keys().iter().filter(|key| !is_default_or_bound(key.name));
+        for key in standalone_keys.chain(topic_keys()).chain(group_keys()) {
+            let is_read = all_code.contains(&format!("{:?}", key.name));
+            assert_eq!(key.effect == ConfigEffect::Implemented, is_read, "{}", key.name);
         }
     }
 
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn what_suites_ask_for_is_there() {
+    fn keys_used_by_client_test_suites_exist() {
         for name in
             ["advertised.listeners", "broker.rack", "node.id", "log.dirs", "group.min.session.timeout.ms"]
         {

@@ -2,27 +2,27 @@
 
 /// Most edits between a typing mistake and what was meant. Keeps the search cheap: a request may name thousands of
 /// configurations that do not exist, and every replica of the metadata group answers each.
-const EDITS_MAX: usize = 4;
+const EDIT_DISTANCE_MAX: usize = 4;
 
 /// The name with the fewest single-character edits to `name`, unless even that one is too different to be a typo.
 pub fn nearest_among<'a>(name: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let allowed = (name.len() / 3).clamp(1, EDITS_MAX);
+    let max_distance = (name.len() / 3).clamp(1, EDIT_DISTANCE_MAX);
     names
         .into_iter()
-        .filter_map(|known| Some((edits(name.as_bytes(), known.as_bytes(), allowed)?, known)))
+        .filter_map(|known| Some((edit_distance(name.as_bytes(), known.as_bytes(), max_distance)?, known)))
         .min()
-        .map(|(_, near)| near)
+        .map(|(_, suggestion)| suggestion)
 }
 
 /// What to add to an error about an unknown name.
-pub fn did_you_mean(near: Option<&str>) -> String {
-    near.map(|near| format!("; did you mean {near:?}?")).unwrap_or_default()
+pub fn did_you_mean(suggestion: Option<&str>) -> String {
+    suggestion.map(|suggestion| format!("; did you mean {suggestion:?}?")).unwrap_or_default()
 }
 
-/// Letters to insert, remove, replace, or swap with a neighbour to turn one word into the other; `None` above `allowed`,
+/// Letters to insert, remove, replace, or swap with a neighbour to turn one word into the other; `None` above `max_distance`,
 /// as soon as that is certain.
-fn edits(from: &[u8], to: &[u8], allowed: usize) -> Option<usize> {
-    if from.len().abs_diff(to.len()) > allowed {
+fn edit_distance(from: &[u8], to: &[u8], max_distance: usize) -> Option<usize> {
+    if from.len().abs_diff(to.len()) > max_distance {
         return None;
     }
     let mut before_last: Vec<usize> = Vec::new();
@@ -38,12 +38,12 @@ fn edits(from: &[u8], to: &[u8], allowed: usize) -> Option<usize> {
             current.push(fewest);
         }
         // A swap reaches back over one row, so only two rows above the bound are beyond hope.
-        if current.iter().chain(&last).all(|edits| *edits > allowed) {
+        if current.iter().chain(&last).all(|edits| *edits > max_distance) {
             return None;
         }
         before_last = std::mem::replace(&mut last, current);
     }
-    last.last().copied().filter(|edits| *edits <= allowed)
+    last.last().copied().filter(|edits| *edits <= max_distance)
 }
 
 #[cfg(test)]
@@ -56,17 +56,17 @@ mod tests {
     }
 
     #[test]
-    fn edits_are_counted_and_swaps_once() {
+    fn edit_distance_counts_a_transposition_as_one_edit() {
         for (a, b, needed) in
             [("", "abc", 3), ("abc", "", 3), ("kitten", "sitting", 3), ("same", "same", 0), ("abc", "acb", 1)]
         {
-            assert_eq!(edits(a.as_bytes(), b.as_bytes(), needed), Some(needed), "{a} {b}");
+            assert_eq!(edit_distance(a.as_bytes(), b.as_bytes(), needed), Some(needed), "{a} {b}");
         }
-        assert_eq!(edits(b"kitten", b"sitting", 2), None);
+        assert_eq!(edit_distance(b"kitten", b"sitting", 2), None);
     }
 
     #[test]
-    fn typing_mistakes_find_their_name_and_nonsense_does_not() {
+    fn typos_get_a_suggestion_and_unrelated_names_do_not() {
         assert_eq!(nearest("auto.create.topic.enable"), Some("auto.create.topics.enable"));
         assert_eq!(nearest("retention.msec"), Some("retention.ms"));
         let keys = ["node_id", "peers", "data_dir", "replication_factor"];

@@ -21,7 +21,7 @@ impl AutoOffsetReset {
             "earliest" => Some(AutoOffsetReset::Earliest),
             "latest" => Some(AutoOffsetReset::Latest),
             other => {
-                let duration_ms = duration_ms(other.strip_prefix("by_duration:")?)?;
+                let duration_ms = parse_duration_ms(other.strip_prefix("by_duration:")?)?;
                 (duration_ms >= 0).then_some(AutoOffsetReset::ByDuration { duration_ms })
             }
         }
@@ -29,7 +29,7 @@ impl AutoOffsetReset {
 }
 
 /// A duration of ISO 8601 in milliseconds, as far as days; `None` if the text is none, or too long to count.
-fn duration_ms(text: &str) -> Option<i64> {
+fn parse_duration_ms(text: &str) -> Option<i64> {
     let text = text.to_ascii_uppercase();
     let (negated, text) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
@@ -42,7 +42,7 @@ fn duration_ms(text: &str) -> Option<i64> {
         None => (text, ""),
     };
     let mut total_ms: i64 = 0;
-    let mut any = false;
+    let mut has_component = false;
     let mut rest = days;
     for (unit, unit_ms) in [('D', 86_400_000), ('H', 3_600_000), ('M', 60_000), ('S', 1_000)] {
         if unit == 'H' {
@@ -53,25 +53,28 @@ fn duration_ms(text: &str) -> Option<i64> {
             rest = time;
         }
         let Some((number, after)) = rest.split_once(unit) else { continue };
-        let amount_ms =
-            if unit == 'S' { seconds_ms(number)? } else { whole(number)?.checked_mul(unit_ms)? };
+        let amount_ms = if unit == 'S' {
+            parse_seconds_as_ms(number)?
+        } else {
+            parse_integer(number)?.checked_mul(unit_ms)?
+        };
         total_ms = total_ms.checked_add(amount_ms)?;
-        any = true;
+        has_component = true;
         rest = after;
     }
-    if !any || !rest.is_empty() {
+    if !has_component || !rest.is_empty() {
         return None;
     }
     if negated { total_ms.checked_neg() } else { Some(total_ms) }
 }
 
 /// An integer with or without a sign.
-fn whole(text: &str) -> Option<i64> {
+fn parse_integer(text: &str) -> Option<i64> {
     text.parse().ok()
 }
 
 /// Seconds with up to nine decimals, in milliseconds.
-fn seconds_ms(text: &str) -> Option<i64> {
+fn parse_seconds_as_ms(text: &str) -> Option<i64> {
     let (seconds, decimals) = match text.split_once(['.', ',']) {
         Some((seconds, decimals)) => (seconds, decimals),
         None => (text, ""),
@@ -80,9 +83,9 @@ fn seconds_ms(text: &str) -> Option<i64> {
         return None;
     }
     let negative = seconds.starts_with('-');
-    let whole_ms = whole(seconds)?.checked_mul(1_000)?;
+    let whole_ms = parse_integer(seconds)?.checked_mul(1_000)?;
     let thousandths: String = decimals.chars().chain("000".chars()).take(3).collect();
-    let part_ms = whole(&thousandths)?;
+    let part_ms = parse_integer(&thousandths)?;
     whole_ms.checked_add(if negative { -part_ms } else { part_ms })
 }
 
@@ -91,17 +94,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_java_takes_is_taken_and_nothing_else() {
-        let by = |duration_ms| Some(AutoOffsetReset::ByDuration { duration_ms });
+    fn parser_accepts_the_same_durations_as_java() {
+        let by_duration = |duration_ms| Some(AutoOffsetReset::ByDuration { duration_ms });
         for (text, expected) in [
             ("earliest", Some(AutoOffsetReset::Earliest)),
             ("latest", Some(AutoOffsetReset::Latest)),
-            ("by_duration:PT1H", by(3_600_000)),
-            ("by_duration:P1DT2H3M4.5S", by(93_784_500)),
-            ("by_duration:PT0S", by(0)),
-            ("by_duration:pt0.0015s", by(1)),
-            ("by_duration:PT-1M61S", by(1_000)),
-            ("by_duration:P2D", by(172_800_000)),
+            ("by_duration:PT1H", by_duration(3_600_000)),
+            ("by_duration:P1DT2H3M4.5S", by_duration(93_784_500)),
+            ("by_duration:PT0S", by_duration(0)),
+            ("by_duration:pt0.0015s", by_duration(1)),
+            ("by_duration:PT-1M61S", by_duration(1_000)),
+            ("by_duration:P2D", by_duration(172_800_000)),
             ("by_duration:-PT1S", None),
             ("by_duration:PT-1S", None),
             ("by_duration:P", None),

@@ -3,9 +3,9 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use super::{ConfigKey, Effect, Scope, broker_keys, descriptions, group_keys, topic_keys};
+use super::{ConfigEffect, ConfigKey, ConfigScope, broker_keys, descriptions, group_keys, topic_keys};
 
-const HEAD: &str = "# Settings
+const INTRODUCTION: &str = "# Settings
 
 chronik accepts every broker, topic and group setting of Apache Kafka 4.3, and a few of its own that begin with
 `chronik.`. The tables describe the settings that have an effect. [The others](#settings-without-effect) are accepted so
@@ -36,17 +36,17 @@ chronik stores these settings and returns them from DescribeConfigs, but they do
 a broker setting at startup, and about a topic setting in the broker's log.
 ";
 
-fn page() -> String {
-    let mut page = HEAD.to_owned();
-    table(&mut page, "Topics", topic_keys(), descriptions::of_topic_key, false);
-    table(&mut page, "Groups", group_keys(), descriptions::of_group_key, false);
-    table(&mut page, "Brokers", broker_keys(), descriptions::of_broker_key, true);
+fn render_page() -> String {
+    let mut page = INTRODUCTION.to_owned();
+    append_table(&mut page, "Topics", topic_keys(), descriptions::describe_topic_key, false);
+    append_table(&mut page, "Groups", group_keys(), descriptions::describe_group_key, false);
+    append_table(&mut page, "Brokers", broker_keys(), descriptions::describe_broker_key, true);
     page.push_str(WITHOUT_EFFECT);
     for (resource_type, keys) in
         [("Topics", topic_keys()), ("Groups", group_keys()), ("Brokers", broker_keys())]
     {
         let names: Vec<_> =
-            keys.iter().filter(|key| key.effect == Effect::None && !key.is_internal()).collect();
+            keys.iter().filter(|key| key.effect == ConfigEffect::None && !key.is_internal()).collect();
         let _ = write!(page, "\n{resource_type}:\n");
         let mut line = String::new();
         for (index, key) in names.iter().enumerate() {
@@ -63,7 +63,7 @@ fn page() -> String {
     page
 }
 
-fn table(
+fn append_table(
     page: &mut String,
     title: &str,
     keys: &[ConfigKey],
@@ -75,7 +75,7 @@ fn table(
         page,
         "\n## {title}\n\n| Name | Description | Default | Values |{heading}\n|---|---|---|---|{rule}\n"
     );
-    for key in keys.iter().filter(|key| key.effect == Effect::Works && !key.is_internal()) {
+    for key in keys.iter().filter(|key| key.effect == ConfigEffect::Implemented && !key.is_internal()) {
         let default = key.default.map_or_else(
             || "none".to_owned(),
             |default| match default {
@@ -85,10 +85,10 @@ fn table(
         );
         let dynamic = match (shows_scope, key.scope) {
             (false, _) => "",
-            (true, Scope::ReadOnly) => " no |",
+            (true, ConfigScope::ReadOnly) => " no |",
             (true, _) => " yes |",
         };
-        let (name, values) = (key.name, uncapitalised(&key.values()));
+        let (name, values) = (key.name, uncapitalised(&key.describe_valid_values()));
         let description =
             describe(name).unwrap_or_else(|| panic!("{name} has an effect; describe it in descriptions.rs"));
         let _ = writeln!(page, "| `{name}` | {description} | {default} | {values} |{dynamic}");
@@ -102,14 +102,14 @@ fn uncapitalised(text: &str) -> String {
 
 /// `UPDATE_DOCS=1 cargo test -p chronik-metadata page` regenerates the page.
 #[test]
-fn the_page_of_settings_says_what_the_catalogue_says() {
+fn settings_page_matches_catalogue() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/settings.md");
     if std::env::var_os("UPDATE_DOCS").is_some() {
-        std::fs::write(&path, page()).expect("the page is written");
+        std::fs::write(&path, render_page()).expect("the page is written");
     }
     let written = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
-        written == page(),
+        written == render_page(),
         "docs/settings.md is out of date; run UPDATE_DOCS=1 cargo test -p chronik-metadata page"
     );
 }

@@ -3,7 +3,7 @@
 //!
 //! These rules apply at startup only. The controller does not use them.
 
-use super::key::{ConfigKey, Effect};
+use super::key::{ConfigEffect, ConfigKey};
 use super::{SettingName, broker_key, broker_keys};
 
 /// Prefixes of the settings that control encryption, authentication or authorization.
@@ -47,7 +47,7 @@ const NEVER_EMPTY: [&str; 7] = [
 ];
 
 /// Whether ignoring this broker setting could leave encryption, authentication or authorization off.
-pub fn is_guard(name: &str, value: &str) -> bool {
+pub fn is_security_critical(name: &str, value: &str) -> bool {
     let Some(key) = broker_key(SettingName::parse(name).key) else { return false };
     if ["listeners", "listener.security.protocol.map"].contains(&key.name) {
         let value = value.to_uppercase();
@@ -56,13 +56,13 @@ pub fn is_guard(name: &str, value: &str) -> bool {
     let is_security = SECURITY_PREFIXES.iter().any(|prefix| key.name.starts_with(prefix));
     // The type of a store is only checked, and a default value changes nothing.
     is_security
-        && key.effect == Effect::Works
+        && key.effect == ConfigEffect::Implemented
         && !key.name.ends_with("store.type")
         && key.default != Some(value.trim())
 }
 
 /// Rejects a value with which the node would be less protected than the configuration says.
-pub(super) fn check(key: &ConfigKey, value: &str) -> Result<(), String> {
+pub(super) fn check_security_value(key: &ConfigKey, value: &str) -> Result<(), String> {
     let problem = match key.name {
         name if value.is_empty() && NEVER_EMPTY.contains(&name) => {
             "the value is empty, which would switch this check off; set a value, or remove the setting"
@@ -91,7 +91,7 @@ pub(super) fn check(key: &ConfigKey, value: &str) -> Result<(), String> {
 /// or a quoted string in it is an unexpanded variable, such as `${NAME}`.
 fn has_placeholder(value: &str) -> bool {
     let is_provider_char = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
-    let names_provider = |rest: &str| {
+    let is_provider_reference = |rest: &str| {
         rest.split_once(':').is_some_and(|(provider, path)| {
             !provider.is_empty() && provider.chars().all(is_provider_char) && path.contains('}')
         })
@@ -99,17 +99,17 @@ fn has_placeholder(value: &str) -> bool {
     let is_variable = |text: &str| text.starts_with("${") && text.ends_with('}');
     is_variable(value)
         || value.split(['"', '\'']).any(is_variable)
-        || value.split("${").skip(1).any(names_provider)
+        || value.split("${").skip(1).any(is_provider_reference)
 }
 
 /// Whether the value of a setting that is shown in logs and by DescribeConfigs looks like a misplaced secret.
 pub(super) fn contains_secret(value: &str) -> bool {
-    let sets = |key: &ConfigKey| {
+    let is_assigned_in_value = |key: &ConfigKey| {
         value.split(key.name).skip(1).any(|rest| rest.trim_start_matches([' ', '"']).starts_with(['=', ':']))
     };
     value.contains("-----BEGIN")
         || value.contains("LoginModule ")
-        || broker_keys().iter().filter(|key| key.sensitive).any(sets)
+        || broker_keys().iter().filter(|key| key.sensitive).any(is_assigned_in_value)
 }
 
 pub(super) fn remedy_for_secret(key: &ConfigKey) -> &'static str {
@@ -122,9 +122,9 @@ pub(super) fn remedy_for_secret(key: &ConfigKey) -> &'static str {
 }
 
 /// The part of a setting's name that a message may repeat. After a wrong separator, the rest is the value.
-pub fn shown_name(name: &str) -> &str {
-    let is_of_name = |letter: char| letter.is_alphanumeric() || "._-".contains(letter);
-    name.split(|letter| !is_of_name(letter)).next().unwrap_or_default()
+pub fn displayable_name(name: &str) -> &str {
+    let is_name_char = |letter: char| letter.is_alphanumeric() || "._-".contains(letter);
+    name.split(|letter| !is_name_char(letter)).next().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn values_that_would_leave_a_check_off_are_rejected() {
+    fn values_that_would_disable_a_check_are_rejected() {
         for name in NEVER_EMPTY {
             assert!(error(name, " ").contains("the value is empty"), "{name}");
         }
@@ -158,7 +158,7 @@ mod tests {
             ("chronik.raft.secret: tiger", "="),
         ] {
             let error = error(name, value);
-            assert!(error.contains(shown_name(name)) && !error.contains("tiger"), "{error}");
+            assert!(error.contains(displayable_name(name)) && !error.contains("tiger"), "{error}");
         }
     }
 
@@ -175,16 +175,16 @@ mod tests {
     }
 
     #[test]
-    fn only_settings_that_protect_something_are_guards() {
-        assert!(is_guard("listener.name.x.ssl.client.auth", "required"));
-        assert!(is_guard("listeners", "sasl_ssl://:9092"));
+    fn only_settings_that_enable_a_protection_are_security_critical() {
+        assert!(is_security_critical("listener.name.x.ssl.client.auth", "required"));
+        assert!(is_security_critical("listeners", "sasl_ssl://:9092"));
         for (name, value) in [
             ("ssl.client.auth", "none"),
             ("listeners", "PLAINTEXT://:9092"),
             ("ssl.protocol", "TLS"),
             ("x", ""),
         ] {
-            assert!(!is_guard(name, value), "{name}");
+            assert!(!is_security_critical(name, value), "{name}");
         }
     }
 }

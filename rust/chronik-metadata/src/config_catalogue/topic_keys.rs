@@ -5,49 +5,49 @@ use super::key::{ConfigKey, ConfigKind, boolean, double, int, list, long, string
 
 /// The topic keys of Kafka 4.x and chronik's own, by name.
 pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
-    string("chronik.read.consistency", "linearizable").one_of(allowed_values::READ_CONSISTENCY).works(),
-    list("cleanup.policy", "delete").list_of(allowed_values::CLEANUP_POLICY).works(),
+    string("chronik.read.consistency", "linearizable").one_of(allowed_values::READ_CONSISTENCY).implemented(),
+    list("cleanup.policy", "delete").list_of(allowed_values::CLEANUP_POLICY).implemented(),
     int("compression.gzip.level", "-1").minus_one_or_at_least(1),
     int("compression.lz4.level", "9").between(1, 17),
-    string("compression.type", "producer").one_of(allowed_values::COMPRESSION).works(),
+    string("compression.type", "producer").one_of(allowed_values::COMPRESSION).implemented(),
     int("compression.zstd.level", "3").between(-131_072, 22),
-    long("delete.retention.ms", "86400000").at_least(0).works(),
+    long("delete.retention.ms", "86400000").at_least(0).implemented(),
     boolean("errors.deadletterqueue.group.enable", "false"),
     long("file.delete.delay.ms", "60000").at_least(0),
     long("flush.messages", "9223372036854775807").at_least(1),
     long("flush.ms", "9223372036854775807").at_least(0),
     list("follower.replication.throttled.replicas", ""),
-    int("index.interval.bytes", "4096").at_least(0).works(),
-    unset("internal.segment.bytes", ConfigKind::Int).at_least(64).works(),
+    int("index.interval.bytes", "4096").at_least(0).implemented(),
+    unset("internal.segment.bytes", ConfigKind::Int).at_least(64).implemented(),
     list("leader.replication.throttled.replicas", ""),
     long("local.retention.bytes", "-2").at_least(-2),
     long("local.retention.ms", "-2").at_least(-2),
-    long("max.compaction.lag.ms", "9223372036854775807").at_least(1).works(),
-    int("max.message.bytes", "1048588").at_least(0).works(),
-    long("message.timestamp.after.max.ms", "3600000").at_least(0).works(),
-    long("message.timestamp.before.max.ms", "9223372036854775807").at_least(0).works(),
-    string("message.timestamp.type", "CreateTime").one_of(allowed_values::TIMESTAMP_TYPE).works(),
-    double("min.cleanable.dirty.ratio", "0.5").fraction().works(),
-    long("min.compaction.lag.ms", "0").at_least(0).works(),
-    int("min.insync.replicas", "1").at_least(1).works(),
+    long("max.compaction.lag.ms", "9223372036854775807").at_least(1).implemented(),
+    int("max.message.bytes", "1048588").at_least(0).implemented(),
+    long("message.timestamp.after.max.ms", "3600000").at_least(0).implemented(),
+    long("message.timestamp.before.max.ms", "9223372036854775807").at_least(0).implemented(),
+    string("message.timestamp.type", "CreateTime").one_of(allowed_values::TIMESTAMP_TYPE).implemented(),
+    double("min.cleanable.dirty.ratio", "0.5").fraction().implemented(),
+    long("min.compaction.lag.ms", "0").at_least(0).implemented(),
+    int("min.insync.replicas", "1").at_least(1).implemented(),
     boolean("preallocate", "false"),
     long("remote.copy.lag.bytes", "0").at_least(-1),
     long("remote.copy.lag.ms", "0").at_least(-1),
     boolean("remote.log.copy.disable", "false"),
     boolean("remote.log.delete.on.disable", "false"),
     boolean("remote.storage.enable", "false").only_false(),
-    long("retention.bytes", "-1").at_least(-1).works(),
-    long("retention.ms", "604800000").at_least(-1).works(),
-    int("segment.bytes", "1073741824").at_least(1_048_576).works(),
+    long("retention.bytes", "-1").at_least(-1).implemented(),
+    long("retention.ms", "604800000").at_least(-1).implemented(),
+    int("segment.bytes", "1073741824").at_least(1_048_576).implemented(),
     int("segment.index.bytes", "10485760").at_least(4),
     long("segment.jitter.ms", "0").at_least(0),
-    long("segment.ms", "604800000").at_least(1).works(),
+    long("segment.ms", "604800000").at_least(1).implemented(),
     boolean("unclean.leader.election.enable", "false").only_false(),
 ];
 
 /// How a broker key's value becomes a topic key's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Conversion {
+pub(crate) enum UnitConversion {
     /// As it is.
     Same,
     /// Minutes to milliseconds; negative means "unlimited" in both.
@@ -60,19 +60,19 @@ pub(crate) enum Conversion {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Synonym {
     pub(crate) name: &'static str,
-    pub(crate) conversion: Conversion,
+    pub(crate) conversion: UnitConversion,
 }
 
 const fn same(name: &'static str) -> Synonym {
-    Synonym { name, conversion: Conversion::Same }
+    Synonym { name, conversion: UnitConversion::Same }
 }
 
 const fn minutes(name: &'static str) -> Synonym {
-    Synonym { name, conversion: Conversion::Minutes }
+    Synonym { name, conversion: UnitConversion::Minutes }
 }
 
 const fn hours(name: &'static str) -> Synonym {
-    Synonym { name, conversion: Conversion::Hours }
+    Synonym { name, conversion: UnitConversion::Hours }
 }
 
 /// Per topic key the broker keys that stand in for it, the strongest first. By topic key.

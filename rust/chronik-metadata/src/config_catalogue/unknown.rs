@@ -12,32 +12,32 @@ use super::{
 use crate::reply::ItemError;
 
 /// The longest part of an unknown name that a message repeats, in characters.
-const SHOWN_CHARS_MAX: usize = 100;
+const DISPLAYED_CHARS_MAX: usize = 100;
 
 /// The error for a name that is not a topic setting.
 pub(crate) fn unknown_topic_key(name: &str) -> ItemError {
     let counterpart = topic_keys().iter().find(|key| broker_synonyms(key.name).any(|other| other == name));
-    let hint = hint(name, "topic", topic_keys(), counterpart.map(|key| key.name));
-    invalid(format!("Unknown topic config name: {}{hint}", shown(name)))
+    let hint = build_hint(name, "topic", topic_keys(), counterpart.map(|key| key.name));
+    invalid_config_error(format!("Unknown topic config name: {}{hint}", escape_and_truncate(name)))
 }
 
 /// The error for a name that is not a group setting.
 pub(crate) fn unknown_group_key(name: &str) -> ItemError {
     let counterpart =
         group_keys().iter().find(|key| group_bounds(key.name).is_some_and(|bounds| bounds.broker == name));
-    let hint = hint(name, "group", group_keys(), counterpart.map(|key| key.name));
-    invalid(format!("Unknown group config name: {}{hint}", shown(name)))
+    let hint = build_hint(name, "group", group_keys(), counterpart.map(|key| key.name));
+    invalid_config_error(format!("Unknown group config name: {}{hint}", escape_and_truncate(name)))
 }
 
 /// The error for a name that is not a broker setting. Kafka accepts any name here, so it has no such message.
 pub(crate) fn unknown_broker_key(name: &str) -> ItemError {
     let counterpart = broker_synonyms(name).next().or_else(|| Some(group_bounds(name)?.broker));
-    let hint = hint(name, "broker", controller_broker_keys(), counterpart);
-    invalid(format!("unknown configuration \"{}\"{hint}", shown(name)))
+    let hint = build_hint(name, "broker", controller_broker_keys(), counterpart);
+    invalid_config_error(format!("unknown configuration \"{}\"{hint}", escape_and_truncate(name)))
 }
 
 /// The remedy for a name that is not among `keys`, the settings of a `resource`.
-fn hint(name: &str, resource: &str, keys: &[ConfigKey], counterpart: Option<&str>) -> String {
+fn build_hint(name: &str, resource: &str, keys: &[ConfigKey], counterpart: Option<&str>) -> String {
     let owners =
         [("topic", topic_key(name)), ("group", group_key(name)), ("broker", controller_broker_key(name))];
     match (owners.into_iter().find(|(_, key)| key.is_some()), counterpart) {
@@ -49,11 +49,11 @@ fn hint(name: &str, resource: &str, keys: &[ConfigKey], counterpart: Option<&str
     }
 }
 
-fn shown(name: &str) -> String {
-    name.escape_debug().take(SHOWN_CHARS_MAX).collect()
+fn escape_and_truncate(name: &str) -> String {
+    name.escape_debug().take(DISPLAYED_CHARS_MAX).collect()
 }
 
-fn invalid(message: String) -> ItemError {
+fn invalid_config_error(message: String) -> ItemError {
     ItemError::new(ErrorCode::INVALID_CONFIG, message)
 }
 
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_of_another_kind_of_resource_gets_its_counterpart() {
+    fn key_of_another_resource_type_suggests_its_counterpart() {
         for (error, ending) in [
             (unknown_broker_key("cleanup.policy"), "the broker setting is \"log.cleanup.policy\""),
             (unknown_broker_key("share.session.timeout.ms"), "is \"group.share.session.timeout.ms\""),

@@ -9,46 +9,46 @@ use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, Offset, TopicId};
 
 /// A controller and the next offset of its log.
-pub(crate) struct Rig {
+pub(crate) struct TestController {
     pub(crate) controller: Controller,
-    pub(crate) next: i64,
+    pub(crate) next_offset: i64,
 }
 
-impl Rig {
+impl TestController {
     /// With brokers 1 to `brokers`, each in a rack of its own.
-    pub(crate) fn new(brokers: i32) -> Rig {
-        Rig::at_level(Level::LATEST, brokers)
+    pub(crate) fn new(brokers: i32) -> TestController {
+        TestController::at_level(Level::LATEST, brokers)
     }
 
     /// The same at the given cluster level.
-    pub(crate) fn at_level(level: Level, brokers: i32) -> Rig {
-        let mut rig = Rig { controller: Controller::new(), next: 0 };
+    pub(crate) fn at_level(level: Level, brokers: i32) -> TestController {
+        let mut fixture = TestController { controller: Controller::new(), next_offset: 0 };
         if level > Level::V1 {
-            rig.run(Action::RaiseLevel { level });
+            fixture.apply(Action::RaiseLevel { level });
         }
         for id in 1..=brokers {
-            assert_eq!(rig.run(Action::RegisterBroker(broker(id))).body, ReplyBody::Done);
+            assert_eq!(fixture.apply(Action::RegisterBroker(broker(id))).body, ReplyBody::Done);
         }
-        rig
+        fixture
     }
 
-    pub(crate) fn run(&mut self, action: Action) -> CommandReply {
-        let command = Command { id: id(self.next as u64), action };
-        let reply = self.controller.apply(&command, Offset(self.next));
-        self.next += 1;
+    pub(crate) fn apply(&mut self, action: Action) -> CommandReply {
+        let command = Command { id: command_id(self.next_offset as u64), action };
+        let reply = self.controller.apply(&command, Offset(self.next_offset));
+        self.next_offset += 1;
         reply
     }
 
     /// Creates one topic and gives its outcome's error, if any.
     pub(crate) fn create_topic(&mut self, topic: NewTopic) -> Option<ItemError> {
-        match self.run(create(vec![topic])).body {
+        match self.apply(create_topics_action(vec![topic])).body {
             ReplyBody::TopicsCreated(mut outcomes) => outcomes.pop().expect("one outcome").1.err(),
             other => panic!("not a creation: {other:?}"),
         }
     }
 }
 
-pub(crate) fn id(sequence: u64) -> CommandId {
+pub(crate) fn command_id(sequence: u64) -> CommandId {
     CommandId { node: NodeId(1), incarnation: 7, sequence }
 }
 
@@ -76,7 +76,7 @@ pub(crate) fn topic(name: &str, id: u128) -> NewTopic {
     }
 }
 
-pub(crate) fn create(topics: Vec<NewTopic>) -> Action {
+pub(crate) fn create_topics_action(topics: Vec<NewTopic>) -> Action {
     Action::CreateTopics(CreateTopics {
         topics,
         live: vec![],

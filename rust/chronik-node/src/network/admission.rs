@@ -113,11 +113,11 @@ impl ConnectionLimiter {
     ) -> Option<Result<ConnectionPermit, ConnectionLimitError>> {
         let mut clients = self.clients.lock();
         let clients = clients.entry(node).or_default();
-        if clients.open >= settings.most {
+        if clients.open >= settings.max_connections {
             return None;
         }
         let address_count = clients.per_address.get(&address).copied().unwrap_or(0);
-        let max = settings.most_from(address);
+        let max = settings.max_connections_from(address);
         if address_count >= max {
             return Some(Err(ConnectionLimitError::Address { max }));
         }
@@ -158,9 +158,15 @@ mod tests {
     const NODE_1: NodeId = NodeId(1);
     const NODE_2: NodeId = NodeId(2);
 
-    fn settings(most: usize, most_per_address: usize) -> ConnectionSettings {
-        let most_of = BTreeMap::from([(OVERRIDDEN_IP.to_string(), 1)]);
-        ConnectionSettings { most, most_per_address, most_of, idle_max_ms: None, request_bytes_max: 0 }
+    fn settings(max_connections: usize, max_connections_per_ip: usize) -> ConnectionSettings {
+        let per_ip_overrides = BTreeMap::from([(OVERRIDDEN_IP.to_string(), 1)]);
+        ConnectionSettings {
+            max_connections,
+            max_connections_per_ip,
+            per_ip_overrides,
+            idle_max_ms: None,
+            request_bytes_max: 0,
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Settings whose listener or mechanism prefix keeps them from being read.
 
-use chronik_metadata::config_catalogue::{Effect, SettingName, broker_key, is_guard};
+use chronik_metadata::config_catalogue::{ConfigEffect, SettingName, broker_key, is_security_critical};
 
 use super::review::SecurityReview;
 use crate::network::kafka_listeners::controller_listener_names;
@@ -14,7 +14,7 @@ impl SecurityReview<'_> {
         for (name, value) in config {
             let parsed = SettingName::parse(name);
             // The catalogue has already warned about keys that have no effect anywhere.
-            if broker_key(parsed.key).is_none_or(|key| key.effect == Effect::None) {
+            if broker_key(parsed.key).is_none_or(|key| key.effect == ConfigEffect::None) {
                 continue;
             }
             let is_controller_listener =
@@ -24,7 +24,7 @@ impl SecurityReview<'_> {
                     "chronik has no controller listener; secure the Raft port with chronik.raft.secret";
                 self.report_unused(name, false, reason);
             } else if let Some(reason) = self.unused_prefix_reason(parsed) {
-                self.report_unused(name, is_guard(name, value), &reason);
+                self.report_unused(name, is_security_critical(name, value), &reason);
             } else if parsed.key == JAAS && parsed.mechanism.is_none() {
                 // Users that are not read cannot authenticate, so nothing is left open.
                 self.report_unused(

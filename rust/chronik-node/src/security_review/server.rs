@@ -1,7 +1,7 @@
 //! The checks that apply only to a server: settings for a feature that no listener uses, and open ports.
 
 use chronik_broker::security::{SecurityProtocol, option_of, own_option_of};
-use chronik_metadata::config_catalogue::{SettingName, is_guard};
+use chronik_metadata::config_catalogue::{SettingName, is_security_critical};
 
 use super::review::{ANONYMOUS_SUPER_USER, AUTHORIZER, ReviewedListener, SUPER_USERS, SecurityReview};
 use crate::tls::ClientAuth;
@@ -41,7 +41,9 @@ impl SecurityReview<'_> {
         let checks_certificates =
             self.listeners.iter().any(|listener| listener.client_auth != ClientAuth::None);
         let config = self.config;
-        for (name, _) in config.iter().filter(|(name, value)| !value.is_empty() && is_guard(name, value)) {
+        for (name, _) in
+            config.iter().filter(|(name, value)| !value.is_empty() && is_security_critical(name, value))
+        {
             let unprefixed_key = name.strip_prefix("chronik.").unwrap_or(name);
             let reason = if unprefixed_key.starts_with("ssl.") && !has_tls {
                 "no listener uses TLS; add an SSL or SASL_SSL listener to listeners, or remove the setting"

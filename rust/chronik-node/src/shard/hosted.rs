@@ -268,7 +268,7 @@ impl HostedNode {
     /// Looks for something to compact; next time `log.cleaner.backoff.ms` later.
     pub(super) fn run_compaction(&self, now_ms: u64, wall_ms: i64) {
         let _scope = self.scope.log_scope();
-        self.compaction_due_ms.set(now_ms.saturating_add(self.state.settings().compaction_pause_ms.max(1)));
+        self.compaction_due_ms.set(now_ms.saturating_add(self.state.settings().compaction_backoff_ms.max(1)));
         self.host.borrow_mut().run_compaction(wall_ms);
         self.start_log_tasks();
     }

@@ -328,7 +328,7 @@ impl Schedule {
             timeline: board
                 .recording
                 .as_ref()
-                .map(|recording| recording.page(plan.seed, board.now_us(), failure)),
+                .map(|recording| recording.render_page(plan.seed, board.now_us(), failure)),
             plan: self.simulation.plan.clone(),
             findings: self.findings,
             trace_hash: trace.hash(),

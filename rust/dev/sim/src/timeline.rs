@@ -38,7 +38,7 @@ impl Recording {
     }
 
     /// The page. `failure` is the rule and the text of the first finding.
-    pub(crate) fn page(&self, seed: u64, end_us: u64, failure: Option<(&str, &str)>) -> String {
+    pub(crate) fn render_page(&self, seed: u64, end_us: u64, failure: Option<(&str, &str)>) -> String {
         let of_nodes = self.of_nodes.to_json_lines(end_us);
         let (header, of_nodes) = of_nodes.split_once('\n').unwrap_or_default();
         let mut header: Value = serde_json::from_str(header).unwrap_or_default();
@@ -48,7 +48,7 @@ impl Recording {
         let own = [header].into_iter().chain(self.faults.take().into_values()).chain(failure);
         let events: String = own.map(|event| format!("{event}\n")).collect();
         let histories = self.histories.borrow();
-        timeline::page(
+        timeline::render_page(
             &(events + of_nodes),
             &histories.iter().map(|history| (history, 0)).collect::<Vec<_>>(),
         )

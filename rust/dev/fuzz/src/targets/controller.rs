@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use chronik_metadata::{
-    Action, AlterConfigs, BrokerRegistration, Change, Command, CommandId, CommandReply, ConfigChange,
-    ConfigOp, ConfigResource, Controller, CreateTopics, DeleteTopics, Endpoint, NewTopic, OpKind,
+    Action, AlterConfigs, BrokerRegistration, Command, CommandId, CommandReply, ConfigChange, ConfigOp,
+    ConfigOpKind, ConfigResource, ConfigUpdate, Controller, CreateTopics, DeleteTopics, Endpoint, NewTopic,
     TopicDefaults, TopicRef,
 };
 use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionIndex, TopicId};
@@ -114,14 +114,17 @@ fn actions() -> Vec<Action> {
         configs: vec![("retention.ms".to_owned(), Some("5000".to_owned()))],
     };
     let manual = vec![(PartitionIndex(0), vec![NodeId(2), NodeId(1)])];
-    let set =
-        ConfigOp { name: "segment.bytes".to_owned(), kind: OpKind::Set, value: Some("1048576".to_owned()) };
+    let set = ConfigOp {
+        name: "segment.bytes".to_owned(),
+        kind: ConfigOpKind::Set,
+        value: Some("1048576".to_owned()),
+    };
     let append = ConfigOp {
         name: "cleanup.policy".to_owned(),
-        kind: OpKind::Append,
+        kind: ConfigOpKind::Append,
         value: Some("compact".to_owned()),
     };
-    let resource = |resource: ConfigResource, change: Change| ConfigChange { resource, change };
+    let resource = |resource: ConfigResource, change: ConfigUpdate| ConfigChange { resource, change };
     vec![
         Action::SetClusterId { cluster_id: "AAAAAAAAAAAAAAAAAAAAAA".to_owned() },
         broker(1),
@@ -133,10 +136,10 @@ fn actions() -> Vec<Action> {
             defaults: TopicDefaults { partitions: 1, replication_factor: -1 },
         }),
         Action::AlterConfigs(AlterConfigs::new(vec![
-            resource(ConfigResource::Topic("a".to_owned()), Change::Incremental(vec![set, append])),
+            resource(ConfigResource::Topic("a".to_owned()), ConfigUpdate::Incremental(vec![set, append])),
             resource(
                 ConfigResource::Broker(None),
-                Change::Replace(vec![("log.retention.ms".to_owned(), Some("9".to_owned()))]),
+                ConfigUpdate::Replace(vec![("log.retention.ms".to_owned(), Some("9".to_owned()))]),
             ),
         ])),
         Action::AllocateProducerIds { broker: NodeId(1) },

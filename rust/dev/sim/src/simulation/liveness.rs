@@ -9,7 +9,7 @@ use super::servers::Servers;
 pub(super) fn unfinished_work(servers: &Servers, now_us: u64) -> Option<String> {
     let image = servers.newest_image()?;
     for (key, assignment) in image.topics().flat_map(|topic| topic.keyed_partitions()) {
-        let unfinished = if assignment.is_moving() {
+        let unfinished = if assignment.is_reassigning() {
             // A move to a node that has lost its disk waits for an operator.
             (!servers.is_any_disk_lost()).then(|| format!("the move {assignment:?} has not finished"))
         } else {

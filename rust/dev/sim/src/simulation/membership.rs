@@ -296,7 +296,7 @@ impl Changes {
                     return false;
                 };
                 if accepted {
-                    let moving = assignment.is_moving();
+                    let moving = assignment.is_reassigning();
                     if !moving {
                         self.coverage.record_path("partitions_moved");
                     }

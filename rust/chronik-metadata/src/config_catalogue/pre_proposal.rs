@@ -8,18 +8,18 @@ use std::collections::BTreeMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 
-use super::check::invalid_value;
+use super::check::invalid_value_error;
 use super::topic_key;
 use crate::apply::configs;
-use crate::broker_settings::bound_of_address;
+use crate::broker_settings::parse_per_ip_override;
 use crate::command::{ConfigChange, ConfigResource, ConfigRules};
 use crate::group_settings::check_overrides;
 use crate::image::MetaImage;
 use crate::reply::ItemError;
 
-const GZIP_BEST: i64 = 9;
+const GZIP_LEVEL_MAX: i64 = 9;
 /// The least value that a running broker takes, where a file of settings may hold less.
-const LEAST_WHILE_RUNNING: [(&str, i64); 5] = [
+const DYNAMIC_MINIMUMS: [(&str, i64); 5] = [
     ("log.cleaner.threads", 1),
     ("max.connection.creation.rate", 1),
     ("max.connections", 1),
@@ -31,33 +31,33 @@ const LEAST_WHILE_RUNNING: [(&str, i64); 5] = [
 ///
 /// # Errors
 /// INVALID_CONFIG.
-pub fn check_new_topic_settings(given: &BTreeMap<&str, &str>) -> Result<(), ItemError> {
+pub fn check_new_topic_settings(settings: &BTreeMap<&str, &str>) -> Result<(), ItemError> {
     let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
     let number = |name: &str| {
-        let text = given.get(name).copied().or_else(|| topic_key(name)?.default)?;
+        let text = settings.get(name).copied().or_else(|| topic_key(name)?.default)?;
         text.trim().parse::<i64>().ok()
     };
-    if given.get("cleanup.policy").is_some_and(|list| list.contains(',') && has_empty_part(list)) {
+    if settings.get("cleanup.policy").is_some_and(|list| list.contains(',') && has_empty_element(list)) {
         return reject(
             "Configuration 'cleanup.policy' values must not be empty. Remove the extra comma.".to_owned(),
         );
     }
-    if let Some(level) = number("compression.gzip.level").filter(|level| *level > GZIP_BEST) {
-        let reason = format!("Value must be between 1 and {GZIP_BEST} or equal to -1");
-        return Err(invalid_value("compression.gzip.level", &level.to_string(), &reason));
+    if let Some(level) = number("compression.gzip.level").filter(|level| *level > GZIP_LEVEL_MAX) {
+        let reason = format!("Value must be between 1 and {GZIP_LEVEL_MAX} or equal to -1");
+        return Err(invalid_value_error("compression.gzip.level", &level.to_string(), &reason));
     }
     for name in ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"] {
-        if let Some(list) = given.get(name).filter(|list| !are_replicas(list)) {
+        if let Some(list) = settings.get(name).filter(|list| !is_valid_throttled_replica_list(list)) {
             let reason = format!(
                 "{name} must be the literal '*' or a list of replicas in the following format: \
                  [partitionId]:[brokerId],[partitionId]:[brokerId],..."
             );
-            return Err(invalid_value(name, list, &reason));
+            return Err(invalid_value_error(name, list, &reason));
         }
     }
     match (number("min.compaction.lag.ms"), number("max.compaction.lag.ms")) {
-        (Some(least), Some(most)) if least > most => reject(format!(
-            "conflict topic config setting min.compaction.lag.ms ({least}) > max.compaction.lag.ms ({most})"
+        (Some(min), Some(max)) if min > max => reject(format!(
+            "conflict topic config setting min.compaction.lag.ms ({min}) > max.compaction.lag.ms ({max})"
         )),
         _ => Ok(()),
     }
@@ -72,7 +72,7 @@ impl MetaImage {
     pub fn check_topic_change(&self, change: &ConfigChange) -> Result<(), ItemError> {
         let ConfigResource::Topic(name) = &change.resource else { return Ok(()) };
         let Some(topic) = self.topic(name) else { return Ok(()) };
-        let after = configs::changed(&topic.configs, change, ConfigRules::CURRENT)?;
+        let after = configs::overrides_after_change(&topic.configs, change, ConfigRules::CURRENT)?;
         let check = |settings: &BTreeMap<String, String>| {
             check_new_topic_settings(
                 &settings.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect(),
@@ -88,9 +88,9 @@ impl MetaImage {
     pub fn check_broker_change(&self, change: &ConfigChange) -> Result<(), ItemError> {
         let ConfigResource::Broker(node) = &change.resource else { return Ok(()) };
         let before = self.broker_overrides(*node);
-        let after = configs::changed(before, change, ConfigRules::CURRENT)?;
+        let after = configs::overrides_after_change(before, change, ConfigRules::CURRENT)?;
         let mut new = after.iter().filter(|(name, value)| before.get(*name) != Some(*value));
-        new.try_for_each(|(name, value)| check_running_broker(name, value.trim()))
+        new.try_for_each(|(name, value)| check_dynamic_broker_value(name, value.trim()))
     }
 
     /// Whether a group's configuration after a change keeps within the bounds of `node`, which the controller does not
@@ -103,36 +103,37 @@ impl MetaImage {
         &self,
         change: &ConfigChange,
         node: NodeId,
-        statics: &BTreeMap<String, String>,
+        static_config: &BTreeMap<String, String>,
     ) -> Result<(), ItemError> {
         let ConfigResource::Group(group) = &change.resource else { return Ok(()) };
-        let after = configs::changed(self.group_overrides(group), change, ConfigRules::CURRENT)?;
-        check_overrides(&after, self, node, statics)
+        let after =
+            configs::overrides_after_change(self.group_overrides(group), change, ConfigRules::CURRENT)?;
+        check_overrides(&after, self, node, static_config)
     }
 }
 
-fn check_running_broker(name: &str, value: &str) -> Result<(), ItemError> {
-    let reject = |reason: &str| Err(invalid_value(name, value, reason));
+fn check_dynamic_broker_value(name: &str, value: &str) -> Result<(), ItemError> {
+    let reject = |reason: &str| Err(invalid_value_error(name, value, reason));
     let number = value.parse::<i64>().ok();
     if name == "log.retention.ms" && number == Some(0) {
         return reject("Value must be at least 1, or -1 for unlimited retention");
     }
-    let least = LEAST_WHILE_RUNNING.iter().find(|(key, _)| *key == name).map(|(_, least)| *least);
-    if let Some(least) = least.filter(|least| number.is_some_and(|number| number < *least)) {
-        return reject(&format!("Value must be at least {least} on a running broker"));
+    let min = DYNAMIC_MINIMUMS.iter().find(|(key, _)| *key == name).map(|(_, min)| *min);
+    if let Some(min) = min.filter(|min| number.is_some_and(|number| number < *min)) {
+        return reject(&format!("Value must be at least {min} on a running broker"));
     }
-    let bounds = name == "max.connections.per.ip.overrides" && !value.is_empty();
-    if bounds && value.split(',').any(|part| bound_of_address(part).is_none()) {
+    let has_per_ip_overrides = name == "max.connections.per.ip.overrides" && !value.is_empty();
+    if has_per_ip_overrides && value.split(',').any(|part| parse_per_ip_override(part).is_none()) {
         return reject("Value must be a list of ADDRESS:CONNECTIONS");
     }
     Ok(())
 }
 
-fn has_empty_part(list: &str) -> bool {
+fn has_empty_element(list: &str) -> bool {
     list.split(',').any(|part| part.trim().is_empty())
 }
 
-fn are_replicas(list: &str) -> bool {
+fn is_valid_throttled_replica_list(list: &str) -> bool {
     let is_number = |text: &str| text.trim().parse::<u32>().is_ok();
     let is_replica = |part: &str| {
         part.split_once(':').is_some_and(|(partition, broker)| is_number(partition) && is_number(broker))
@@ -146,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_kafka_refuses_is_refused() {
+    fn values_that_kafka_rejects_are_rejected() {
         let check =
             |name: &str, value: &str| check_new_topic_settings(&BTreeMap::from([(name, value)])).is_ok();
         let throttled = "leader.replication.throttled.replicas";
@@ -174,8 +175,8 @@ mod tests {
             ("num.replica.fetchers", "1", "0"),
             ("max.connections.per.ip.overrides", "127.0.0.1:5,[::1]:9", "127.0.0.1"),
         ] {
-            assert!(check_running_broker(name, good).is_ok(), "{name}={good}");
-            assert!(check_running_broker(name, bad).is_err(), "{name}={bad}");
+            assert!(check_dynamic_broker_value(name, good).is_ok(), "{name}={good}");
+            assert!(check_dynamic_broker_value(name, bad).is_err(), "{name}={bad}");
         }
         let lags = BTreeMap::from([("min.compaction.lag.ms", "9"), ("max.compaction.lag.ms", "5")]);
         assert!(check_new_topic_settings(&lags).is_err());

@@ -4,16 +4,16 @@ mod common;
 
 use bytes::Bytes;
 use chronik_metadata::{
-    Acl, AclFilter, Action, AlterConfigs, AlterQuotas, AlterScramCredentials, BrokerListeners, Change,
-    Command, CommandId, CommandReply, ConfigChange, ConfigOp, ConfigResource, ConfigRules, Controller,
-    CreateDelegationToken, CreatePartitions, CreateTopics, DelegationToken, DeleteTopics, Endpoint,
-    MorePartitions, NewTopic, OpKind, QuotaChange, QuotaValue, ScramCredential, TopicDefaults, TopicRef,
+    Acl, AclFilter, Action, AlterConfigs, AlterQuotas, AlterScramCredentials, BrokerListeners, Command,
+    CommandId, CommandReply, ConfigChange, ConfigOp, ConfigOpKind, ConfigResource, ConfigRules, ConfigUpdate,
+    Controller, CreateDelegationToken, CreatePartitions, CreateTopics, DelegationToken, DeleteTopics,
+    Endpoint, MorePartitions, NewTopic, QuotaChange, QuotaValue, ScramCredential, TopicDefaults, TopicRef,
     limits,
 };
 use chronik_wire::codec::{DecodeErrorKind, EncodeError};
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, TopicId};
-use common::{Rig, broker, create, id, topic};
+use common::{TestController, broker, command_id, create_topics_action, topic};
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
@@ -55,14 +55,21 @@ fn new_topics() -> impl Strategy<Value = NewTopic> {
         })
 }
 
-fn changes() -> impl Strategy<Value = Change> {
-    let kind =
-        prop_oneof![Just(OpKind::Set), Just(OpKind::Delete), Just(OpKind::Append), Just(OpKind::Subtract)];
+fn changes() -> impl Strategy<Value = ConfigUpdate> {
+    let kind = prop_oneof![
+        Just(ConfigOpKind::Set),
+        Just(ConfigOpKind::Delete),
+        Just(ConfigOpKind::Append),
+        Just(ConfigOpKind::Subtract)
+    ];
     let op = (configs(), kind).prop_map(|((name, value), kind)| ConfigOp { name, kind, value });
-    prop_oneof![vec(configs(), 0..3).prop_map(Change::Replace), vec(op, 0..3).prop_map(Change::Incremental)]
+    prop_oneof![
+        vec(configs(), 0..3).prop_map(ConfigUpdate::Replace),
+        vec(op, 0..3).prop_map(ConfigUpdate::Incremental)
+    ]
 }
 
-fn growth() -> impl Strategy<Value = MorePartitions> {
+fn new_partitions() -> impl Strategy<Value = MorePartitions> {
     let nodes = vec((0..5).prop_map(NodeId), 0..3);
     (names(), 0..6, proptest::option::of(vec(nodes, 0..3)))
         .prop_map(|(name, count, assignments)| MorePartitions { name, count, assignments })
@@ -144,7 +151,7 @@ fn actions() -> impl Strategy<Value = Action> {
             Action::AlterConfigs(AlterConfigs { resources, rules })
         }),
         (0..6).prop_map(|broker| Action::AllocateProducerIds { broker: NodeId(broker) }),
-        vec(growth(), 0..3)
+        vec(new_partitions(), 0..3)
             .prop_map(|topics| Action::CreatePartitions(CreatePartitions { topics, live: vec![] })),
         vec(acls(), 0..3).prop_map(|acls| Action::CreateAcls { acls }),
         vec(acl_filters(), 0..3).prop_map(|filters| Action::DeleteAcls { filters }),
@@ -161,7 +168,7 @@ fn actions() -> impl Strategy<Value = Action> {
 
 fn commands() -> impl Strategy<Value = Command> {
     // Few sequence numbers, so that some commands are sent twice.
-    (0..40_u64, actions()).prop_map(|(sequence, action)| Command { id: id(sequence), action })
+    (0..40_u64, actions()).prop_map(|(sequence, action)| Command { id: command_id(sequence), action })
 }
 
 proptest! {
@@ -178,34 +185,34 @@ proptest! {
     }
 
     #[test]
-    fn equal_commands_give_equal_bytes_also_after_a_restart(commands in vec(commands(), 1..40), cut in 0..40_usize) {
-        let (mut one, mut two) = (Controller::new(), Controller::new());
+    fn same_commands_produce_identical_snapshots_across_a_restart(commands in vec(commands(), 1..40), cut in 0..40_usize) {
+        let (mut uninterrupted, mut restarted) = (Controller::new(), Controller::new());
         for (offset, command) in (0..).zip(&commands) {
             if offset as usize == cut {
-                two = Controller::restore(&two.snapshot()).expect("own bytes");
+                restarted = Controller::restore(&restarted.snapshot()).expect("own bytes");
             }
-            let reply = one.apply(command, Offset(offset));
-            prop_assert_eq!(two.apply_bytes(&command.encode().expect("small"), Offset(offset)).expect("own bytes"), reply);
+            let reply = uninterrupted.apply(command, Offset(offset));
+            prop_assert_eq!(restarted.apply_bytes(&command.encode().expect("small"), Offset(offset)).expect("own bytes"), reply);
         }
-        prop_assert_eq!(one.snapshot(), two.snapshot());
-        let restored = Controller::restore(&one.snapshot()).expect("own bytes");
-        prop_assert_eq!(&restored, &one);
-        prop_assert_eq!(restored.image(), one.image());
+        prop_assert_eq!(uninterrupted.snapshot(), restarted.snapshot());
+        let restored = Controller::restore(&uninterrupted.snapshot()).expect("own bytes");
+        prop_assert_eq!(&restored, &uninterrupted);
+        prop_assert_eq!(restored.image(), uninterrupted.image());
     }
 
     #[test]
-    fn a_check_foretells_apply(commands in vec(commands(), 1..20), last in actions()) {
+    fn dry_run_predicts_the_reply_of_apply(commands in vec(commands(), 1..20), last in actions()) {
         let mut controller = Controller::new();
         for (offset, command) in (0..).zip(&commands) {
             controller.apply(command, Offset(offset));
         }
-        let foretold = controller.dry_run(&last);
-        let fresh = Command { id: id(1_000), action: last };
-        prop_assert_eq!(controller.apply(&fresh, Offset(1_000)).body, foretold.body);
+        let predicted = controller.dry_run(&last);
+        let fresh = Command { id: command_id(1_000), action: last };
+        prop_assert_eq!(controller.apply(&fresh, Offset(1_000)).body, predicted.body);
     }
 
     #[test]
-    fn any_bytes_are_an_error_or_a_value(bytes in vec(any::<u8>(), 0..200)) {
+    fn decoding_arbitrary_bytes_does_not_panic(bytes in vec(any::<u8>(), 0..200)) {
         let with_version: Bytes = std::iter::once(1).chain(bytes.iter().copied()).collect();
         for bytes in [&bytes.into(), &with_version] {
             let _ = Command::decode(bytes);
@@ -215,7 +222,7 @@ proptest! {
     }
 
     #[test]
-    fn damaged_snapshots_are_an_error_or_a_sound_controller(
+    fn corrupt_snapshot_is_rejected_or_round_trips_exactly(
         commands in vec(commands(), 1..20),
         at in any::<prop::sample::Index>(),
         value in any::<u8>(),
@@ -239,90 +246,91 @@ proptest! {
 }
 
 #[test]
-fn a_command_sent_again_is_not_applied_again() {
-    let mut rig = Rig::new(3);
-    let command = Command { id: id(500), action: Action::AllocateProducerIds { broker: NodeId(1) } };
-    let first = rig.controller.apply(&command, Offset(10));
-    let again = rig.controller.apply(&command, Offset(11));
+fn retried_command_is_applied_only_once() {
+    let mut fixture = TestController::new(3);
+    let command = Command { id: command_id(500), action: Action::AllocateProducerIds { broker: NodeId(1) } };
+    let first = fixture.controller.apply(&command, Offset(10));
+    let again = fixture.controller.apply(&command, Offset(11));
     assert_eq!(first, again);
-    assert_eq!(again.at, Offset(10), "the reply names the place where it took effect");
-    let image = rig.controller.image();
+    assert_eq!(again.offset, Offset(10), "the reply names the place where it took effect");
+    let image = fixture.controller.image();
     assert_eq!((image.next_producer_id, image.offset), (1_000, Offset(11)));
-    assert_eq!(rig.controller.reply(command.id), Some(&first));
+    assert_eq!(fixture.controller.reply(command.id), Some(&first));
 
-    let other_life = CommandId { incarnation: 8, ..command.id };
-    rig.controller.apply(&Command { id: other_life, ..command }, Offset(12));
-    assert_eq!(rig.controller.image().next_producer_id, 2_000, "another incarnation counts anew");
+    let other_incarnation = CommandId { incarnation: 8, ..command.id };
+    fixture.controller.apply(&Command { id: other_incarnation, ..command }, Offset(12));
+    assert_eq!(fixture.controller.image().next_producer_id, 2_000, "another incarnation counts anew");
 }
 
 #[test]
-fn the_ring_keeps_its_number_of_replies_and_no_more() {
-    let mut rig = Rig::new(1);
-    let first = rig.next as u64;
-    for _ in 0..limits::REPLIES_KEPT {
-        rig.run(Action::AllocateProducerIds { broker: NodeId(1) });
+fn reply_cache_evicts_oldest_reply_above_count_limit() {
+    let mut fixture = TestController::new(1);
+    let first = fixture.next_offset as u64;
+    for _ in 0..limits::CACHED_REPLIES_MAX {
+        fixture.apply(Action::AllocateProducerIds { broker: NodeId(1) });
     }
-    assert!(rig.controller.reply(id(first)).is_some());
-    rig.run(Action::AllocateProducerIds { broker: NodeId(1) });
-    assert!(rig.controller.reply(id(first)).is_none());
-    assert!(rig.controller.reply(id(first + 1)).is_some());
-    assert_eq!(Controller::restore(&rig.controller.snapshot()).expect("own bytes"), rig.controller);
+    assert!(fixture.controller.reply(command_id(first)).is_some());
+    fixture.apply(Action::AllocateProducerIds { broker: NodeId(1) });
+    assert!(fixture.controller.reply(command_id(first)).is_none());
+    assert!(fixture.controller.reply(command_id(first + 1)).is_some());
+    assert_eq!(Controller::restore(&fixture.controller.snapshot()).expect("own bytes"), fixture.controller);
 }
 
 #[test]
-fn the_ring_is_bounded_in_items_too_and_keeps_the_newest() {
-    let mut rig = Rig::new(1);
+fn reply_cache_enforces_item_limit_and_keeps_newest_reply() {
+    let mut fixture = TestController::new(1);
     let names: Vec<_> = (0..limits::ITEMS_PER_COMMAND_MAX).map(|_| TopicRef::Id(TopicId(77))).collect();
     for _ in 0..3 {
-        rig.run(Action::DeleteTopics(DeleteTopics { topics: names.clone() }));
+        fixture.apply(Action::DeleteTopics(DeleteTopics { topics: names.clone() }));
     }
-    let last = rig.next as u64 - 1;
-    assert!(rig.controller.reply(id(last)).is_some());
-    assert!(rig.controller.reply(id(last - 1)).is_none());
-    assert_eq!(Controller::restore(&rig.controller.snapshot()).expect("own bytes"), rig.controller);
+    let last = fixture.next_offset as u64 - 1;
+    assert!(fixture.controller.reply(command_id(last)).is_some());
+    assert!(fixture.controller.reply(command_id(last - 1)).is_none());
+    assert_eq!(Controller::restore(&fixture.controller.snapshot()).expect("own bytes"), fixture.controller);
 }
 
 #[test]
-fn commands_above_their_bounds_are_refused() {
-    let mut rig = Rig::new(1);
+fn commands_above_item_or_size_limit_are_rejected() {
+    let mut fixture = TestController::new(1);
     let refs =
         |count: usize| Action::DeleteTopics(DeleteTopics { topics: vec![TopicRef::Id(TopicId(9)); count] });
-    assert!(rig.run(refs(limits::ITEMS_PER_COMMAND_MAX)).body.rejection().is_none());
-    assert!(rig.run(refs(limits::ITEMS_PER_COMMAND_MAX + 1)).body.rejection().is_some());
-    let huge = Command { id: id(1), action: refs(limits::COMMAND_BYTES_MAX) };
+    assert!(fixture.apply(refs(limits::ITEMS_PER_COMMAND_MAX)).body.rejection().is_none());
+    assert!(fixture.apply(refs(limits::ITEMS_PER_COMMAND_MAX + 1)).body.rejection().is_some());
+    let huge = Command { id: command_id(1), action: refs(limits::COMMAND_BYTES_MAX) };
     assert!(matches!(huge.encode(), Err(EncodeError::TooLong { .. })));
 }
 
 #[test]
-fn bytes_that_are_no_command_change_nothing() {
-    let mut rig = Rig::new(1);
-    rig.run(create(vec![topic("a", 5)]));
-    let at = Offset(rig.next);
-    let before = rig.controller.image();
-    assert!(rig.controller.apply_bytes(&Bytes::from_static(b"GET / HTTP/1.1"), at).is_err());
-    assert_eq!(rig.controller.image(), before);
+fn undecodable_command_changes_nothing() {
+    let mut fixture = TestController::new(1);
+    fixture.apply(create_topics_action(vec![topic("a", 5)]));
+    let at = Offset(fixture.next_offset);
+    let before = fixture.controller.image();
+    assert!(fixture.controller.apply_bytes(&Bytes::from_static(b"GET / HTTP/1.1"), at).is_err());
+    assert_eq!(fixture.controller.image(), before);
 }
 
 #[test]
-fn the_level_only_rises_and_selects_the_snapshot_version() {
-    let mut rig = Rig::at_level(Level::V1, 1);
-    assert_eq!((rig.controller.image().level, rig.controller.snapshot()[0]), (Level::V1, 6));
+fn level_never_decreases_and_selects_snapshot_version() {
+    let mut fixture = TestController::at_level(Level::V1, 1);
+    assert_eq!((fixture.controller.image().level, fixture.controller.snapshot()[0]), (Level::V1, 6));
     for level in [Level::V2, Level::V1] {
-        assert_eq!(rig.run(Action::RaiseLevel { level }).body, chronik_metadata::ReplyBody::Done);
-        assert_eq!((rig.controller.image().level, rig.controller.snapshot()[0]), (Level::V2, 10));
+        assert_eq!(fixture.apply(Action::RaiseLevel { level }).body, chronik_metadata::ReplyBody::Done);
+        assert_eq!((fixture.controller.image().level, fixture.controller.snapshot()[0]), (Level::V2, 10));
     }
-    assert_eq!(Controller::restore(&rig.controller.snapshot()).as_ref(), Ok(&rig.controller));
+    assert_eq!(Controller::restore(&fixture.controller.snapshot()).as_ref(), Ok(&fixture.controller));
 }
 
 #[test]
-fn commands_replies_and_snapshots_keep_their_bytes() {
+fn command_reply_and_snapshot_encodings_are_stable() {
     let mut controller = Controller::new();
     let endpoints = [("INSIDE".to_owned(), Endpoint { host: "localhost".into(), port: 7 })].into();
-    let named = Action::NameListeners(BrokerListeners { id: NodeId(1), endpoints });
-    let actions = [Action::RegisterBroker(broker(1)), named, create(vec![topic("a", 5)])];
+    let set_listeners = Action::NameListeners(BrokerListeners { id: NodeId(1), endpoints });
+    let actions =
+        [Action::RegisterBroker(broker(1)), set_listeners, create_topics_action(vec![topic("a", 5)])];
     let mut encodings = Vec::new();
     for (offset, action) in (0..).zip(actions) {
-        let command = Command { id: id(offset as u64), action };
+        let command = Command { id: command_id(offset as u64), action };
         let reply = controller.apply(&command, Offset(offset));
         encodings.extend([command.encode().unwrap(), reply.encode().unwrap()]);
     }
@@ -333,18 +341,18 @@ fn commands_replies_and_snapshots_keep_their_bytes() {
 }
 
 #[test]
-fn an_unknown_version_is_named() {
-    let mut bytes = Command { id: id(1), action: Action::UnregisterBroker { id: NodeId(1) } }
+fn decoding_reports_unsupported_version_and_trailing_bytes() {
+    let mut bytes = Command { id: command_id(1), action: Action::UnregisterBroker { id: NodeId(1) } }
         .encode()
         .expect("small")
         .to_vec();
     let decode_error = |bytes: &[u8]| Command::decode(&Bytes::copy_from_slice(bytes)).unwrap_err().kind;
-    let known = bytes[0];
-    for found in [known - 1, known + 1] {
+    let current_version = bytes[0];
+    for found in [current_version - 1, current_version + 1] {
         bytes[0] = found;
         assert_eq!(decode_error(&bytes), DecodeErrorKind::UnsupportedVersion { version: found.into() });
     }
-    bytes[0] = known;
+    bytes[0] = current_version;
     bytes.push(0);
     assert_eq!(decode_error(&bytes), DecodeErrorKind::SurplusBytes { surplus: 1 });
 }
