@@ -96,12 +96,12 @@ def test_no_control_character_of_a_record_reaches_a_terminal(chronik_cluster, ho
 
 def test_deleting_asks_first(chronik_cluster):
     chronik_cluster.create_topic("t")
-    for typed, expected, left in (("\n", "nothing was deleted", 1), ("y\n", "deleted topic t", 0)):
+    for typed, expected, remaining in (("\n", "nothing was deleted", 1), ("y\n", "deleted topic t", 0)):
         with terminal(CHRONIK + command_arguments(chronik_cluster, "topics delete t")) as screen:
             screen.until("[y/N]")
             screen.type(typed)
             screen.until(expected)
-        assert len(data(chronik_cluster, "topics")) == left
+        assert len(data(chronik_cluster, "topics")) == remaining
 
 
 def test_a_slow_load_shows_a_bar(chronik_cluster, tmp_path):

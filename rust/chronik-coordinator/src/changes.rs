@@ -22,7 +22,7 @@ pub enum CoordinatorChange {
 
 impl CoordinatorChange {
     /// What a record of `__consumer_offsets` changes; `None` for offsets and assignments.
-    pub fn of_group(record: &CoordinatorRecord) -> Option<CoordinatorChange> {
+    pub fn from_group_record(record: &CoordinatorRecord) -> Option<CoordinatorChange> {
         // Most are, and they are not worth decoding.
         if GroupRecord::is_offset(record) {
             return None;
@@ -54,9 +54,15 @@ impl CoordinatorChange {
     }
 
     /// What a record of `__transaction_state` changes; `None` where an id is forgotten.
-    pub fn of_transaction(record: &CoordinatorRecord) -> Option<CoordinatorChange> {
+    pub fn from_transaction_record(record: &CoordinatorRecord) -> Option<CoordinatorChange> {
         let (id, transaction) = transactions::record::decode(record).ok()?;
-        transaction
-            .map(|now| CoordinatorChange::Transaction(id, now.status, now.producer_id, now.producer_epoch))
+        transaction.map(|transaction| {
+            CoordinatorChange::Transaction(
+                id,
+                transaction.status,
+                transaction.producer_id,
+                transaction.producer_epoch,
+            )
+        })
     }
 }

@@ -73,7 +73,7 @@ pub struct CoordinatorBatch {
 
 /// A decided transaction: the broker is to write its marker into each of these partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MarkerOrder {
+pub struct MarkerRequest {
     /// The transactional id, for the report.
     pub transactional_id: Arc<str>,
     /// The producer id the marker ends.
@@ -110,7 +110,7 @@ impl<R> Output<R> {
     }
 
     /// What both outputs say, `later` after this one.
-    pub fn and(mut self, later: Output<R>) -> Output<R> {
+    pub fn merge(mut self, later: Output<R>) -> Output<R> {
         self.batches.extend(later.batches);
         self.replies.extend(later.replies);
         self
@@ -127,7 +127,7 @@ pub trait CoordinatorState: Clone + Default {
     fn apply(
         &mut self,
         record: &CoordinatorRecord,
-        at: Offset,
+        offset: Offset,
         timestamp_ms: i64,
         transaction: Option<OpenTransaction>,
     ) -> Result<(), DecodeError>;
@@ -157,7 +157,7 @@ pub trait Coordinator {
     type Reply;
 
     /// Begins with what the log says. Whoever was a member has a full session from now on.
-    fn lead(state: Self::State, config: Self::Config, inputs: Inputs) -> Self;
+    fn activate(state: Self::State, config: Self::Config, inputs: Inputs) -> Self;
 
     /// Takes a request. Its reply is in this output or in that of a later input. The caller must first call
     /// [`Coordinator::on_time`] until no deadline is due at `inputs.now_ms`.
@@ -183,10 +183,10 @@ pub trait Coordinator {
     ) -> Output<Self::Reply>;
 
     /// The markers that inputs so far have led to, each once. To be asked after every input and after
-    /// [`Coordinator::lead`]. An order counts like a reply: it is carried out once everything this machine has appended
+    /// [`Coordinator::activate`]. An order counts like a reply: it is carried out once everything this machine has appended
     /// so far is committed, again and again until every partition has its marker, and is reported back as a request.
     /// Lost with the machine; the next one orders anew.
-    fn take_markers(&mut self) -> Vec<MarkerOrder> {
+    fn take_markers(&mut self) -> Vec<MarkerRequest> {
         Vec::new()
     }
 
@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_lives_where_java_says() {
+    fn partition_for_matches_java_hash_code() {
         // Java: "test".hashCode() == 3556498, "my-group".hashCode() == -1906497762.
         assert_eq!(partition_for("test", 50), 48);
         assert_eq!(partition_for("my-group", 50), 12);

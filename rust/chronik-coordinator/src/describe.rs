@@ -41,8 +41,8 @@ mod tests {
             description.starts_with("Offset { group: \"g\", topic: \"t\", partition: 3, value: Some("),
             "{description}"
         );
-        let forgotten = transaction_record::encode_tombstone("till");
-        assert_eq!(describe_record("__transaction_state", &forgotten).unwrap().unwrap(), "\"till\": None");
+        let tombstone = transaction_record::encode_tombstone("till");
+        assert_eq!(describe_record("__transaction_state", &tombstone).unwrap().unwrap(), "\"till\": None");
         assert_eq!(describe_record("orders", &offset.encode()), Ok(None));
         let invalid = CoordinatorRecord { key: Bytes::from_static(b"?"), value: None };
         assert!(describe_record("__consumer_offsets", &invalid).is_err());

@@ -17,8 +17,8 @@ impl Pattern {
             return None;
         }
         // Alone first: in its brackets `a)|(b` would be one.
-        compiled(text)?;
-        compiled(&format!(r"\A(?:{text})\z")).map(Pattern)
+        compile(text)?;
+        compile(&format!(r"\A(?:{text})\z")).map(Pattern)
     }
 
     /// Whether the whole name matches.
@@ -27,7 +27,7 @@ impl Pattern {
     }
 }
 
-fn compiled(text: &str) -> Option<Regex> {
+fn compile(text: &str) -> Option<Regex> {
     RegexBuilder::new(text)
         .size_limit(limits::PATTERN_COMPILED_BYTES_MAX)
         .dfa_size_limit(limits::PATTERN_COMPILED_BYTES_MAX)
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_pattern_or_too_much_of_one_is_refused() {
+    fn invalid_or_oversized_patterns_are_rejected() {
         for text in ["(", "a)|(b", "*", "[z-a]", r"(a)\1"] {
             assert!(Pattern::new(text).is_none(), "{text}");
         }

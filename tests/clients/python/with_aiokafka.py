@@ -86,11 +86,11 @@ async def transact(bootstrap: str, topic: str, id: str) -> None:
 
 
 async def copy(bootstrap: str, topic: str, target: str, group: str, id: str, count: str, end: str) -> None:
-    left = int(count)
+    remaining = int(count)
     producer = AIOKafkaProducer(bootstrap_servers=bootstrap, transactional_id=id)
     async with group_consumer(bootstrap, group, isolation_level="read_committed") as consumer, producer:
         consumer.subscribe([topic])
-        while left > 0:
+        while remaining > 0:
             polled = await consumer.getmany(timeout_ms=MEMBER_POLL_MS)
             records = [record for batch in polled.values() for record in batch]
             if not records:
@@ -100,7 +100,7 @@ async def copy(bootstrap: str, topic: str, target: str, group: str, id: str, cou
                 await producer.send(target, record.value, partition=0)
             await producer.send_offsets_to_transaction({TopicPartition(topic, 0): records[-1].offset + 1}, group)
             await (producer.commit_transaction() if end == "commit" else producer.abort_transaction())
-            left -= len(records)
+            remaining -= len(records)
             say("copied", count=len(records))
 
 

@@ -54,9 +54,9 @@ def read(
         }
     )
     consumer.assign([TopicPartition(topic, 0, 0)])
-    left = int(count)
-    while left > 0:
-        left -= len(report_records(poll(consumer)))
+    remaining = int(count)
+    while remaining > 0:
+        remaining -= len(report_records(poll(consumer)))
     consumer.close()
 
 
@@ -152,8 +152,8 @@ def copy(bootstrap: str, topic: str, target: str, group: str, id: str, count: st
     consumer.subscribe([topic])
     producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": id})
     producer.init_transactions(30)
-    left = int(count)
-    while left > 0:
+    remaining = int(count)
+    while remaining > 0:
         messages = poll(consumer)
         if not messages:
             continue
@@ -163,7 +163,7 @@ def copy(bootstrap: str, topic: str, target: str, group: str, id: str, count: st
         offsets = [TopicPartition(topic, 0, messages[-1].offset() + 1)]
         producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata(), 30)
         end_transaction(producer, end == "commit")
-        left -= len(messages)
+        remaining -= len(messages)
         say("copied", count=len(messages))
     consumer.close()
 

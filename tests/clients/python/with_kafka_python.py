@@ -116,8 +116,8 @@ def copy(bootstrap: str, topic: str, target: str, group: str, id: str, count: st
     consumer.subscribe([topic])
     producer = KafkaProducer(bootstrap_servers=bootstrap, transactional_id=id)
     producer.init_transactions()
-    left = int(count)
-    while left > 0:
+    remaining = int(count)
+    while remaining > 0:
         polled = consumer.poll(timeout_ms=JOINING_POLL_MS)
         records = [record for batch in polled.values() for record in batch]
         if not records:
@@ -135,7 +135,7 @@ def copy(bootstrap: str, topic: str, target: str, group: str, id: str, count: st
             producer.commit_transaction()
         else:
             producer.abort_transaction()
-        left -= len(records)
+        remaining -= len(records)
         say("copied", count=len(records))
     producer.close()
     consumer.close()

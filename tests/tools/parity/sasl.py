@@ -67,14 +67,14 @@ def bearer(jwt: str, *, header: str = "n,,", scheme: str = "Bearer", extensions:
 
 def authenticate(client: Broker, mechanism: str | None, *tokens: Token, version: int = 2) -> list[str]:
     """What is said to the handshake, if there is a mechanism, and to each token, up to the first error."""
-    statuses, challenge, left = [], b"", list(tokens)
+    statuses, challenge, remaining = [], b"", list(tokens)
     try:
         if mechanism is not None:
             statuses.append(code(client.ask(SaslHandshakeRequest, 1, mechanism=mechanism)))
             if statuses != ["NONE"]:
                 return statuses
-        while left:
-            token = left.pop(0)
+        while remaining:
+            token = remaining.pop(0)
             response = client.ask(SaslAuthenticateRequest, version, auth_bytes=_made(token, challenge))
             challenge = bytes(response.auth_bytes or b"")
             statuses.append(code(response))
@@ -85,7 +85,7 @@ def authenticate(client: Broker, mechanism: str | None, *tokens: Token, version:
             if mechanism == BEARER and challenge:
                 # The refusal is a challenge, which the client has to acknowledge.
                 statuses.append(json.loads(challenge)["status"])
-                left = [b"\x01"]
+                remaining = [b"\x01"]
     except ConnectionError:
         statuses.append("closed")
     return statuses

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use chronik_coordinator::coordinator::Coordinator;
 use chronik_coordinator::groups::Groups;
 use chronik_coordinator::share::ShareCoordinator;
-use chronik_coordinator::transactions::Transactions;
+use chronik_coordinator::transactions::TransactionCoordinator;
 use chronik_replica::VerificationGuard;
 use chronik_wire::types::PartitionKey;
 use parking_lot::Mutex;
@@ -75,6 +75,6 @@ impl<K: Coordinator> ActiveCoordinators<K> {
 #[derive(Default)]
 pub(crate) struct NodeCoordinators {
     pub(super) groups: ActiveCoordinators<Groups>,
-    pub(super) transactions: ActiveCoordinators<Transactions>,
+    pub(super) transactions: ActiveCoordinators<TransactionCoordinator>,
     pub(super) share_states: ActiveCoordinators<ShareCoordinator>,
 }

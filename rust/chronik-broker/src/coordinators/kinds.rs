@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use chronik_coordinator::CoordinatorChange;
-use chronik_coordinator::coordinator::{Coordinator, CoordinatorRecord, MarkerOrder};
+use chronik_coordinator::coordinator::{Coordinator, CoordinatorRecord, MarkerRequest};
 use chronik_coordinator::groups::{GroupReply, GroupRequest, Groups, GroupsConfig};
 use chronik_coordinator::share::{ShareConfig, ShareCoordinator, ShareReply, ShareRequest};
 use chronik_coordinator::transactions::{
-    TransactionReply, TransactionRequest, Transactions, TransactionsConfig,
+    TransactionCoordinator, TransactionReply, TransactionRequest, TransactionsConfig,
 };
 use chronik_metadata::MetaImage;
 use chronik_wire::error_code::ErrorCode;
@@ -43,14 +43,15 @@ pub(crate) trait CoordinatorKind:
 
     /// How it is told that partitions have the marker of an order; `None` for a kind that orders none.
     fn markers_written(
-        marker_request: &MarkerOrder,
+        marker_request: &MarkerRequest,
         partitions: Vec<(String, PartitionIndex)>,
     ) -> Option<Self::Request>;
 }
 
 impl CoordinatorKind for Groups {
     const TOPIC: InternalTopic = InternalTopic::ConsumerOffsets;
-    const TIMELINE_CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> = CoordinatorChange::of_group;
+    const TIMELINE_CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> =
+        CoordinatorChange::from_group_record;
 
     fn partitions(shard: &Coordinators) -> &CoordinatorPartitions<Self::State> {
         &shard.groups
@@ -69,15 +70,15 @@ impl CoordinatorKind for Groups {
         request.call.error_reply(error_code)
     }
 
-    fn markers_written(_: &MarkerOrder, _: Vec<(String, PartitionIndex)>) -> Option<GroupRequest> {
+    fn markers_written(_: &MarkerRequest, _: Vec<(String, PartitionIndex)>) -> Option<GroupRequest> {
         None
     }
 }
 
-impl CoordinatorKind for Transactions {
+impl CoordinatorKind for TransactionCoordinator {
     const TOPIC: InternalTopic = InternalTopic::TransactionState;
     const TIMELINE_CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> =
-        CoordinatorChange::of_transaction;
+        CoordinatorChange::from_transaction_record;
 
     fn partitions(shard: &Coordinators) -> &CoordinatorPartitions<Self::State> {
         &shard.transactions
@@ -97,7 +98,7 @@ impl CoordinatorKind for Transactions {
     }
 
     fn markers_written(
-        marker_request: &MarkerOrder,
+        marker_request: &MarkerRequest,
         partitions: Vec<(String, PartitionIndex)>,
     ) -> Option<TransactionRequest> {
         Some(TransactionRequest::MarkersWritten {
@@ -129,7 +130,7 @@ impl CoordinatorKind for ShareCoordinator {
         Err(error_code)
     }
 
-    fn markers_written(_: &MarkerOrder, _: Vec<(String, PartitionIndex)>) -> Option<ShareRequest> {
+    fn markers_written(_: &MarkerRequest, _: Vec<(String, PartitionIndex)>) -> Option<ShareRequest> {
         None
     }
 }

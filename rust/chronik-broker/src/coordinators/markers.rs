@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use chronik_coordinator::coordinator::MarkerOrder;
+use chronik_coordinator::coordinator::MarkerRequest;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
@@ -31,7 +31,7 @@ impl Coordinators {
         self: &Rc<Self>,
         key: PartitionKey,
         epoch: LeaderEpoch,
-        marker_request: MarkerOrder,
+        marker_request: MarkerRequest,
     ) {
         let Some(sender) = K::active(&self.active).sender(key) else { return };
         // Only a weak handle: the coordinator must be able to end.
@@ -43,7 +43,7 @@ impl Coordinators {
 async fn write_markers<K: CoordinatorKind>(
     shard: Rc<Coordinators>,
     epoch: LeaderEpoch,
-    marker_request: MarkerOrder,
+    marker_request: MarkerRequest,
     sender: mpsc::WeakSender<QueuedRequest<K>>,
 ) {
     let mut missing: Vec<TopicPartition> =
@@ -77,7 +77,7 @@ async fn write_markers<K: CoordinatorKind>(
 async fn try_write_markers(
     shard: &Coordinators,
     epoch: LeaderEpoch,
-    marker_request: &MarkerOrder,
+    marker_request: &MarkerRequest,
     missing: &[TopicPartition],
 ) -> Vec<TopicPartition> {
     let mut done = Vec::new();
@@ -134,7 +134,7 @@ async fn try_write_markers(
 
 fn build_write_txn_markers_request(
     epoch: LeaderEpoch,
-    marker_request: &MarkerOrder,
+    marker_request: &MarkerRequest,
     partitions: &[TopicPartition],
 ) -> WriteTxnMarkersRequest {
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();

@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_coordinator::coordinator::{CoordinatorBatch, Inputs, MarkerOrder, Output, RequestId};
+use chronik_coordinator::coordinator::{CoordinatorBatch, Inputs, MarkerRequest, Output, RequestId};
 use chronik_coordinator::groups::Groups;
 use chronik_coordinator::share::ShareCoordinator;
-use chronik_coordinator::transactions::Transactions;
+use chronik_coordinator::transactions::TransactionCoordinator;
 use chronik_metadata::MetaImage;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{
@@ -38,7 +38,7 @@ impl Coordinators {
     /// Leadership of a partition has changed, or what its leader says of itself.
     pub(crate) fn on_leadership(self: &Rc<Self>, change: &LeaderChange) {
         self.on_leadership_of::<Groups>(change);
-        self.on_leadership_of::<Transactions>(change);
+        self.on_leadership_of::<TransactionCoordinator>(change);
         self.on_leadership_of::<ShareCoordinator>(change);
     }
 
@@ -108,7 +108,7 @@ async fn run_coordinator<K: CoordinatorKind>(
 struct PendingOutput<R> {
     confirmation: Confirmation,
     replies: Vec<(RequestId, R)>,
-    marker_requests: Vec<MarkerOrder>,
+    marker_requests: Vec<MarkerRequest>,
 }
 
 /// What shows that the machine's words count.
@@ -180,7 +180,8 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         let mut images = shard.metadata.subscribe();
         images.mark_unchanged();
         let (state, markers) = partition.subscribe();
-        let state_machine = K::lead(state, K::config(&shard.config, &shard.metadata.image()), shard.inputs());
+        let state_machine =
+            K::activate(state, K::config(&shard.config, &shard.metadata.image()), shard.inputs());
         let (handle, inbox) = mpsc::channel(limits::COORDINATOR_REQUESTS_QUEUED_MAX);
         K::active(&shard.active).register(key, handle);
         // Wakes the requests that wait for this coordinator to start.
@@ -377,7 +378,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         }
     }
 
-    fn request_markers(&self, marker_requests: Vec<MarkerOrder>) {
+    fn request_markers(&self, marker_requests: Vec<MarkerRequest>) {
         for marker_request in marker_requests {
             self.shard.spawn_marker_writer::<K>(self.key, self.epoch, marker_request);
         }

@@ -4,7 +4,7 @@
 //! Versions: 3 flexible · 4 new errors.
 //! Tests: tests/transactions.rs, tests/broker/test_producers.py.
 
-use chronik_coordinator::transactions::{TransactionReply, TransactionRequest, Transactions};
+use chronik_coordinator::transactions::{TransactionCoordinator, TransactionReply, TransactionRequest};
 use chronik_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
 use super::{Context, HandlerResult};
@@ -17,7 +17,7 @@ pub(crate) async fn handle(
     request: AddOffsetsToTxnRequest,
 ) -> HandlerResult<AddOffsetsToTxnResponse> {
     let id = request.transactional_id.clone();
-    if let Some(response) = context.forward_if_pinned::<Transactions, _>(&id, &request).await {
+    if let Some(response) = context.forward_if_pinned::<TransactionCoordinator, _>(&id, &request).await {
         return Ok(Some(response));
     }
     let deadline_ms = context.arrived_ms + limits::COORDINATOR_SEARCH_MS;
@@ -31,7 +31,7 @@ pub(crate) async fn handle(
     };
     let version = context.version;
     let call = TransactionRequest::AddOffsets { request, version, offsets_partition };
-    match context.call_coordinator::<Transactions>(&id, call).await {
+    match context.call_coordinator::<TransactionCoordinator>(&id, call).await {
         TransactionReply::AddOffsets(response) => Ok(Some(response)),
         _ => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
     }

@@ -6,7 +6,7 @@
 //! Versions: 3 flexible · 4 several transactions · 5 new errors.
 //! Tests: tests/transactions.rs, tests/broker/test_producers.py.
 
-use chronik_coordinator::transactions::{TransactionReply, TransactionRequest, Transactions};
+use chronik_coordinator::transactions::{TransactionCoordinator, TransactionReply, TransactionRequest};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicName;
 use chronik_wire::messages::add_partitions_to_txn::{
@@ -33,7 +33,7 @@ pub(crate) async fn handle(
         return Ok(Some(response));
     }
     let id = request.v3_and_below_transactional_id.clone();
-    if let Some(response) = context.forward_if_pinned::<Transactions, _>(&id, &request).await {
+    if let Some(response) = context.forward_if_pinned::<TransactionCoordinator, _>(&id, &request).await {
         return Ok(Some(response));
     }
     let transaction = AddPartitionsToTxnTransaction {
@@ -70,7 +70,7 @@ async fn add_partitions(
     }
     let id = transaction.transactional_id.clone();
     let call = TransactionRequest::AddPartitions { transaction, version: context.version };
-    match context.call_coordinator::<Transactions>(&id, call).await {
+    match context.call_coordinator::<TransactionCoordinator>(&id, call).await {
         TransactionReply::AddPartitions(result) => Ok(result),
         _ => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
     }

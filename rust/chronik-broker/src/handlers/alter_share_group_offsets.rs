@@ -119,9 +119,9 @@ async fn reset_start_offsets(
         topic.partitions.push(*partition);
     }
     let topics: Vec<ShareTopicPartitions> = topics.into_values().collect();
-    let call = GroupCall::ShareMove { group_id: group.to_owned(), topics: topics.clone() };
+    let call = GroupCall::ShareResetStates { group_id: group.to_owned(), topics: topics.clone() };
     let state_epoch = match context.call_group_coordinator(group, call).await {
-        GroupReply::ShareMove(epoch) => epoch?,
+        GroupReply::ShareResetStates(epoch) => epoch?,
         _ => return Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     };
     let replies = call_share_coordinators(context, group, &topics, |topic, partition| {

@@ -62,9 +62,9 @@ async fn describe_group(
     group: DescribeShareGroupOffsetsRequestGroup,
 ) -> DescribeShareGroupOffsetsResponseGroup {
     let group_id = group.group_id;
-    let call = GroupCall::ShareInitialized { group_id: group_id.clone() };
+    let call = GroupCall::ShareListInitialized { group_id: group_id.clone() };
     let initialized = match context.call_group_coordinator(&group_id, call).await {
-        GroupReply::ShareInitialized(initialized) => initialized,
+        GroupReply::ShareListInitialized(initialized) => initialized,
         _ => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     };
     let initialized = match initialized {

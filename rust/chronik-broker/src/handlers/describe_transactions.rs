@@ -4,7 +4,7 @@
 //! id TRANSACTIONAL_ID_NOT_FOUND.
 //! Tests: tests/transactions.rs, tests/broker/test_producers.py.
 
-use chronik_coordinator::transactions::{TransactionReply, TransactionRequest, Transactions};
+use chronik_coordinator::transactions::{TransactionCoordinator, TransactionReply, TransactionRequest};
 use chronik_wire::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse,
 };
@@ -20,15 +20,18 @@ pub(crate) async fn handle(
     for transactional_id in request.transactional_ids {
         let single_id_request =
             DescribeTransactionsRequest { transactional_ids: vec![transactional_id.clone()] };
-        if let Some(forwarded) =
-            context.forward_if_pinned::<Transactions, _>(&transactional_id, &single_id_request).await
+        if let Some(forwarded) = context
+            .forward_if_pinned::<TransactionCoordinator, _>(&transactional_id, &single_id_request)
+            .await
         {
             response.transaction_states.extend(forwarded.transaction_states);
             continue;
         }
         let id = transactional_id.clone();
         let call = TransactionRequest::Describe { transactional_id };
-        if let TransactionReply::Describe(state) = context.call_coordinator::<Transactions>(&id, call).await {
+        if let TransactionReply::Describe(state) =
+            context.call_coordinator::<TransactionCoordinator>(&id, call).await
+        {
             response.transaction_states.push(state);
         }
     }

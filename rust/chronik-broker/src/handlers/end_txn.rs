@@ -6,7 +6,7 @@
 //! Versions: 3 flexible · 4 new errors · 5 the answer brings the epoch of the next transaction (KIP-890).
 //! Tests: tests/transactions.rs, tests/broker/test_producers.py.
 
-use chronik_coordinator::transactions::{TransactionReply, TransactionRequest, Transactions};
+use chronik_coordinator::transactions::{TransactionCoordinator, TransactionReply, TransactionRequest};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
@@ -16,7 +16,7 @@ use crate::connection::CloseReason;
 
 pub(crate) async fn handle(context: Context, request: EndTxnRequest) -> HandlerResult<EndTxnResponse> {
     let id = request.transactional_id.clone();
-    if let Some(response) = context.forward_if_pinned::<Transactions, _>(&id, &request).await {
+    if let Some(response) = context.forward_if_pinned::<TransactionCoordinator, _>(&id, &request).await {
         return Ok(Some(response));
     }
     let version = context.version;

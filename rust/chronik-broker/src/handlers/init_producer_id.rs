@@ -7,7 +7,7 @@
 //! Versions: 2 flexible · 3 a known producer's epoch (KIP-360) · 5 KIP-890.
 //! Tests: tests/producer_ids.rs, tests/transactions.rs.
 
-use chronik_coordinator::transactions::{TransactionReply, TransactionRequest, Transactions};
+use chronik_coordinator::transactions::{TransactionCoordinator, TransactionReply, TransactionRequest};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
@@ -38,7 +38,7 @@ async fn init_transactional_producer(
     id: &str,
     request: InitProducerIdRequest,
 ) -> HandlerResult<InitProducerIdResponse> {
-    if let Some(response) = context.forward_if_pinned::<Transactions, _>(id, &request).await {
+    if let Some(response) = context.forward_if_pinned::<TransactionCoordinator, _>(id, &request).await {
         return Ok(Some(response));
     }
     let version = context.version;
@@ -71,10 +71,10 @@ pub(super) async fn call_with_producer_id(
     id: &str,
     build_call: impl Fn(Option<i64>) -> TransactionRequest,
 ) -> Option<TransactionReply> {
-    match context.call_coordinator::<Transactions>(id, build_call(None)).await {
+    match context.call_coordinator::<TransactionCoordinator>(id, build_call(None)).await {
         TransactionReply::ProducerIdNeeded => {
             let fresh = allocate_producer_id(context).await?;
-            Some(context.call_coordinator::<Transactions>(id, build_call(Some(fresh))).await)
+            Some(context.call_coordinator::<TransactionCoordinator>(id, build_call(Some(fresh))).await)
         }
         reply => Some(reply),
     }

@@ -5,7 +5,7 @@
 //! Versions: 1 duration · 2 pattern.
 //! Tests: tests/transactions.rs, tests/broker/test_producers.py.
 
-use chronik_coordinator::transactions::{TransactionReply, TransactionRequest, Transactions};
+use chronik_coordinator::transactions::{TransactionCoordinator, TransactionReply, TransactionRequest};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
 
@@ -17,7 +17,7 @@ pub(crate) async fn handle(
 ) -> HandlerResult<ListTransactionsResponse> {
     let mut parts = Vec::new();
     match context
-        .call_all_local_coordinators::<Transactions>(|| TransactionRequest::List(request.clone()))
+        .call_all_local_coordinators::<TransactionCoordinator>(|| TransactionRequest::List(request.clone()))
         .await
     {
         Ok(replies) => parts.extend(replies.into_iter().filter_map(|reply| match reply {
@@ -29,7 +29,7 @@ pub(crate) async fn handle(
     if context.connection.pinned {
         let unavailable = ErrorCode::COORDINATOR_NOT_AVAILABLE;
         let missing = || ListTransactionsResponse { error_code: unavailable, ..Default::default() };
-        let others = context.forward_to_all_coordinators::<Transactions, _>(&request).await;
+        let others = context.forward_to_all_coordinators::<TransactionCoordinator, _>(&request).await;
         parts.extend(others.into_iter().map(|other| other.unwrap_or_else(missing)));
     }
     Ok(Some(merge_responses(parts)))

@@ -63,9 +63,13 @@ async fn fetch_group_offsets(
     let by_id = context.version >= BY_ID_FROM;
     let unknown = if by_id { resolve_topic_ids(context, &mut group).await } else { Vec::new() };
     let name = group.group_id.clone();
-    let call = |knows_topics| GroupCall::OffsetFetch { group: group.clone(), require_stable, knows_topics };
+    let call = |metadata_is_current| GroupCall::OffsetFetch {
+        group: group.clone(),
+        require_stable,
+        metadata_is_current,
+    };
     let mut reply = context.call_group_coordinator(&name, call(false)).await;
-    if matches!(reply, GroupReply::OffsetFetch { in_doubt: true, .. }) {
+    if matches!(reply, GroupReply::OffsetFetch { needs_current_metadata: true, .. }) {
         let gate_result = context.broker.controller.pass_metadata_gate(context.gate_deadline_ms()).await;
         reply = match gate_result {
             Ok(_) => context.call_group_coordinator(&name, call(true)).await,
@@ -73,8 +77,8 @@ async fn fetch_group_offsets(
             Err(_) => call(true).error_reply(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
         };
     }
-    let mut fetched = match reply {
-        GroupReply::OffsetFetch { fetched, .. } => fetched,
+    let mut response = match reply {
+        GroupReply::OffsetFetch { response, .. } => response,
         _ => OffsetFetchResponseGroup {
             group_id: name,
             error_code: ErrorCode::UNKNOWN_SERVER_ERROR,
@@ -84,10 +88,10 @@ async fn fetch_group_offsets(
     if by_id {
         let image = context.broker.node.image();
         // A topic that is gone has no id to answer with.
-        fetched.topics.retain_mut(|topic| set_topic_id(&image, topic));
-        fetched.topics.extend(unknown);
+        response.topics.retain_mut(|topic| set_topic_id(&image, topic));
+        response.topics.extend(unknown);
     }
-    fetched
+    response
 }
 
 /// Gives the topics of a request their names; the answers for those that do not exist.

@@ -193,7 +193,7 @@ impl ActiveShareFetch {
             let acquire = AcquireRequest {
                 member: Arc::clone(&self.member.member),
                 records_max: self.records_max - records,
-                batch_records: self.batch_records,
+                batch_size: self.batch_records,
                 mode: self.mode,
             };
             let (reply, receiver) = oneshot::channel();

@@ -22,10 +22,10 @@ pub(crate) async fn handle(
     }
     let member = request.member_id.clone();
     match context.call_group_coordinator(&group, GroupCall::ShareHeartbeat(request)).await {
-        GroupReply::ShareHeartbeat { begin: Some(initialization), .. } => {
+        GroupReply::ShareHeartbeat { initialize: Some(initialization), .. } => {
             Ok(Some(initialize_share_states(&context, &group, member, initialization).await))
         }
-        GroupReply::ShareHeartbeat { response, begin: None } => Ok(Some(response)),
+        GroupReply::ShareHeartbeat { response, initialize: None } => Ok(Some(response)),
         _ => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
     }
 }

@@ -45,11 +45,14 @@ pub(crate) async fn handle(
 async fn submit_heartbeat(
     context: &Context,
     request: StreamsGroupHeartbeatRequest,
-    creation: Option<String>,
+    creation_errors: Option<String>,
 ) -> Result<(StreamsGroupHeartbeatResponse, Option<Vec<TopicInfo>>), CloseReason> {
     let group = request.group_id.clone();
-    match context.call_group_coordinator(&group, GroupCall::StreamsHeartbeat { request, creation }).await {
-        GroupReply::StreamsHeartbeat { response, create } => Ok((response, create)),
+    match context
+        .call_group_coordinator(&group, GroupCall::StreamsHeartbeat { request, creation_errors })
+        .await
+    {
+        GroupReply::StreamsHeartbeat { response, topics_to_create } => Ok((response, topics_to_create)),
         _ => Err(CloseReason::CannotRespond("unexpected response type from coordinator")),
     }
 }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_coordinator::share::{
-    ShareCall, ShareCoordinator, ShareKey, ShareReply, ShareRequest, wire_batches,
+    ShareCall, ShareCoordinator, ShareKey, ShareReply, ShareRequest, to_wire_batches,
 };
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::delete_share_group_state::{self as delete, DeleteShareGroupStateRequest};
@@ -127,7 +127,7 @@ impl ShareCoordinatorClient {
                     state_epoch: *state_epoch,
                     leader_epoch: leader_epoch.0,
                     start_offset: start.0,
-                    state_batches: wire_batches(batches),
+                    state_batches: to_wire_batches(batches),
                     ..write::PartitionData::default()
                 };
                 self.send::<WriteShareGroupStateRequest>(

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_coordinator::groups::{GroupCall, GroupReply, ShareBeginning, ShareReport};
+use chronik_coordinator::groups::{GroupCall, GroupReply, ShareInitReport, ShareInitRequest};
 use chronik_coordinator::share::{ShareCall, ShareKey, ShareReply};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::ShareGroupHeartbeatResponse;
@@ -49,9 +49,9 @@ pub(crate) async fn initialize_share_states(
     context: &Context,
     group: &str,
     member: String,
-    init_request: ShareBeginning,
+    init_request: ShareInitRequest,
 ) -> ShareGroupHeartbeatResponse {
-    let ShareBeginning { state_epoch, topics } = init_request;
+    let ShareInitRequest { state_epoch, topics } = init_request;
     let initialize = |_, _| ShareCall::Initialize { state_epoch, start: Offset(UNSET_START_OFFSET) };
     let replies = call_share_coordinators(context, group, &topics, initialize).await;
     let first_error = replies.values().find_map(|reply| reply.as_ref().err().copied());
@@ -80,12 +80,12 @@ pub(crate) async fn report_initialized_states(
 ) -> GroupReply {
     let is_initialized =
         |topic: TopicId, partition: i32| replies.get(&(topic, partition)).is_some_and(Result::is_ok);
-    let (begun, failed) = (
+    let (initialized, failed) = (
         filter_partitions(topics, is_initialized),
         filter_partitions(topics, |topic, partition| !is_initialized(topic, partition)),
     );
-    let report = ShareReport { group_id: group.to_owned(), member_id, begun, failed };
-    context.call_group_coordinator(group, GroupCall::ShareBegun(report)).await
+    let report = ShareInitReport { group_id: group.to_owned(), member_id, initialized, failed };
+    context.call_group_coordinator(group, GroupCall::ShareInitDone(report)).await
 }
 
 /// Has states of a group deleted: of some topics, or all. Says of each topic what became of it.
@@ -97,9 +97,9 @@ pub(crate) async fn delete_share_states(
     group: &str,
     topics: Option<Vec<TopicId>>,
 ) -> Result<BTreeMap<TopicId, ErrorCode>, ErrorCode> {
-    let delete_call = GroupCall::ShareForget { group_id: group.to_owned(), topics };
+    let delete_call = GroupCall::ShareDeleteStates { group_id: group.to_owned(), topics };
     let to_delete = match context.call_group_coordinator(group, delete_call).await {
-        GroupReply::ShareForget(to_delete) => to_delete?,
+        GroupReply::ShareDeleteStates(to_delete) => to_delete?,
         _ => return Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     };
     let replies = call_share_coordinators(context, group, &to_delete, |_, _| ShareCall::Delete).await;
@@ -113,9 +113,9 @@ pub(crate) async fn delete_share_states(
     let deleted: Vec<TopicId> =
         codes.iter().filter(|(_, code)| **code == ErrorCode::NONE).map(|(topic, _)| *topic).collect();
     if !deleted.is_empty() {
-        let report = GroupCall::ShareForgotten { group_id: group.to_owned(), topics: deleted };
+        let report = GroupCall::ShareStatesDeleted { group_id: group.to_owned(), topics: deleted };
         match context.call_group_coordinator(group, report).await {
-            GroupReply::ShareForget(done) => done?,
+            GroupReply::ShareDeleteStates(done) => done?,
             _ => return Err(ErrorCode::UNKNOWN_SERVER_ERROR),
         };
     }

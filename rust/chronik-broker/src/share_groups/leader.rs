@@ -10,8 +10,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_coordinator::share::{
-    Accepted, AcknowledgeType, Acknowledgement, AcquireRequest, AcquiredRange, ReadRange, ShareCall,
-    ShareKey, SharePartition, SharePartitionState, ShareReply, ShareResponse,
+    AcknowledgeOutcome, AcknowledgeType, Acknowledgement, AcquireRequest, AcquiredRange, LogBatchRange,
+    ShareCall, ShareKey, SharePartition, SharePartitionState, ShareReply, ShareResponse,
 };
 use chronik_metadata::config_catalogue::AutoOffsetReset;
 use chronik_wire::error_code::ErrorCode;
@@ -193,7 +193,7 @@ async fn initial_start_offset(
 type StateWrite = LocalFuture<ShareReply>;
 
 /// A member gets records once, in order, and only such as were read for it.
-fn assert_acquired(acquired: &[AcquiredRange], read: &[ReadRange]) {
+fn assert_acquired(acquired: &[AcquiredRange], read: &[LogBatchRange]) {
     let in_order = acquired.windows(2).all(|pair| pair[0].last < pair[1].first);
     let is_within_read = read.first().zip(read.last()).is_some_and(|(first, last)| {
         acquired
@@ -257,7 +257,7 @@ impl ShareLeader {
                 let acquired = self.fetch(&request, bytes_max).await;
                 if let Err(Ok(undelivered)) = reply.send(acquired) {
                     // Whoever asked has gone and never got them.
-                    self.share.take_back(&request.member, &undelivered.ranges);
+                    self.share.undo_acquire(&request.member, &undelivered.ranges);
                     self.wake_fetches();
                 }
             }
@@ -326,8 +326,10 @@ impl ShareLeader {
         }
         // Whoever asked may have gone; what it said counts all the same.
         match accepted {
-            Ok(Accepted::WithWrite(number)) => self.waiting.entry(number).or_default().push(reply),
-            Ok(Accepted::Done) => drop(reply.send(ErrorCode::NONE)),
+            Ok(AcknowledgeOutcome::AwaitingWrite(number)) => {
+                self.waiting.entry(number).or_default().push(reply)
+            }
+            Ok(AcknowledgeOutcome::Done) => drop(reply.send(ErrorCode::NONE)),
             Err(code) => drop(reply.send(code)),
         }
     }
@@ -336,7 +338,7 @@ impl ShareLeader {
     fn expire_locks(&mut self) {
         let now_ms = self.leaders.runtime.clock_ms();
         if self.share.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= now_ms)
-            && self.share.on_time(&self.rules().delivery, now_ms)
+            && self.share.expire_locks(&self.rules().delivery, now_ms)
         {
             count(&self.leaders.counters.share_locks_expired);
             self.wake_fetches();

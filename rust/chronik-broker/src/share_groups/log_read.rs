@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use chronik_coordinator::share::{AcquiredRange, ReadRange};
+use chronik_coordinator::share::{AcquiredRange, LogBatchRange};
 use chronik_replica::{Host, Role};
 use chronik_wire::batch::{BatchHeader, BatchView, ControlMarker, EndTransaction, assert_readable};
 use chronik_wire::error_code::ErrorCode;
@@ -33,7 +33,7 @@ pub(super) struct ShareLogBatches {
     /// The batches, in order.
     pub(super) batches: Vec<Bytes>,
     /// What each of them is.
-    pub(super) ranges: Vec<ReadRange>,
+    pub(super) ranges: Vec<LogBatchRange>,
 }
 
 /// Reads, on the shard of the partition.
@@ -68,7 +68,7 @@ pub(super) fn read_log(host: &mut Host, read: ShareLogRead) -> Result<ShareLogBa
     }
     for (batch, header) in found.batches.iter().zip(&headers) {
         let is_aborted = aborted.is_aborted(batch, header);
-        found.ranges.push(ReadRange {
+        found.ranges.push(LogBatchRange {
             first: header.base_offset,
             last: Offset(header.next_offset().0 - 1),
             deliverable: !is_aborted && !header.attributes.is_control(),
@@ -110,7 +110,7 @@ impl AbortedTransactionFilter {
 /// Those of the batches that have something of what was acquired.
 pub(super) fn acquired_batches(found: ShareLogBatches, acquired: &[AcquiredRange]) -> Vec<Bytes> {
     let (Some(first), Some(last)) = (acquired.first(), acquired.last()) else { return Vec::new() };
-    let overlaps = |range: &ReadRange| range.last >= first.first && range.first <= last.last;
+    let overlaps = |range: &LogBatchRange| range.last >= first.first && range.first <= last.last;
     let batches = found.batches.into_iter().zip(&found.ranges);
     batches.filter(|(_, range)| overlaps(range)).map(|(batch, _)| batch).collect()
 }

@@ -1,7 +1,8 @@
 //! The messages between brokers about the state of share partitions, as questions to the share coordinator and back.
 
 use chronik_coordinator::share::{
-    ShareCall, SharePartitionState, ShareReply, ShareResponse, ShareSummary, read_batches, wire_batches,
+    ShareCall, SharePartitionState, ShareReply, ShareResponse, ShareSummary, from_wire_batches,
+    to_wire_batches,
 };
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::delete_share_group_state as delete;
@@ -61,7 +62,7 @@ impl StateRequest for InitializeShareGroupStateRequest {
 impl StateRequest for WriteShareGroupStateRequest {
     /// What cannot be read is told as nothing that can be taken.
     fn call(partition_data: write::PartitionData) -> (i32, ShareCall) {
-        let start = read_batches(&partition_data.state_batches)
+        let start = from_wire_batches(&partition_data.state_batches)
             .map(|batches| (Offset(partition_data.start_offset), batches));
         let (start, batches) = start.unwrap_or((INVALID_START_OFFSET, Vec::new()));
         let (state_epoch, leader_epoch) =
@@ -91,7 +92,7 @@ impl StateRequest for ReadShareGroupStateRequest {
             Ok(ShareResponse::State(persisted)) => read::PartitionResult {
                 state_epoch: persisted.state_epoch,
                 start_offset: persisted.start.0,
-                state_batches: wire_batches(&persisted.batches),
+                state_batches: to_wire_batches(&persisted.batches),
                 ..empty_result
             },
             Ok(_) => read::PartitionResult { error_code: ErrorCode::UNKNOWN_SERVER_ERROR, ..empty_result },
@@ -103,7 +104,8 @@ impl StateRequest for ReadShareGroupStateRequest {
         if result.error_code != ErrorCode::NONE {
             return Err(result.error_code);
         }
-        let batches = read_batches(&result.state_batches).map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)?;
+        let batches =
+            from_wire_batches(&result.state_batches).map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)?;
         let (state_epoch, start) = (result.state_epoch, Offset(result.start_offset));
         Ok(ShareResponse::State(SharePartitionState { state_epoch, start, batches }))
     }

@@ -12,8 +12,8 @@ use chronik_wire::messages::describe_groups::{DescribedGroup, DescribedGroupMemb
 use chronik_wire::messages::list_groups::ListedGroup;
 
 use super::classic::{ClassicGroup, ClassicMember, ClassicState};
-use super::classics::Classics;
-use super::cleanup::forget_deleted_groups;
+use super::classic_groups::ClassicGroups;
+use super::cleanup::purge_deleted_groups;
 use super::consumer_protocol;
 use super::context::Context;
 use super::offsets;
@@ -32,18 +32,18 @@ const STREAMS: &str = "streams";
 /// The groups of this partition in the given states and of the given types; no filter lets all pass.
 pub(crate) fn list_groups(
     state: &GroupsState,
-    classics: &Classics,
+    classics: &ClassicGroups,
     states: &[String],
     types: &[String],
 ) -> Vec<ListedGroup> {
     let matches_filter = |filter: &[String], value: &str| {
-        filter.is_empty() || filter.iter().any(|one| one.eq_ignore_ascii_case(value))
+        filter.is_empty() || filter.iter().any(|entry| entry.eq_ignore_ascii_case(value))
     };
     // A group in its first rebalance has nothing in the log yet.
     let unrecorded = classics.names().filter(|name| state.group(name).is_none());
     let names = state.groups().map(|(name, _)| name).chain(unrecorded);
     let mut listed: Vec<ListedGroup> = names
-        .map(|name| listed(state, classics, name))
+        .map(|name| list_entry(state, classics, name))
         .filter(|group| {
             matches_filter(states, &group.group_state) && matches_filter(types, &group.group_type)
         })
@@ -52,7 +52,7 @@ pub(crate) fn list_groups(
     listed
 }
 
-fn listed(state: &GroupsState, classics: &Classics, name: &Arc<str>) -> ListedGroup {
+fn list_entry(state: &GroupsState, classics: &ClassicGroups, name: &Arc<str>) -> ListedGroup {
     let membership = state.group(name).map(|group| &group.membership);
     let (protocol_type, group_state, group_type) = match membership {
         Some(Membership::Consumer(consumer)) => {
@@ -76,16 +76,16 @@ fn listed(state: &GroupsState, classics: &Classics, name: &Arc<str>) -> ListedGr
 /// Describes a classic group.
 pub(crate) fn describe_group(
     state: &GroupsState,
-    classics: &Classics,
+    classics: &ClassicGroups,
     group_id: String,
     version: i16,
 ) -> DescribedGroup {
     let membership = state.group(&group_id).map(|group| &group.membership);
-    let is_other =
+    let is_other_type =
         matches!(membership, Some(Membership::Consumer(_) | Membership::Share(_) | Membership::Streams(_)));
     match classics.get(&group_id) {
-        Some(group) if !is_other => described(group_id, group),
-        None if !is_other && state.group(&group_id).is_some() => DescribedGroup {
+        Some(group) if !is_other_type => describe_classic(group_id, group),
+        None if !is_other_type && state.group(&group_id).is_some() => DescribedGroup {
             group_id,
             group_state: ClassicState::Empty.name().to_owned(),
             ..Default::default()
@@ -105,7 +105,7 @@ pub(crate) fn describe_group(
 }
 
 /// Forgets a group without members, with its offsets and the ids it gave out.
-pub(crate) fn delete_group(ctx: &mut Context<'_>, classics: &mut Classics, group_id: &str) -> ErrorCode {
+pub(crate) fn delete_group(ctx: &mut Context<'_>, classics: &mut ClassicGroups, group_id: &str) -> ErrorCode {
     let name: Arc<str> = Arc::from(group_id);
     let records = match check_delete(ctx.state, classics, &name) {
         Ok(records) => records,
@@ -114,13 +114,13 @@ pub(crate) fn delete_group(ctx: &mut Context<'_>, classics: &mut Classics, group
     records.into_iter().for_each(|record| ctx.write(record));
     classics.remove(&name);
     ctx.timers.cancel_group(&name);
-    forget_deleted_groups(ctx, classics);
+    purge_deleted_groups(ctx, classics);
     ErrorCode::NONE
 }
 
 fn check_delete(
     state: &GroupsState,
-    classics: &Classics,
+    classics: &ClassicGroups,
     name: &Arc<str>,
 ) -> Result<Vec<GroupRecord>, ErrorCode> {
     let classic = classics.get(name);
@@ -140,24 +140,24 @@ fn check_delete(
     if has_members {
         return Err(ErrorCode::NON_EMPTY_GROUP);
     }
-    let committed = group.offsets.committed().map(|(at, _)| at);
-    let open = group.offsets.open().map(|(_, at, _)| at);
+    let committed = group.offsets.committed().map(|(partition, _)| partition);
+    let open = group.offsets.open().map(|(_, partition, _)| partition);
     let mut records: Vec<GroupRecord> =
-        committed.chain(open).map(|at| offsets::tombstone(name, at)).collect();
+        committed.chain(open).map(|partition| offsets::tombstone(name, partition)).collect();
     records.extend(offsets::group_tombstones(name, group));
     Ok(records)
 }
 
-fn described(group_id: String, group: &ClassicGroup) -> DescribedGroup {
-    let settled = group.state() == ClassicState::Stable;
-    let protocol = group.protocol().filter(|_| settled).unwrap_or_default();
+fn describe_classic(group_id: String, group: &ClassicGroup) -> DescribedGroup {
+    let is_stable = group.state() == ClassicState::Stable;
+    let protocol = group.protocol().filter(|_| is_stable).unwrap_or_default();
     let member = |(id, member): (&Arc<str>, &ClassicMember)| DescribedGroupMember {
         member_id: id.to_string(),
         group_instance_id: member.instance_id.clone(),
         client_id: member.client_id.clone(),
         client_host: member.client_host.clone(),
         member_metadata: member.metadata(protocol),
-        member_assignment: if settled { member.assignment.clone() } else { Bytes::new() },
+        member_assignment: if is_stable { member.assignment.clone() } else { Bytes::new() },
     };
     DescribedGroup {
         group_id,

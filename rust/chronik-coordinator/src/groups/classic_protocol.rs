@@ -14,7 +14,7 @@ use chronik_wire::messages::{
 };
 
 use super::classic::{JoinRequest, join_error, sync_error};
-use super::classics::{Classics, group_exists};
+use super::classic_groups::{ClassicGroups, group_exists};
 use super::consumer::classic_member;
 use super::context::Context;
 use super::limits;
@@ -27,7 +27,7 @@ const LEAVE_IN_BATCHES_FROM: i16 = 3;
 /// Somebody joins a group. The answer may have to wait for others.
 pub(crate) fn join(
     ctx: &mut Context<'_>,
-    classics: &mut Classics,
+    classics: &mut ClassicGroups,
     request_id: RequestId,
     request: JoinGroupRequest,
     caller: Caller,
@@ -37,20 +37,20 @@ pub(crate) fn join(
         ctx.reply(request_id, join_error(&request.member_id, error));
         return;
     }
-    let request = joiner(request_id, request, caller);
+    let request = to_join_request(request_id, request, caller);
     if ctx.state.consumer(&name).is_some() {
         classic_member::join(ctx, classics, &name, request);
         return;
     }
     // A streams group without members makes room.
-    let former = ctx.state.streams(&name).map(|streams| streams.tombstones(&name)).unwrap_or_default();
-    former.into_iter().for_each(|record| ctx.write(record.into()));
-    classics.step(ctx, &name, |group, ctx| group.join(ctx, request));
+    let tombstones = ctx.state.streams(&name).map(|streams| streams.tombstones(&name)).unwrap_or_default();
+    tombstones.into_iter().for_each(|record| ctx.write(record.into()));
+    classics.update(ctx, &name, |group, ctx| group.join(ctx, request));
 }
 
 fn check_join(
     ctx: &Context<'_>,
-    classics: &Classics,
+    classics: &ClassicGroups,
     name: &Arc<str>,
     request: &JoinGroupRequest,
 ) -> Result<(), ErrorCode> {
@@ -60,7 +60,8 @@ fn check_join(
     {
         return Err(ErrorCode::INVALID_SESSION_TIMEOUT);
     }
-    let metadata_bytes: usize = request.protocols.iter().map(|one| one.name.len() + one.metadata.len()).sum();
+    let metadata_bytes: usize =
+        request.protocols.iter().map(|protocol| protocol.name.len() + protocol.metadata.len()).sum();
     if request.protocols.len() > limits::PROTOCOLS_PER_MEMBER_MAX
         || metadata_bytes > limits::MEMBER_METADATA_BYTES_MAX
     {
@@ -88,7 +89,7 @@ fn check_join(
     Ok(())
 }
 
-fn joiner(request_id: RequestId, request: JoinGroupRequest, caller: Caller) -> JoinRequest {
+fn to_join_request(request_id: RequestId, request: JoinGroupRequest, caller: Caller) -> JoinRequest {
     let rebalance_timeout_ms = match request.rebalance_timeout_ms {
         // Version 0 knows one time-out only.
         ..0 => request.session_timeout_ms,
@@ -104,14 +105,14 @@ fn joiner(request_id: RequestId, request: JoinGroupRequest, caller: Caller) -> J
         session_timeout_ms: request.session_timeout_ms,
         rebalance_timeout_ms,
         protocol_type: request.protocol_type,
-        protocols: request.protocols.into_iter().map(|one| (one.name, one.metadata)).collect(),
+        protocols: request.protocols.into_iter().map(|protocol| (protocol.name, protocol.metadata)).collect(),
     }
 }
 
 /// A member hands in the assignments, or asks for its own. The answer may have to wait for the leading member.
 pub(crate) fn sync(
     ctx: &mut Context<'_>,
-    classics: &mut Classics,
+    classics: &mut ClassicGroups,
     request_id: RequestId,
     request: SyncGroupRequest,
 ) {
@@ -120,7 +121,7 @@ pub(crate) fn sync(
         let synced = classic_member::sync(ctx, &name, &request);
         ctx.reply(request_id, synced.map_or_else(sync_error, GroupReply::Sync));
     } else if classics.get(&name).is_some() {
-        classics.step(ctx, &name, |group, ctx| group.sync(ctx, request_id, request));
+        classics.update(ctx, &name, |group, ctx| group.sync(ctx, request_id, request));
     } else {
         ctx.reply(request_id, sync_error(ErrorCode::UNKNOWN_MEMBER_ID));
     }
@@ -129,7 +130,7 @@ pub(crate) fn sync(
 /// A member says that it lives, and learns whether it has to join again.
 pub(crate) fn heartbeat(
     ctx: &mut Context<'_>,
-    classics: &Classics,
+    classics: &ClassicGroups,
     request: &HeartbeatRequest,
 ) -> HeartbeatResponse {
     let name: Arc<str> = Arc::from(request.group_id.as_str());
@@ -146,7 +147,7 @@ pub(crate) fn heartbeat(
 /// Members leave, or are put out by an administrator.
 pub(crate) fn leave(
     ctx: &mut Context<'_>,
-    classics: &mut Classics,
+    classics: &mut ClassicGroups,
     request: LeaveGroupRequest,
     caller: &Caller,
 ) -> LeaveGroupResponse {
@@ -161,7 +162,7 @@ pub(crate) fn leave(
     if ctx.state.consumer(&name).is_some() {
         results = classic_member::leave(ctx, classics, &name, &leaving);
     } else if classics.get(&name).is_some() {
-        classics.step(ctx, &name, |group, ctx| results = group.leave(ctx, &leaving));
+        classics.update(ctx, &name, |group, ctx| results = group.leave(ctx, &leaving));
     }
     leave_response(leaving, &results, batched)
 }
@@ -171,9 +172,9 @@ fn leave_response(leaving: Vec<MemberIdentity>, results: &[ErrorCode], batched: 
         let error_code = results.first().copied().unwrap_or(ErrorCode::NONE);
         return LeaveGroupResponse { error_code, ..Default::default() };
     }
-    let result = |(one, error_code): (MemberIdentity, &ErrorCode)| MemberResponse {
-        member_id: one.member_id,
-        group_instance_id: one.group_instance_id,
+    let result = |(member, error_code): (MemberIdentity, &ErrorCode)| MemberResponse {
+        member_id: member.member_id,
+        group_instance_id: member.group_instance_id,
         error_code: *error_code,
     };
     let members = leaving.into_iter().zip(results).map(result).collect();

@@ -109,12 +109,12 @@ pub enum MigrationPolicy {
 
 impl MigrationPolicy {
     /// Whether a classic group becomes one of the newer protocol when a member of that protocol joins.
-    pub fn upgrades(self) -> bool {
+    pub fn allows_upgrade(self) -> bool {
         matches!(self, MigrationPolicy::Upgrade | MigrationPolicy::Bidirectional)
     }
 
     /// Whether a group becomes classic when only classic members are left.
-    pub fn downgrades(self) -> bool {
+    pub fn allows_downgrade(self) -> bool {
         matches!(self, MigrationPolicy::Downgrade | MigrationPolicy::Bidirectional)
     }
 
@@ -147,19 +147,19 @@ impl GroupsConfig {
             state_bytes_max: crate::limits::STATE_BYTES_MAX,
             ages_from_ms: None,
             classic: ClassicConfig {
-                session_timeout_ms_min: int(&source, "group.min.session.timeout.ms"),
-                session_timeout_ms_max: int(&source, "group.max.session.timeout.ms"),
+                session_timeout_ms_min: read_i32(&source, "group.min.session.timeout.ms"),
+                session_timeout_ms_max: read_i32(&source, "group.max.session.timeout.ms"),
                 initial_rebalance_delay_ms: source.number("group.initial.rebalance.delay.ms").max(0),
-                members_max: members(&source, "group.max.size"),
+                members_max: read_members_max(&source, "group.max.size"),
             },
-            consumer: consumer(&source),
+            consumer: consumer_config(&source),
             share: ShareConfig {
                 session_timeout_ms: BoundedGroupSetting::resolve(&source, "share.session.timeout.ms"),
                 heartbeat_interval_ms: BoundedGroupSetting::resolve(&source, "share.heartbeat.interval.ms"),
                 members_max: usize::try_from(source.number("group.share.max.size")).unwrap_or(0),
                 initialize_retry_ms: source.number("group.share.initialize.retry.interval.ms"),
             },
-            streams: streams(&source),
+            streams: streams_config(&source),
         }
     }
 
@@ -196,24 +196,24 @@ impl GroupsConfig {
     }
 }
 
-fn int(source: &BrokerValues<'_>, name: &str) -> i32 {
+fn read_i32(source: &BrokerValues<'_>, name: &str) -> i32 {
     let bounded = source.number(name).clamp(i64::from(i32::MIN), i64::from(i32::MAX));
     i32::try_from(bounded).unwrap_or(0)
 }
 
-fn members(source: &BrokerValues<'_>, name: &str) -> usize {
+fn read_members_max(source: &BrokerValues<'_>, name: &str) -> usize {
     usize::try_from(source.number(name)).unwrap_or(0)
 }
 
 /// Whether groups of a protocol are served.
-fn offers(source: &BrokerValues<'_>, protocol: &str) -> bool {
+fn is_protocol_enabled(source: &BrokerValues<'_>, protocol: &str) -> bool {
     let protocols = source.text("group.coordinator.rebalance.protocols");
     protocols.split(',').any(|name| name.trim().eq_ignore_ascii_case(protocol))
 }
 
-fn streams(source: &BrokerValues<'_>) -> StreamsConfig {
+fn streams_config(source: &BrokerValues<'_>) -> StreamsConfig {
     StreamsConfig {
-        enabled: offers(source, "streams"),
+        enabled: is_protocol_enabled(source, "streams"),
         session_timeout_ms: BoundedGroupSetting::resolve(source, "streams.session.timeout.ms"),
         heartbeat_interval_ms: BoundedGroupSetting::resolve(source, "streams.heartbeat.interval.ms"),
         initial_rebalance_delay_ms: BoundedGroupSetting::resolve(
@@ -222,11 +222,11 @@ fn streams(source: &BrokerValues<'_>) -> StreamsConfig {
         ),
         assignment_interval_ms: BoundedGroupSetting::resolve(source, "streams.assignment.interval.ms"),
         standby_replicas: BoundedGroupSetting::resolve(source, "streams.num.standby.replicas"),
-        members_max: members(source, "group.streams.max.size"),
+        members_max: read_members_max(source, "group.streams.max.size"),
     }
 }
 
-fn consumer(source: &BrokerValues<'_>) -> ConsumerConfig {
+fn consumer_config(source: &BrokerValues<'_>) -> ConsumerConfig {
     let mut assignors = Vec::new();
     for name in source.text("group.consumer.assignors").split(',') {
         assignors.extend(assignor_name(name.trim()).map(str::to_owned));
@@ -235,10 +235,10 @@ fn consumer(source: &BrokerValues<'_>) -> ConsumerConfig {
         assignors.push("uniform".to_owned());
     }
     ConsumerConfig {
-        enabled: offers(source, "consumer"),
+        enabled: is_protocol_enabled(source, "consumer"),
         session_timeout_ms: BoundedGroupSetting::resolve(source, "consumer.session.timeout.ms"),
         heartbeat_interval_ms: BoundedGroupSetting::resolve(source, "consumer.heartbeat.interval.ms"),
-        members_max: members(source, "group.consumer.max.size"),
+        members_max: read_members_max(source, "group.consumer.max.size"),
         assignors,
         migration: MigrationPolicy::from_name(&source.text("group.consumer.migration.policy")),
     }
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_are_kafkas_but_for_the_size_of_a_group() {
+    fn defaults_match_kafka_except_for_max_group_size() {
         let config = config(&[]);
         assert_eq!(config.offset_metadata_bytes_max, 4_096);
         assert_eq!(config.offsets_retention_ms, 7 * 24 * 3_600_000);
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_set_counts_within_its_bounds() {
+    fn configured_values_apply_and_are_clamped_to_their_bounds() {
         let config = config(&[
             ("group.max.size", "2"),
             ("group.consumer.heartbeat.interval.ms", "100"),
@@ -300,6 +300,6 @@ mod tests {
         assert_eq!(config.consumer_heartbeat_interval_ms("g"), 5_000, "the lower bound still holds");
         assert_eq!(config.consumer_session_timeout_ms("g"), 60_000, "so does the upper one");
         assert_eq!(config.consumer.assignors, ["range"]);
-        assert!(config.consumer.migration.upgrades() && !config.consumer.migration.downgrades());
+        assert!(config.consumer.migration.allows_upgrade() && !config.consumer.migration.allows_downgrade());
     }
 }

@@ -11,18 +11,18 @@ pub(crate) const PROTOCOL_TYPE: &str = "consumer";
 const LATEST_VERSION: i16 = 3;
 
 /// A subscription; `None` if the bytes are something else.
-pub(crate) fn subscription(bytes: &Bytes) -> Option<ConsumerProtocolSubscription> {
+pub(crate) fn decode_subscription(bytes: &Bytes) -> Option<ConsumerProtocolSubscription> {
     read_versioned(bytes.clone()).ok()
 }
 
 /// The version that the writer of a subscription speaks.
-pub(crate) fn version(bytes: &Bytes) -> i16 {
+pub(crate) fn subscription_version(bytes: &Bytes) -> i16 {
     let head = bytes.first_chunk().map_or(0, |head| i16::from_be_bytes(*head));
     head.clamp(0, LATEST_VERSION)
 }
 
 /// An assignment; `None` if the bytes are something else. No bytes are no partitions.
-pub(crate) fn assignment(bytes: &Bytes) -> Option<ConsumerProtocolAssignment> {
+pub(crate) fn decode_assignment(bytes: &Bytes) -> Option<ConsumerProtocolAssignment> {
     if bytes.is_empty() {
         return Some(ConsumerProtocolAssignment::default());
     }
@@ -30,7 +30,7 @@ pub(crate) fn assignment(bytes: &Bytes) -> Option<ConsumerProtocolAssignment> {
 }
 
 /// The bytes of an assignment for a consumer that speaks `version`.
-pub(crate) fn assignment_bytes(assignment: &ConsumerProtocolAssignment, version: i16) -> Bytes {
+pub(crate) fn encode_assignment(assignment: &ConsumerProtocolAssignment, version: i16) -> Bytes {
     write_versioned(assignment, version).expect("topic names are short and partitions are bounded")
 }
 
@@ -39,12 +39,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_subscription_of_a_later_version_is_read_and_garbage_is_not() {
+    fn subscription_of_newer_version_decodes_and_garbage_does_not() {
         let bytes =
             Bytes::from_static(b"\0\x07\0\0\0\x01\0\x01t\xff\xff\xff\xff\0\0\0\0\0\0\0\x05\xff\xff more");
-        let read = subscription(&bytes).expect("a subscription");
-        assert_eq!((version(&bytes), read.topics, read.generation_id), (3, vec!["t".to_owned()], 5));
-        assert_eq!(subscription(&Bytes::from_static(b"garbage")), None);
-        assert_eq!(assignment(&Bytes::new()), Some(ConsumerProtocolAssignment::default()));
+        let read = decode_subscription(&bytes).expect("a subscription");
+        assert_eq!(
+            (subscription_version(&bytes), read.topics, read.generation_id),
+            (3, vec!["t".to_owned()], 5)
+        );
+        assert_eq!(decode_subscription(&Bytes::from_static(b"garbage")), None);
+        assert_eq!(decode_assignment(&Bytes::new()), Some(ConsumerProtocolAssignment::default()));
     }
 }

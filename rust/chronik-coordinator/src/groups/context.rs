@@ -12,7 +12,7 @@ use super::record::GroupRecord;
 use super::request::GroupReply;
 use super::size::StateSize;
 use super::state::GroupsState;
-use super::streams::SoftState;
+use super::streams::StreamsSoftState;
 use super::timers::{Timer, Timers};
 use super::topic_filter::PatternFilters;
 use crate::coordinator::{CoordinatorBatch, CoordinatorRecord, Inputs, OpenTransaction, Output, RequestId};
@@ -30,11 +30,11 @@ pub(crate) struct Context<'a> {
     /// all been reported.
     pub(crate) initializing_since_ms: &'a mut BTreeMap<Arc<str>, i64>,
     /// What no record says of streams groups with members.
-    pub(crate) streams: &'a mut BTreeMap<Arc<str>, SoftState>,
+    pub(crate) streams: &'a mut BTreeMap<Arc<str>, StreamsSoftState>,
     /// The KIP-848 members, as group and member id, that must revoke all partitions at their next heartbeat.
     pub(crate) forced_revocations: &'a mut BTreeSet<(Arc<str>, Arc<str>)>,
     pub(crate) expired_groups: &'a mut ExpiredGroups,
-    pub(crate) outcome: &'a mut Outcome,
+    pub(crate) output: &'a mut OutputBuilder,
     pub(crate) inputs: Inputs,
 }
 
@@ -46,7 +46,7 @@ impl Context<'_> {
     }
 
     /// Appends an offset as part of a transaction, and applies it to our own copy of the hard state.
-    pub(crate) fn write_in(&mut self, transaction: OpenTransaction, record: GroupRecord) {
+    pub(crate) fn write_in_transaction(&mut self, transaction: OpenTransaction, record: GroupRecord) {
         self.append(&record, Some(transaction));
         self.state.apply_record(record, Some(transaction)).expect("only offsets come here");
     }
@@ -54,12 +54,12 @@ impl Context<'_> {
     fn append(&mut self, record: &GroupRecord, transaction: Option<OpenTransaction>) {
         let encoded = record.encode();
         self.size.on_write(record.group(), encoded.bytes());
-        self.outcome.append(encoded, transaction);
+        self.output.append(encoded, transaction);
     }
 
     /// Answers a request.
     pub(crate) fn reply(&mut self, request_id: RequestId, reply: GroupReply) {
-        self.outcome.replies.push((request_id, reply));
+        self.output.replies.push((request_id, reply));
     }
 
     /// Sets a deadline so many milliseconds from now, at least one: a deadline that has come already would be due again
@@ -80,28 +80,28 @@ impl Context<'_> {
 
 /// What a step leads to, as it grows.
 #[derive(Debug, Default)]
-pub(crate) struct Outcome {
+pub(crate) struct OutputBuilder {
     batches: Vec<CoordinatorBatch>,
-    open: CoordinatorBatch,
-    open_bytes: usize,
+    open_batch: CoordinatorBatch,
+    open_batch_bytes: usize,
     replies: Vec<(RequestId, GroupReply)>,
 }
 
-impl Outcome {
+impl OutputBuilder {
     /// Appends to the batch at hand, or to a new one if that is full or belongs to another transaction.
     fn append(&mut self, record: CoordinatorRecord, transaction: Option<OpenTransaction>) {
         let bytes = record.bytes();
-        if self.open.transaction != transaction || self.open_bytes + bytes > limits::BATCH_BYTES {
+        if self.open_batch.transaction != transaction || self.open_batch_bytes + bytes > limits::BATCH_BYTES {
             self.close_batch();
-            self.open.transaction = transaction;
+            self.open_batch.transaction = transaction;
         }
-        self.open.records.push(record);
-        self.open_bytes += bytes;
+        self.open_batch.records.push(record);
+        self.open_batch_bytes += bytes;
     }
 
     fn close_batch(&mut self) {
-        let batch = std::mem::take(&mut self.open);
-        self.open_bytes = 0;
+        let batch = std::mem::take(&mut self.open_batch);
+        self.open_batch_bytes = 0;
         if !batch.records.is_empty() {
             self.batches.push(batch);
         }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::classic::ClassicState;
-use super::classics::Classics;
+use super::classic_groups::ClassicGroups;
 use super::consumer;
 use super::context::Context;
 use super::request::GroupControlError;
@@ -15,7 +15,7 @@ use super::state::{GroupsState, Membership};
 /// Starts a rebalance of a classic or KIP-848 group. A classic group that is already preparing one continues with it.
 pub(super) fn rebalance(
     ctx: &mut Context<'_>,
-    classics: &mut Classics,
+    classics: &mut ClassicGroups,
     name: &Arc<str>,
 ) -> Result<(), GroupControlError> {
     if ctx.state.share(name).is_some() || ctx.state.streams(name).is_some() {
@@ -25,7 +25,7 @@ pub(super) fn rebalance(
     if ctx.state.consumer(name).is_some() {
         consumer::force_rebalance(ctx, name);
     } else {
-        classics.step(ctx, name, |group, ctx| {
+        classics.update(ctx, name, |group, ctx| {
             if group.state() != ClassicState::PreparingRebalance {
                 group.prepare_rebalance(ctx);
             }
@@ -37,7 +37,7 @@ pub(super) fn rebalance(
 /// The ids of the members that have `client_id`, or of all members. Never empty.
 pub(super) fn select_members(
     state: &GroupsState,
-    classics: &Classics,
+    classics: &ClassicGroups,
     name: &str,
     client_id: Option<&str>,
 ) -> Result<Vec<Arc<str>>, GroupControlError> {
@@ -57,7 +57,7 @@ pub(super) fn select_members(
 /// The member id and client id of every member, in a group of any type.
 fn client_ids<'a>(
     state: &'a GroupsState,
-    classics: &'a Classics,
+    classics: &'a ClassicGroups,
     name: &str,
 ) -> Vec<(&'a Arc<str>, &'a String)> {
     match state.group(name).map(|group| &group.membership) {

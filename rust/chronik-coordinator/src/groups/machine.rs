@@ -9,15 +9,15 @@ use std::sync::Arc;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::Offset;
 
-use super::classics::Classics;
-use super::cleanup::{self, Cleanup, ExpiryScope};
+use super::classic_groups::ClassicGroups;
+use super::cleanup::{self, CleanupSchedule, ExpiryScope};
 use super::config::GroupsConfig;
-use super::context::{Context, Outcome};
+use super::context::{Context, OutputBuilder};
 use super::expired::ExpiredGroups;
 use super::request::{Caller, GroupCall, GroupControl, GroupControlError, GroupReply, GroupRequest};
 use super::size::StateSize;
 use super::state::GroupsState;
-use super::streams::SoftState;
+use super::streams::StreamsSoftState;
 use super::timers::{Timer, Timers};
 use super::topic_filter::PatternFilters;
 use super::{admin, classic_protocol, consumer, control, limits, offsets, share, streams};
@@ -32,15 +32,15 @@ pub struct Groups {
     size: StateSize,
     /// See [`Coordinator::take_rejection`].
     rejection: Option<StateFull>,
-    classics: Classics,
+    classics: ClassicGroups,
     timers: Timers,
     checked_image_offsets: BTreeMap<Arc<str>, Offset>,
     pattern_filters: PatternFilters,
     initializing_since_ms: BTreeMap<Arc<str>, i64>,
-    streams: BTreeMap<Arc<str>, SoftState>,
+    streams: BTreeMap<Arc<str>, StreamsSoftState>,
     forced_revocations: BTreeSet<(Arc<str>, Arc<str>)>,
     expired_groups: ExpiredGroups,
-    cleanup: Cleanup,
+    cleanup: CleanupSchedule,
     /// The broker clock at the last input.
     now_ms: i64,
 }
@@ -52,12 +52,12 @@ impl Groups {
     }
 
     /// Does one step, and says what it led to.
-    fn step(
+    fn with_context(
         &mut self,
         inputs: Inputs,
-        step: impl FnOnce(&mut Context<'_>, &mut Classics),
+        action: impl FnOnce(&mut Context<'_>, &mut ClassicGroups),
     ) -> Output<GroupReply> {
-        let mut outcome = Outcome::default();
+        let mut output = OutputBuilder::default();
         let mut ctx = Context {
             config: &self.config,
             state: &mut self.state,
@@ -69,11 +69,11 @@ impl Groups {
             streams: &mut self.streams,
             forced_revocations: &mut self.forced_revocations,
             expired_groups: &mut self.expired_groups,
-            outcome: &mut outcome,
+            output: &mut output,
             inputs,
         };
-        step(&mut ctx, &mut self.classics);
-        outcome.into_output()
+        action(&mut ctx, &mut self.classics);
+        output.into_output()
     }
 }
 
@@ -83,12 +83,12 @@ impl Coordinator for Groups {
     type Request = GroupRequest;
     type Reply = GroupReply;
 
-    fn lead(state: GroupsState, config: GroupsConfig, inputs: Inputs) -> Groups {
+    fn activate(state: GroupsState, config: GroupsConfig, inputs: Inputs) -> Groups {
         let mut groups = Groups {
-            size: StateSize::of(&state),
+            size: StateSize::from_state(&state),
             rejection: None,
-            classics: Classics::of(&state),
-            cleanup: Cleanup::new(&config, inputs.now_ms),
+            classics: ClassicGroups::from_state(&state),
+            cleanup: CleanupSchedule::new(&config, inputs.now_ms),
             config,
             state,
             timers: Timers::default(),
@@ -100,8 +100,8 @@ impl Coordinator for Groups {
             expired_groups: ExpiredGroups::default(),
             now_ms: inputs.now_ms,
         };
-        let started = groups.step(inputs, |ctx, classics| {
-            classics.restart(ctx);
+        let started = groups.with_context(inputs, |ctx, classics| {
+            classics.restart_timers(ctx);
             consumer::restart_timers(ctx);
             share::restart_timers(ctx);
             streams::restart_timers(ctx);
@@ -118,7 +118,7 @@ impl Coordinator for Groups {
         if self.expired_groups.is_from_former_member(&request.call, &self.state) {
             return Output::reply(request_id, request.call.error_reply(ErrorCode::UNKNOWN_MEMBER_ID));
         }
-        if let Err(full) = self.size.admit(&request.call, &self.state, self.config.state_bytes_max) {
+        if let Err(full) = self.size.check_capacity(&request.call, &self.state, self.config.state_bytes_max) {
             self.rejection = Some(full);
             let error = match request.call {
                 GroupCall::OffsetCommit(_) | GroupCall::TxnOffsetCommit(_) => {
@@ -128,20 +128,22 @@ impl Coordinator for Groups {
             };
             return Output::reply(request_id, request.call.error_reply(error));
         }
-        self.step(inputs, |ctx, classics| dispatch(ctx, classics, request_id, request))
+        self.with_context(inputs, |ctx, classics| dispatch(ctx, classics, request_id, request))
     }
 
     fn on_time(&mut self, inputs: Inputs) -> Output<GroupReply> {
         self.now_ms = inputs.now_ms;
         let mut output = Output::default();
         while let Some((name, timer)) = self.timers.take_due(inputs.now_ms) {
-            output = output.and(self.step(inputs, |ctx, classics| on_timer(ctx, classics, &name, &timer)));
+            output = output
+                .merge(self.with_context(inputs, |ctx, classics| on_timer(ctx, classics, &name, &timer)));
         }
         if let Some(before) = self.cleanup.take_topics_due(inputs.now_ms) {
-            output = output.and(self.step(inputs, |ctx, _| cleanup::forget_deleted_topics(ctx, &before)));
+            output =
+                output.merge(self.with_context(inputs, |ctx, _| cleanup::purge_deleted_topics(ctx, &before)));
         }
         if self.cleanup.take_expiry_due(&self.config, inputs.now_ms) {
-            output = output.and(self.step(inputs, |ctx, classics| {
+            output = output.merge(self.with_context(inputs, |ctx, classics| {
                 cleanup::expire_offsets(ctx, classics, ExpiryScope::AllGroups)
             }));
         }
@@ -149,8 +151,8 @@ impl Coordinator for Groups {
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {
-        let cleanup_ms = self.cleanup.next_ms();
-        Some(self.timers.next_ms().map_or(cleanup_ms, |timer_ms| timer_ms.min(cleanup_ms)))
+        let cleanup_ms = self.cleanup.next_deadline_ms();
+        Some(self.timers.next_deadline_ms().map_or(cleanup_ms, |timer_ms| timer_ms.min(cleanup_ms)))
     }
 
     fn on_marker(
@@ -181,7 +183,7 @@ fn invalid_name_error(request: &GroupRequest) -> Option<ErrorCode> {
     if group_id.len() > limits::NAME_BYTES_MAX {
         return Some(ErrorCode::INVALID_GROUP_ID);
     }
-    let names_a_group = !matches!(
+    let allows_empty_group_id = !matches!(
         request.call,
         GroupCall::Join(_)
             | GroupCall::Sync(_)
@@ -194,7 +196,7 @@ fn invalid_name_error(request: &GroupRequest) -> Option<ErrorCode> {
             | GroupCall::StreamsDescribe { .. }
     );
     // Old clients commit to and fetch from the group without a name.
-    if group_id.is_empty() && !names_a_group {
+    if group_id.is_empty() && !allows_empty_group_id {
         return Some(ErrorCode::INVALID_GROUP_ID);
     }
     let Caller { client_id, client_host, .. } = &request.caller;
@@ -210,7 +212,12 @@ fn invalid_name_error(request: &GroupRequest) -> Option<ErrorCode> {
 }
 
 /// Answers a call, or keeps it until others have joined or the leading member has assigned.
-fn dispatch(ctx: &mut Context<'_>, classics: &mut Classics, request_id: RequestId, request: GroupRequest) {
+fn dispatch(
+    ctx: &mut Context<'_>,
+    classics: &mut ClassicGroups,
+    request_id: RequestId,
+    request: GroupRequest,
+) {
     let GroupRequest { call, caller } = request;
     let topics = &ctx.config.topics;
     let reply = match call {
@@ -230,8 +237,8 @@ fn dispatch(ctx: &mut Context<'_>, classics: &mut Classics, request_id: RequestI
         GroupCall::TxnOffsetCommit(request) => {
             GroupReply::TxnOffsetCommit(offsets::commit_in_transaction(ctx, classics, request, &caller))
         }
-        GroupCall::OffsetFetch { group, require_stable, knows_topics } => {
-            offsets::fetch(ctx.state, topics, group, require_stable, knows_topics)
+        GroupCall::OffsetFetch { group, require_stable, metadata_is_current } => {
+            offsets::fetch(ctx.state, topics, group, require_stable, metadata_is_current)
         }
         GroupCall::OffsetDelete(request) => GroupReply::OffsetDelete(offsets::delete(ctx, classics, request)),
         GroupCall::DeleteGroup { group_id } => {
@@ -250,36 +257,37 @@ fn dispatch(ctx: &mut Context<'_>, classics: &mut Classics, request_id: RequestI
             GroupReply::ConsumerDescribe(consumer::describe(ctx, classics, group_id))
         }
         GroupCall::ShareHeartbeat(request) => {
-            let (response, begin) = share::heartbeat(ctx, classics, &request, &caller);
-            GroupReply::ShareHeartbeat { response, begin }
+            let (response, initialize) = share::heartbeat(ctx, classics, &request, &caller);
+            GroupReply::ShareHeartbeat { response, initialize }
         }
         GroupCall::ShareDescribe { group_id } => {
             GroupReply::ShareDescribe(share::describe(ctx.state, topics, group_id))
         }
-        GroupCall::StreamsHeartbeat { request, creation } => {
-            let (response, create) =
-                streams::heartbeat(ctx, classics, &request, creation.as_deref(), &caller);
-            GroupReply::StreamsHeartbeat { response, create }
+        GroupCall::StreamsHeartbeat { request, creation_errors } => {
+            let (response, topics_to_create) =
+                streams::heartbeat(ctx, classics, &request, creation_errors.as_deref(), &caller);
+            GroupReply::StreamsHeartbeat { response, topics_to_create }
         }
         GroupCall::StreamsDescribe { group_id } => {
             GroupReply::StreamsDescribe(streams::describe(ctx.state, topics, group_id))
         }
-        GroupCall::ShareBegun(report) => {
-            GroupReply::ShareHeartbeat { response: share::on_begun(ctx, report), begin: None }
+        GroupCall::ShareInitDone(report) => GroupReply::ShareHeartbeat {
+            response: share::on_states_initialized(ctx, report),
+            initialize: None,
+        },
+        GroupCall::ShareListInitialized { group_id } => {
+            GroupReply::ShareListInitialized(share::initialized_partitions(ctx.state, classics, &group_id))
         }
-        GroupCall::ShareInitialized { group_id } => {
-            GroupReply::ShareInitialized(share::initialized(ctx.state, classics, &group_id))
+        GroupCall::ShareResetStates { group_id, topics } => {
+            GroupReply::ShareResetStates(share::prepare_offset_reset(ctx, classics, &group_id.into(), topics))
         }
-        GroupCall::ShareMove { group_id, topics } => {
-            GroupReply::ShareMove(share::move_states(ctx, classics, &group_id.into(), topics))
+        GroupCall::ShareDeleteStates { group_id, topics } => {
+            let forgotten = share::prepare_state_deletion(ctx, classics, &group_id.into(), topics.as_deref());
+            GroupReply::ShareDeleteStates(forgotten)
         }
-        GroupCall::ShareForget { group_id, topics } => {
-            let forgotten = share::forget_states(ctx, classics, &group_id.into(), topics.as_deref());
-            GroupReply::ShareForget(forgotten)
-        }
-        GroupCall::ShareForgotten { group_id, topics } => {
-            share::on_forgotten(ctx, &group_id.into(), &topics);
-            GroupReply::ShareForget(Ok(Vec::new()))
+        GroupCall::ShareStatesDeleted { group_id, topics } => {
+            share::on_states_deleted(ctx, &group_id.into(), &topics);
+            GroupReply::ShareDeleteStates(Ok(Vec::new()))
         }
         GroupCall::Control(command) => GroupReply::Control(on_control(ctx, classics, command)),
     };
@@ -288,7 +296,7 @@ fn dispatch(ctx: &mut Context<'_>, classics: &mut Classics, request_id: RequestI
 
 fn on_control(
     ctx: &mut Context<'_>,
-    classics: &mut Classics,
+    classics: &mut ClassicGroups,
     command: GroupControl,
 ) -> Result<(), GroupControlError> {
     match command {
@@ -305,7 +313,7 @@ fn on_control(
 }
 
 /// A deadline of a group has come.
-fn on_timer(ctx: &mut Context<'_>, classics: &mut Classics, name: &Arc<str>, timer: &Timer) {
+fn on_timer(ctx: &mut Context<'_>, classics: &mut ClassicGroups, name: &Arc<str>, timer: &Timer) {
     if ctx.state.consumer(name).is_some() {
         consumer::on_timer(ctx, classics, name, timer);
     } else if ctx.state.share(name).is_some() {
@@ -313,6 +321,6 @@ fn on_timer(ctx: &mut Context<'_>, classics: &mut Classics, name: &Arc<str>, tim
     } else if ctx.state.streams(name).is_some() {
         streams::on_timer(ctx, name, timer);
     } else if classics.get(name).is_some() {
-        classics.step(ctx, name, |group, ctx| group.on_timer(ctx, timer));
+        classics.update(ctx, name, |group, ctx| group.on_timer(ctx, timer));
     }
 }

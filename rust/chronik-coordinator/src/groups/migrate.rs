@@ -18,7 +18,7 @@ use chronik_wire::messages::group_records::{
 };
 
 use super::classic::{ClassicGroup, ClassicMember};
-use super::classics::{Classics, group_exists};
+use super::classic_groups::{ClassicGroups, group_exists};
 use super::consumer;
 use super::consumer_protocol;
 use super::context::Context;
@@ -28,16 +28,16 @@ use super::partitions::Partitions;
 use super::record::GroupRecord;
 use super::state::{Member, MemberState, Membership};
 
-/// Makes a group fit for a member of the newer protocol, which joins it if `joins`.
+/// Makes a group fit for a member of the newer protocol, which joins it if `is_joining`.
 ///
 /// # Errors
 /// [`ErrorCode::GROUP_ID_NOT_FOUND`]: there is no such group and the member does not join, or there is a classic one
 /// that must or can not change over. [`ErrorCode::GROUP_MAX_SIZE_REACHED`]: there is no room for another group.
-pub(crate) fn to_consumer(
+pub(crate) fn ensure_consumer_group(
     ctx: &mut Context<'_>,
-    classics: &mut Classics,
+    classics: &mut ClassicGroups,
     group: &Arc<str>,
-    joins: bool,
+    is_joining: bool,
 ) -> Result<(), (ErrorCode, String)> {
     if ctx.state.consumer(group).is_some() {
         return Ok(());
@@ -46,7 +46,7 @@ pub(crate) fn to_consumer(
     let cannot_upgrade = |reason: &str| {
         not_found(format!("Cannot upgrade classic group {group} to consumer group because {reason}."))
     };
-    if !joins {
+    if !is_joining {
         return not_found(format!("Consumer group {group} not found. Join it with epoch 0."));
     }
     if ctx.state.share(group).is_some() || ctx.state.streams(group).is_some() {
@@ -58,19 +58,19 @@ pub(crate) fn to_consumer(
     let members = match classics.get(group) {
         None => Vec::new(),
         Some(classic) if classic.members().is_empty() => Vec::new(),
-        Some(_) if !ctx.config.consumer.migration.upgrades() => {
+        Some(_) if !ctx.config.consumer.migration.allows_upgrade() => {
             return cannot_upgrade("online upgrade is disabled");
         }
         Some(classic) if classic.members().len() > ctx.config.consumer.members_max => {
             return cannot_upgrade("the group size exceeds the consumer group maximum size");
         }
-        Some(classic) => match converted_members(&ctx.config.topics, classic) {
+        Some(classic) => match convert_members(&ctx.config.topics, classic) {
             Some(members) => members,
             None => return cannot_upgrade("the group does not use the consumer embedded protocol"),
         },
     };
     let generation = classics.get(group).map_or(0, ClassicGroup::generation);
-    end_classic(ctx, classics, group);
+    delete_classic_group(ctx, classics, group);
     if !members.is_empty() {
         write_members(ctx, group, generation, members);
     }
@@ -78,7 +78,7 @@ pub(crate) fn to_consumer(
 }
 
 /// Ends a classic group, if there is one, but for its offsets: whoever waits in it has to join again.
-pub(crate) fn end_classic(ctx: &mut Context<'_>, classics: &mut Classics, group: &Arc<str>) {
+pub(crate) fn delete_classic_group(ctx: &mut Context<'_>, classics: &mut ClassicGroups, group: &Arc<str>) {
     if let Some(mut classic) = classics.remove(group) {
         classic.reject_parked_requests(ctx, ErrorCode::REBALANCE_IN_PROGRESS);
         ctx.timers.cancel_group(group);
@@ -92,7 +92,10 @@ pub(crate) fn end_classic(ctx: &mut Context<'_>, classics: &mut Classics, group:
 ///
 /// # Errors
 /// [`ErrorCode::GROUP_MAX_SIZE_REACHED`].
-pub(crate) fn check_group_limit(ctx: &Context<'_>, classics: &Classics) -> Result<(), (ErrorCode, String)> {
+pub(crate) fn check_group_limit(
+    ctx: &Context<'_>,
+    classics: &ClassicGroups,
+) -> Result<(), (ErrorCode, String)> {
     if ctx.state.group_count() + classics.count() < limits::GROUPS_MAX {
         return Ok(());
     }
@@ -103,16 +106,16 @@ pub(crate) fn check_group_limit(ctx: &Context<'_>, classics: &Classics) -> Resul
 
 /// The members of a classic group as those of the other protocol; `None` if some are no consumers, or have from an
 /// assignor of their own what would be lost.
-fn converted_members(image: &MetaImage, classic: &ClassicGroup) -> Option<Vec<(Arc<str>, Member)>> {
-    if !classic.is_of_consumers() {
+fn convert_members(image: &MetaImage, classic: &ClassicGroup) -> Option<Vec<(Arc<str>, Member)>> {
+    if !classic.uses_consumer_protocol() {
         return None;
     }
     let epoch = classic.generation();
     let mut members = Vec::new();
     for (id, member) in classic.members() {
         let (_, first) = member.protocols.first()?;
-        let subscription = consumer_protocol::subscription(first)?;
-        let assigned = consumer_protocol::assignment(&member.assignment)?;
+        let subscription = consumer_protocol::decode_subscription(first)?;
+        let assigned = consumer_protocol::decode_assignment(&member.assignment)?;
         if assigned.user_data.as_ref().is_some_and(|data| !data.is_empty()) {
             return None;
         }
@@ -121,15 +124,16 @@ fn converted_members(image: &MetaImage, classic: &ClassicGroup) -> Option<Vec<(A
             rack_id: subscription.rack_id,
             client_id: member.client_id.clone(),
             client_host: member.client_host.clone(),
-            subscribed_topic_names: sorted(subscription.topics),
+            subscribed_topic_names: sort_and_dedup(subscription.topics),
             subscribed_topic_regex: None,
             rebalance_timeout_ms: member.rebalance_timeout_ms,
             server_assignor: None,
             classic_member_metadata: Some(classic_metadata(member.session_timeout_ms, &member.protocols)),
         };
-        let assigned = ids_of(image, &assigned.assigned_partitions);
+        let assigned = resolve_topic_ids(image, &assigned.assigned_partitions);
         let converted = Member { metadata, epoch, ..Member::default() };
-        let converted = converted.moved(epoch, MemberState::Stable, assigned, Partitions::default());
+        let converted =
+            converted.with_assignment(epoch, MemberState::Stable, assigned, Partitions::default());
         members.push((id.clone(), converted));
     }
     Some(members)
@@ -151,14 +155,14 @@ pub(crate) fn classic_metadata(
 }
 
 /// Topic names as they are recorded: in order, each once.
-pub(crate) fn sorted(mut names: Vec<String>) -> Vec<String> {
+pub(crate) fn sort_and_dedup(mut names: Vec<String>) -> Vec<String> {
     names.sort();
     names.dedup();
     names
 }
 
 /// Partitions that consumers know by their topics' names, as far as the topics exist.
-pub(crate) fn ids_of(image: &MetaImage, partitions: &[TopicPartition]) -> Partitions {
+pub(crate) fn resolve_topic_ids(image: &MetaImage, partitions: &[TopicPartition]) -> Partitions {
     let lists = partitions
         .iter()
         .filter_map(|list| image.topic(&list.topic).map(|topic| (topic.id, list.partitions.as_slice())));
@@ -178,9 +182,9 @@ pub(crate) fn assignment_bytes(image: &MetaImage, member: &Member) -> Bytes {
         user_data: None,
     };
     let classic = member.metadata.classic_member_metadata.as_ref();
-    let spoken = classic.and_then(|classic| classic.supported_protocols.first());
-    let version = spoken.map_or(0, |protocol| consumer_protocol::version(&protocol.metadata));
-    consumer_protocol::assignment_bytes(&assignment, version)
+    let protocol = classic.and_then(|classic| classic.supported_protocols.first());
+    let version = protocol.map_or(0, |protocol| consumer_protocol::subscription_version(&protocol.metadata));
+    consumer_protocol::encode_assignment(&assignment, version)
 }
 
 fn write_members(ctx: &mut Context<'_>, group: &Arc<str>, epoch: i32, members: Vec<(Arc<str>, Member)>) {
@@ -205,20 +209,20 @@ fn write_members(ctx: &mut Context<'_>, group: &Arc<str>, epoch: i32, members: V
 }
 
 /// Whether a group becomes classic when these members are gone.
-pub(crate) fn downgrades_without(ctx: &Context<'_>, group: &Arc<str>, leaving: &[Arc<str>]) -> bool {
+pub(crate) fn should_downgrade_without(ctx: &Context<'_>, group: &Arc<str>, leaving: &[Arc<str>]) -> bool {
     let Some(consumer) = ctx.state.consumer(group) else { return false };
-    let mut left = consumer.members.iter().filter(|(id, _)| !leaving.contains(id)).peekable();
+    let mut remaining = consumer.members.iter().filter(|(id, _)| !leaving.contains(id)).peekable();
     let count = consumer.members.keys().filter(|id| !leaving.contains(id)).count();
-    left.peek().is_some()
-        && left.all(|(_, member)| member.is_classic())
-        && ctx.config.consumer.migration.downgrades()
+    remaining.peek().is_some()
+        && remaining.all(|(_, member)| member.is_classic())
+        && ctx.config.consumer.migration.allows_downgrade()
         && count <= ctx.config.classic.members_max
 }
 
 /// Makes a group of the newer protocol a classic one of its members but for `leaving`, who are all classic.
-pub(crate) fn to_classic(
+pub(crate) fn downgrade_to_classic(
     ctx: &mut Context<'_>,
-    classics: &mut Classics,
+    classics: &mut ClassicGroups,
     group: &Arc<str>,
     leaving: &[Arc<str>],
 ) {
@@ -228,7 +232,7 @@ pub(crate) fn to_classic(
         .members
         .iter()
         .filter(|(id, _)| !leaving.contains(id))
-        .map(|(id, member)| (id.clone(), classic_member(&ctx.config.topics, member)))
+        .map(|(id, member)| (id.clone(), to_classic_member(&ctx.config.topics, member)))
         .collect();
     let records = consumer.tombstones(group);
     records.into_iter().for_each(|record| ctx.write(record));
@@ -242,9 +246,10 @@ pub(crate) fn to_classic(
     classics.insert(group.clone(), classic);
 }
 
-fn classic_member(image: &MetaImage, member: &Member) -> ClassicMember {
+fn to_classic_member(image: &MetaImage, member: &Member) -> ClassicMember {
     let classic = member.metadata.classic_member_metadata.clone().unwrap_or_default();
-    let protocols = classic.supported_protocols.into_iter().map(|one| (one.name, one.metadata)).collect();
+    let protocols =
+        classic.supported_protocols.into_iter().map(|protocol| (protocol.name, protocol.metadata)).collect();
     ClassicMember {
         instance_id: member.metadata.instance_id.clone(),
         client_id: member.metadata.client_id.clone(),
@@ -261,8 +266,8 @@ fn classic_member(image: &MetaImage, member: &Member) -> ClassicMember {
 
 /// Makes room for a classic group where one of the newer protocol has no members left. Its offsets stay.
 pub(crate) fn delete_empty_consumer_group(ctx: &mut Context<'_>, group: &Arc<str>) {
-    let Some(present) = ctx.state.group(group) else { return };
-    let records = offsets::group_tombstones(group, present);
+    let Some(existing) = ctx.state.group(group) else { return };
+    let records = offsets::group_tombstones(group, existing);
     records.into_iter().for_each(|record| ctx.write(record));
     ctx.timers.cancel_group(group);
     ctx.checked_image_offsets.remove(group);

@@ -7,7 +7,7 @@
 //!
 //! The modules: [`request`] and [`config`] are the interface; `machine` gives each call to whom it concerns, with a
 //! `context` in which it writes and answers; `record` knows Kafka's record layouts; `state` is the hard state;
-//! `classic` and `consumer` are the groups of the two protocols, `classics` all of the classic ones, `classic_protocol`
+//! `classic` and `consumer` are the groups of the two protocols, `classic_groups` all of the classic ones, `classic_protocol`
 //! the requests that both kinds answer, `migrate` the ways between them; `share` are the groups that share partitions,
 //! `streams` the applications of Kafka Streams; `offsets` commits, reads, deletes and expires; `admin` lists, describes
 //! and deletes; `cleanup` sees to what goes by itself; `timers` serves them all; `control` holds the commands of tests.
@@ -16,8 +16,8 @@
 
 mod admin;
 mod classic;
+mod classic_groups;
 mod classic_protocol;
-mod classics;
 mod cleanup;
 pub mod config;
 mod consumer;
@@ -46,8 +46,8 @@ pub use crate::coordinator::partition_for;
 pub use config::{ClassicConfig, ConsumerConfig, GroupsConfig, MigrationPolicy, ShareConfig, StreamsConfig};
 pub use machine::Groups;
 pub use request::{
-    Caller, GroupCall, GroupControl, GroupControlError, GroupReply, GroupRequest, ShareBeginning,
-    ShareReport, txn_commit_error_response,
+    Caller, GroupCall, GroupControl, GroupControlError, GroupReply, GroupRequest, ShareInitReport,
+    ShareInitRequest, txn_commit_error_response,
 };
 pub(crate) use share::ShareGroupRecord;
 pub use state::GroupsState;

@@ -6,15 +6,15 @@ use chronik_wire::messages::group_records::AssignedTopicPartitions;
 use chronik_wire::types::TopicId;
 
 /// Partitions by topic.
-pub(crate) type Partitions = PartitionsOf<TopicId>;
+pub(crate) type Partitions = PartitionSet<TopicId>;
 
 /// Partitions by what they are partitions of. Nothing has an empty set.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct PartitionsOf<K>(BTreeMap<K, BTreeSet<i32>>);
+pub(crate) struct PartitionSet<K>(BTreeMap<K, BTreeSet<i32>>);
 
-impl<K> Default for PartitionsOf<K> {
+impl<K> Default for PartitionSet<K> {
     fn default() -> Self {
-        PartitionsOf(BTreeMap::new())
+        PartitionSet(BTreeMap::new())
     }
 }
 
@@ -39,11 +39,12 @@ impl Partitions {
     }
 }
 
-impl<K: Ord + Clone> PartitionsOf<K> {
+impl<K: Ord + Clone> PartitionSet<K> {
     /// The set that a record or a request lists.
     pub(crate) fn from_lists<'a>(lists: impl IntoIterator<Item = (K, &'a [i32])>) -> Self {
-        let all = |(of, list): (K, &'a [i32])| list.iter().map(move |partition| (of.clone(), *partition));
-        lists.into_iter().flat_map(all).collect()
+        let flatten =
+            |(key, list): (K, &'a [i32])| list.iter().map(move |partition| (key.clone(), *partition));
+        lists.into_iter().flat_map(flatten).collect()
     }
 
     /// Whether there are none.
@@ -57,18 +58,20 @@ impl<K: Ord + Clone> PartitionsOf<K> {
     }
 
     /// Whether this one is among them.
-    pub(crate) fn contains(&self, of: &K, partition: i32) -> bool {
-        self.0.get(of).is_some_and(|partitions| partitions.contains(&partition))
+    pub(crate) fn contains(&self, key: &K, partition: i32) -> bool {
+        self.0.get(key).is_some_and(|partitions| partitions.contains(&partition))
     }
 
     /// Adds one.
-    pub(crate) fn insert(&mut self, of: K, partition: i32) {
-        self.0.entry(of).or_default().insert(partition);
+    pub(crate) fn insert(&mut self, key: K, partition: i32) {
+        self.0.entry(key).or_default().insert(partition);
     }
 
     /// All of them, in order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (K, i32)> + '_ {
-        self.0.iter().flat_map(|(of, partitions)| partitions.iter().map(|partition| (of.clone(), *partition)))
+        self.0
+            .iter()
+            .flat_map(|(key, partitions)| partitions.iter().map(|partition| (key.clone(), *partition)))
     }
 
     /// By what they are partitions of.
@@ -78,7 +81,7 @@ impl<K: Ord + Clone> PartitionsOf<K> {
 
     /// Those that satisfy a condition.
     pub(crate) fn filtered(&self, mut keep: impl FnMut(&K, i32) -> bool) -> Self {
-        self.iter().filter(|(of, partition)| keep(of, *partition)).collect()
+        self.iter().filter(|(key, partition)| keep(key, *partition)).collect()
     }
 
     /// Those of both sets.
@@ -88,20 +91,20 @@ impl<K: Ord + Clone> PartitionsOf<K> {
 
     /// Whether some partition is in both sets.
     pub(crate) fn intersects(&self, other: &Self) -> bool {
-        self.iter().any(|(of, partition)| other.contains(&of, partition))
+        self.iter().any(|(key, partition)| other.contains(&key, partition))
     }
 
     /// Whether every partition of this set is in the other.
     pub(crate) fn is_subset(&self, other: &Self) -> bool {
-        self.iter().all(|(of, partition)| other.contains(&of, partition))
+        self.iter().all(|(key, partition)| other.contains(&key, partition))
     }
 }
 
-impl<K: Ord + Clone> FromIterator<(K, i32)> for PartitionsOf<K> {
+impl<K: Ord + Clone> FromIterator<(K, i32)> for PartitionSet<K> {
     fn from_iter<I: IntoIterator<Item = (K, i32)>>(partitions: I) -> Self {
         let mut set = Self::default();
-        for (of, partition) in partitions {
-            set.insert(of, partition);
+        for (key, partition) in partitions {
+            set.insert(key, partition);
         }
         set
     }

@@ -20,10 +20,10 @@ use chronik_wire::types::TopicId;
 
 use super::limits;
 use super::share::ShareGroupRecord;
-use super::streams::{STREAMS_KINDS, StreamsGroupRecord};
+use super::streams::{STREAMS_RECORD_TYPES, StreamsGroupRecord};
 use crate::coordinator::CoordinatorRecord;
 
-const OFFSET_OF_OLD_KAFKA: i16 = 0;
+const LEGACY_OFFSET: i16 = 0;
 const OFFSET: i16 = 1;
 const CLASSIC_GROUP: i16 = 2;
 const CONSUMER_EPOCH: i16 = 3;
@@ -108,34 +108,34 @@ impl GroupRecord {
             GroupRecord::Offset { group, topic, partition, value } => {
                 let key = OffsetCommitKey { group: text(group), topic: text(topic), partition: *partition };
                 let version = value.as_ref().map_or(0, offset_version);
-                record(OFFSET, &key, value.as_ref(), version)
+                encode_record(OFFSET, &key, value.as_ref(), version)
             }
             GroupRecord::Classic { group, value } => {
                 let key = GroupMetadataKey { group: text(group) };
                 let version = value.as_ref().map_or(0, classic_version);
-                record(CLASSIC_GROUP, &key, value.as_ref(), version)
+                encode_record(CLASSIC_GROUP, &key, value.as_ref(), version)
             }
             GroupRecord::Epoch { group, value } => {
-                record(CONSUMER_EPOCH, &ConsumerGroupKey { group_id: text(group) }, value.as_ref(), 0)
+                encode_record(CONSUMER_EPOCH, &ConsumerGroupKey { group_id: text(group) }, value.as_ref(), 0)
             }
             GroupRecord::TargetEpoch { group, value } => {
-                record(TARGET_EPOCH, &ConsumerGroupKey { group_id: text(group) }, value.as_ref(), 0)
+                encode_record(TARGET_EPOCH, &ConsumerGroupKey { group_id: text(group) }, value.as_ref(), 0)
             }
             GroupRecord::Member { group, member, value } => {
-                record(CONSUMER_MEMBER, &member_key(group, member), value.as_ref(), 0)
+                encode_record(CONSUMER_MEMBER, &member_key(group, member), value.as_ref(), 0)
             }
             GroupRecord::Target { group, member, value } => {
-                record(TARGET_MEMBER, &member_key(group, member), value.as_ref(), 0)
+                encode_record(TARGET_MEMBER, &member_key(group, member), value.as_ref(), 0)
             }
             GroupRecord::Current { group, member, value } => {
-                record(CURRENT_MEMBER, &member_key(group, member), value.as_ref(), 0)
+                encode_record(CURRENT_MEMBER, &member_key(group, member), value.as_ref(), 0)
             }
             GroupRecord::Pattern { group, pattern, value } => {
                 let key = ConsumerGroupRegularExpressionKey {
                     group_id: text(group),
                     regular_expression: text(pattern),
                 };
-                record(PATTERN, &key, value.as_ref(), 0)
+                encode_record(PATTERN, &key, value.as_ref(), 0)
             }
             GroupRecord::Share(record) => record.encode(),
             GroupRecord::Streams(record) => record.encode(),
@@ -158,57 +158,61 @@ impl GroupRecord {
         let kind = key.read_i16()?;
         let value = record.value.as_ref();
         Ok(Some(match kind {
-            OFFSET_OF_OLD_KAFKA | OFFSET => {
-                let key: OffsetCommitKey = rest(key, 0)?;
+            LEGACY_OFFSET | OFFSET => {
+                let key: OffsetCommitKey = decode_remaining(key, 0)?;
                 GroupRecord::Offset {
                     group: key.group.into(),
                     topic: key.topic.into(),
                     partition: key.partition,
-                    value: read(value, "offset commit value", 0..=4)?,
+                    value: decode_value(value, "offset commit value", 0..=4)?,
                 }
             }
             CLASSIC_GROUP => {
-                let key: GroupMetadataKey = rest(key, 0)?;
+                let key: GroupMetadataKey = decode_remaining(key, 0)?;
                 GroupRecord::Classic {
                     group: key.group.into(),
-                    value: read(value, "group metadata value", 0..=4)?,
+                    value: decode_value(value, "group metadata value", 0..=4)?,
                 }
             }
             CONSUMER_EPOCH => {
-                let key: ConsumerGroupKey = rest(key, 0)?;
+                let key: ConsumerGroupKey = decode_remaining(key, 0)?;
                 GroupRecord::Epoch {
                     group: key.group_id.into(),
-                    value: read(value, "consumer group value", 0..=0)?,
+                    value: decode_value(value, "consumer group value", 0..=0)?,
                 }
             }
             TARGET_EPOCH => {
-                let key: ConsumerGroupKey = rest(key, 0)?;
+                let key: ConsumerGroupKey = decode_remaining(key, 0)?;
                 GroupRecord::TargetEpoch {
                     group: key.group_id.into(),
-                    value: read(value, "target assignment epoch", 0..=0)?,
+                    value: decode_value(value, "target assignment epoch", 0..=0)?,
                 }
             }
             CONSUMER_MEMBER => {
-                let (group, member) = split(rest(key, 0)?);
-                GroupRecord::Member { group, member, value: read(value, "member value", 0..=0)? }
+                let (group, member) = split_member_key(decode_remaining(key, 0)?);
+                GroupRecord::Member { group, member, value: decode_value(value, "member value", 0..=0)? }
             }
             TARGET_MEMBER => {
-                let (group, member) = split(rest(key, 0)?);
-                GroupRecord::Target { group, member, value: read(value, "target assignment", 0..=0)? }
+                let (group, member) = split_member_key(decode_remaining(key, 0)?);
+                GroupRecord::Target { group, member, value: decode_value(value, "target assignment", 0..=0)? }
             }
             CURRENT_MEMBER => {
-                let (group, member) = split(rest(key, 0)?);
-                GroupRecord::Current { group, member, value: read(value, "current assignment", 0..=0)? }
+                let (group, member) = split_member_key(decode_remaining(key, 0)?);
+                GroupRecord::Current {
+                    group,
+                    member,
+                    value: decode_value(value, "current assignment", 0..=0)?,
+                }
             }
             PATTERN => {
-                let key: ConsumerGroupRegularExpressionKey = rest(key, 0)?;
+                let key: ConsumerGroupRegularExpressionKey = decode_remaining(key, 0)?;
                 GroupRecord::Pattern {
                     group: key.group_id.into(),
                     pattern: key.regular_expression.into(),
-                    value: read(value, "pattern value", 0..=0)?,
+                    value: decode_value(value, "pattern value", 0..=0)?,
                 }
             }
-            kind if STREAMS_KINDS.contains(&kind) => {
+            kind if STREAMS_RECORD_TYPES.contains(&kind) => {
                 return Ok(StreamsGroupRecord::decode(kind, key, value)?.map(GroupRecord::Streams));
             }
             kind => return Ok(ShareGroupRecord::decode(kind, key, value)?.map(GroupRecord::Share)),
@@ -220,7 +224,7 @@ impl GroupRecord {
 fn offset_version(value: &OffsetCommitValue) -> i16 {
     if value.expire_timestamp != -1 {
         OFFSET_WITH_EXPIRY
-    } else if value.topic_id == TopicId::ZERO && is_short(&value.metadata) {
+    } else if value.topic_id == TopicId::ZERO && fits_non_flexible(&value.metadata) {
         OFFSET_VERSION
     } else {
         OFFSET_FLEXIBLE
@@ -229,19 +233,19 @@ fn offset_version(value: &OffsetCommitValue) -> i16 {
 
 /// The oldest version that has room for everything the value says.
 fn classic_version(value: &GroupMetadataValue) -> i16 {
-    let of_group = [Some(&value.protocol_type), value.protocol.as_ref(), value.leader.as_ref()];
-    let of_members = value.members.iter().flat_map(|member| {
+    let group_strings = [Some(&value.protocol_type), value.protocol.as_ref(), value.leader.as_ref()];
+    let member_strings = value.members.iter().flat_map(|member| {
         let GroupMetadataMember { member_id, group_instance_id, client_id, client_host, .. } = member;
         [Some(member_id), group_instance_id.as_ref(), Some(client_id), Some(client_host)]
     });
-    match of_group.into_iter().chain(of_members).flatten().all(|text| is_short(text)) {
+    match group_strings.into_iter().chain(member_strings).flatten().all(|text| fits_non_flexible(text)) {
         true => CLASSIC_GROUP_VERSION,
         false => CLASSIC_GROUP_FLEXIBLE,
     }
 }
 
 /// Whether a string fits a version that is not flexible.
-fn is_short(text: &str) -> bool {
+fn fits_non_flexible(text: &str) -> bool {
     i16::try_from(text.len()).is_ok()
 }
 
@@ -249,23 +253,26 @@ fn member_key(group: &Arc<str>, member: &Arc<str>) -> ConsumerGroupMemberKey {
     ConsumerGroupMemberKey { group_id: group.to_string(), member_id: member.to_string() }
 }
 
-fn split(key: ConsumerGroupMemberKey) -> (Arc<str>, Arc<str>) {
+fn split_member_key(key: ConsumerGroupMemberKey) -> (Arc<str>, Arc<str>) {
     (key.group_id.into(), key.member_id.into())
 }
 
 /// A record with its type before the key and its version before the value.
-pub(super) fn record<K: Message, V: Message>(
+pub(super) fn encode_record<K: Message, V: Message>(
     kind: i16,
     key: &K,
     value: Option<&V>,
     version: i16,
 ) -> CoordinatorRecord {
-    CoordinatorRecord { key: headed(kind, key, 0), value: value.map(|value| headed(version, value, version)) }
+    CoordinatorRecord {
+        key: encode_with_prefix(kind, key, 0),
+        value: value.map(|value| encode_with_prefix(version, value, version)),
+    }
 }
 
-fn headed<M: Message>(head: i16, message: &M, version: i16) -> Bytes {
+fn encode_with_prefix<M: Message>(prefix: i16, message: &M, version: i16) -> Bytes {
     let mut writer = Writer::new();
-    writer.put_i16(head);
+    writer.put_i16(prefix);
     message.encode(&mut writer, version).expect("names and metadata are bounded when they are accepted");
     writer.finish().concat().into()
 }
@@ -274,7 +281,7 @@ fn headed<M: Message>(head: i16, message: &M, version: i16) -> Bytes {
 ///
 /// # Errors
 /// It does not decode.
-pub(super) fn rest<M: Message>(mut reader: Reader, version: i16) -> Result<M, DecodeError> {
+pub(super) fn decode_remaining<M: Message>(mut reader: Reader, version: i16) -> Result<M, DecodeError> {
     let message = M::decode(&mut reader, version)?;
     reader.finish()?;
     Ok(message)
@@ -284,7 +291,7 @@ pub(super) fn rest<M: Message>(mut reader: Reader, version: i16) -> Result<M, De
 ///
 /// # Errors
 /// It does not decode.
-pub(super) fn read<M: Message>(
+pub(super) fn decode_value<M: Message>(
     value: Option<&Bytes>,
     what: &'static str,
     versions: RangeInclusive<i16>,
@@ -295,7 +302,7 @@ pub(super) fn read<M: Message>(
     if !versions.contains(&version) {
         return Err(DecodeError::unknown(what, version.cast_unsigned()));
     }
-    rest(reader, version).map(Some)
+    decode_remaining(reader, version).map(Some)
 }
 
 #[cfg(test)]
@@ -307,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_has_kafkas_bytes() {
+    fn offset_record_matches_kafka_encoding() {
         let value = OffsetCommitValue {
             offset: 5,
             leader_epoch: 2,
@@ -322,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_is_written_in_the_version_that_holds_it() {
+    fn offset_record_version_depends_on_expiry_and_topic_id() {
         for (expire_timestamp, topic_id, version) in
             [(-1, TopicId::ZERO, 3), (77, TopicId::ZERO, 1), (-1, TopicId(4), 4)]
         {
@@ -335,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn strings_that_another_writer_had_room_for_are_kept() {
+    fn strings_too_long_for_non_flexible_versions_round_trip() {
         let long = "x".repeat(40_000);
         let value = OffsetCommitValue { metadata: long.clone(), ..Default::default() };
         let member = GroupMetadataMember { client_id: long, ..Default::default() };
@@ -347,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn a_classic_group_has_kafkas_bytes() {
+    fn classic_group_record_matches_kafka_encoding() {
         let value = GroupMetadataValue {
             protocol_type: "c".into(),
             generation: 1,
@@ -365,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn records_of_other_kinds_of_groups_are_passed_over_and_damaged_ones_refused() {
+    fn unknown_record_types_decode_to_none_and_corrupt_records_fail() {
         let record = |key: &[u8], value: Option<&[u8]>| CoordinatorRecord {
             key: Bytes::copy_from_slice(key),
             value: value.map(Bytes::copy_from_slice),

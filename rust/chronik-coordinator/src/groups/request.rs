@@ -71,7 +71,7 @@ pub enum GroupCall {
         /// Whether offsets of open transactions are an error.
         require_stable: bool,
         /// The metadata that the coordinator has is current: a topic that is not in it does not exist.
-        knows_topics: bool,
+        metadata_is_current: bool,
     },
     /// Forget offsets.
     OffsetDelete(OffsetDeleteRequest),
@@ -111,36 +111,36 @@ pub enum GroupCall {
         /// What it says.
         request: StreamsGroupHeartbeatRequest,
         /// What came of what the answer to the same heartbeat asked for: empty if all went well.
-        creation: Option<String>,
+        creation_errors: Option<String>,
     },
     /// Describe a streams group.
     StreamsDescribe {
         /// The group.
         group_id: String,
     },
-    /// What became of states that were ordered by a [`ShareBeginning`] or a [`GroupCall::ShareMove`].
-    ShareBegun(ShareReport),
+    /// What became of states that were ordered by a [`ShareInitRequest`] or a [`GroupCall::ShareResetStates`].
+    ShareInitDone(ShareInitReport),
     /// Say which share-partitions of a group have states.
-    ShareInitialized {
+    ShareListInitialized {
         /// The group.
         group_id: String,
     },
     /// Begin states of an empty share group somewhere else.
-    ShareMove {
+    ShareResetStates {
         /// The group; it need not exist.
         group_id: String,
         /// The partitions.
         topics: Vec<ShareTopicPartitions>,
     },
     /// Order that states of an empty share group be forgotten.
-    ShareForget {
+    ShareDeleteStates {
         /// The group.
         group_id: String,
         /// The topics; none for all.
         topics: Option<Vec<TopicId>>,
     },
     /// States are forgotten.
-    ShareForgotten {
+    ShareStatesDeleted {
         /// The group.
         group_id: String,
         /// The topics of which no state is left.
@@ -187,7 +187,7 @@ pub enum GroupControlError {
 
 /// States that share coordinators are to begin before members can read.
 #[derive(Debug, Clone, PartialEq)]
-pub struct ShareBeginning {
+pub struct ShareInitRequest {
     /// The epoch of the states.
     pub state_epoch: i32,
     /// The partitions.
@@ -196,13 +196,13 @@ pub struct ShareBeginning {
 
 /// What became of states that were to begin.
 #[derive(Debug, Clone, PartialEq)]
-pub struct ShareReport {
+pub struct ShareInitReport {
     /// The group.
     pub group_id: String,
     /// The member whose heartbeat ordered them, if one did: it is answered with what it then has.
     pub member_id: Option<String>,
     /// Those that have begun.
-    pub begun: Vec<ShareTopicPartitions>,
+    pub initialized: Vec<ShareTopicPartitions>,
     /// Those that could not begin.
     pub failed: Vec<ShareTopicPartitions>,
 }
@@ -225,10 +225,10 @@ pub enum GroupReply {
     /// Answer to [`GroupCall::OffsetFetch`].
     OffsetFetch {
         /// The answer.
-        fetched: OffsetFetchResponseGroup,
+        response: OffsetFetchResponseGroup,
         /// Some offsets are of topics that this coordinator does not know under their names: ask again with current
         /// metadata.
-        in_doubt: bool,
+        needs_current_metadata: bool,
     },
     /// Answer to [`GroupCall::OffsetDelete`].
     OffsetDelete(OffsetDeleteResponse),
@@ -242,12 +242,12 @@ pub enum GroupReply {
     ConsumerHeartbeat(ConsumerGroupHeartbeatResponse),
     /// Answer to [`GroupCall::ConsumerDescribe`].
     ConsumerDescribe(DescribedConsumerGroup),
-    /// Answer to [`GroupCall::ShareHeartbeat`] and [`GroupCall::ShareBegun`].
+    /// Answer to [`GroupCall::ShareHeartbeat`] and [`GroupCall::ShareInitDone`].
     ShareHeartbeat {
         /// The answer.
         response: ShareGroupHeartbeatResponse,
-        /// What the share coordinators are to do first; [`GroupCall::ShareBegun`] tells of it and has the newer answer.
-        begin: Option<ShareBeginning>,
+        /// What the share coordinators are to do first; [`GroupCall::ShareInitDone`] tells of it and has the newer answer.
+        initialize: Option<ShareInitRequest>,
     },
     /// Answer to [`GroupCall::ShareDescribe`].
     ShareDescribe(DescribedShareGroup),
@@ -257,16 +257,16 @@ pub enum GroupReply {
         response: StreamsGroupHeartbeatResponse,
         /// The topics are not as the application needs them: whoever called makes sure that this node knows the
         /// cluster's topics of now, creates these internal ones, and calls again. Nothing has happened before.
-        create: Option<Vec<TopicInfo>>,
+        topics_to_create: Option<Vec<TopicInfo>>,
     },
     /// Answer to [`GroupCall::StreamsDescribe`].
     StreamsDescribe(DescribedStreamsGroup),
-    /// Answer to [`GroupCall::ShareInitialized`]: nothing for a group that does not exist.
-    ShareInitialized(Result<Vec<ShareTopicPartitions>, ErrorCode>),
-    /// Answer to [`GroupCall::ShareMove`]: the epoch that the states are to begin with.
-    ShareMove(Result<i32, ErrorCode>),
-    /// Answer to [`GroupCall::ShareForget`], with the partitions, and to [`GroupCall::ShareForgotten`].
-    ShareForget(Result<Vec<ShareTopicPartitions>, ErrorCode>),
+    /// Answer to [`GroupCall::ShareListInitialized`]: nothing for a group that does not exist.
+    ShareListInitialized(Result<Vec<ShareTopicPartitions>, ErrorCode>),
+    /// Answer to [`GroupCall::ShareResetStates`]: the epoch that the states are to begin with.
+    ShareResetStates(Result<i32, ErrorCode>),
+    /// Answer to [`GroupCall::ShareDeleteStates`], with the partitions, and to [`GroupCall::ShareStatesDeleted`].
+    ShareDeleteStates(Result<Vec<ShareTopicPartitions>, ErrorCode>),
     /// Answer to [`GroupCall::Control`].
     Control(Result<(), GroupControlError>),
 }
@@ -286,16 +286,16 @@ impl GroupCall {
             GroupCall::ConsumerHeartbeat(request) => Some(&request.group_id),
             GroupCall::ShareHeartbeat(request) => Some(&request.group_id),
             GroupCall::StreamsHeartbeat { request, .. } => Some(&request.group_id),
-            GroupCall::ShareBegun(report) => Some(&report.group_id),
+            GroupCall::ShareInitDone(report) => Some(&report.group_id),
             GroupCall::DeleteGroup { group_id }
             | GroupCall::Describe { group_id }
             | GroupCall::ConsumerDescribe { group_id }
             | GroupCall::ShareDescribe { group_id }
             | GroupCall::StreamsDescribe { group_id }
-            | GroupCall::ShareInitialized { group_id }
-            | GroupCall::ShareMove { group_id, .. }
-            | GroupCall::ShareForget { group_id, .. }
-            | GroupCall::ShareForgotten { group_id, .. } => Some(group_id),
+            | GroupCall::ShareListInitialized { group_id }
+            | GroupCall::ShareResetStates { group_id, .. }
+            | GroupCall::ShareDeleteStates { group_id, .. }
+            | GroupCall::ShareStatesDeleted { group_id, .. } => Some(group_id),
             GroupCall::Control(
                 GroupControl::Rebalance { group_id } | GroupControl::Evict { group_id, .. },
             ) => Some(group_id),
@@ -329,12 +329,12 @@ impl GroupCall {
                 GroupReply::TxnOffsetCommit(txn_commit_error_response(request, error))
             }
             GroupCall::OffsetFetch { group, .. } => GroupReply::OffsetFetch {
-                fetched: OffsetFetchResponseGroup {
+                response: OffsetFetchResponseGroup {
                     group_id: group.group_id.clone(),
                     error_code: error,
                     ..Default::default()
                 },
-                in_doubt: false,
+                needs_current_metadata: false,
             },
             GroupCall::OffsetDelete(_) => {
                 GroupReply::OffsetDelete(OffsetDeleteResponse { error_code: error, ..Default::default() })
@@ -360,9 +360,9 @@ impl GroupCall {
                     ..Default::default()
                 })
             }
-            GroupCall::ShareHeartbeat(_) | GroupCall::ShareBegun(_) => GroupReply::ShareHeartbeat {
+            GroupCall::ShareHeartbeat(_) | GroupCall::ShareInitDone(_) => GroupReply::ShareHeartbeat {
                 response: ShareGroupHeartbeatResponse { error_code: error, ..Default::default() },
-                begin: None,
+                initialize: None,
             },
             GroupCall::ShareDescribe { group_id } => GroupReply::ShareDescribe(DescribedShareGroup {
                 error_code: error,
@@ -371,17 +371,17 @@ impl GroupCall {
             }),
             GroupCall::StreamsHeartbeat { .. } => GroupReply::StreamsHeartbeat {
                 response: StreamsGroupHeartbeatResponse { error_code: error, ..Default::default() },
-                create: None,
+                topics_to_create: None,
             },
             GroupCall::StreamsDescribe { group_id } => GroupReply::StreamsDescribe(DescribedStreamsGroup {
                 error_code: error,
                 group_id: group_id.clone(),
                 ..Default::default()
             }),
-            GroupCall::ShareInitialized { .. } => GroupReply::ShareInitialized(Err(error)),
-            GroupCall::ShareMove { .. } => GroupReply::ShareMove(Err(error)),
-            GroupCall::ShareForget { .. } | GroupCall::ShareForgotten { .. } => {
-                GroupReply::ShareForget(Err(error))
+            GroupCall::ShareListInitialized { .. } => GroupReply::ShareListInitialized(Err(error)),
+            GroupCall::ShareResetStates { .. } => GroupReply::ShareResetStates(Err(error)),
+            GroupCall::ShareDeleteStates { .. } | GroupCall::ShareStatesDeleted { .. } => {
+                GroupReply::ShareDeleteStates(Err(error))
             }
         }
     }

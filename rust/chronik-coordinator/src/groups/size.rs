@@ -24,7 +24,7 @@ pub(crate) struct StateSize {
 }
 
 impl StateSize {
-    pub(crate) fn of(state: &GroupsState) -> StateSize {
+    pub(crate) fn from_state(state: &GroupsState) -> StateSize {
         let changed = state.groups().map(|(name, _)| name.clone()).collect();
         let mut size = StateSize { changed, ..StateSize::default() };
         size.measure(state);
@@ -45,7 +45,7 @@ impl StateSize {
     }
 
     /// Checks that the state has room for what a call may write.
-    pub(crate) fn admit(
+    pub(crate) fn check_capacity(
         &mut self,
         call: &GroupCall,
         state: &GroupsState,
@@ -97,19 +97,21 @@ fn bytes_written(call: &GroupCall) -> usize {
         GroupCall::OffsetCommit(_) | GroupCall::TxnOffsetCommit(_) => {
             sum_over_offsets(call, |topic, _, metadata| offset_bytes(group, topic, metadata))
         }
-        GroupCall::Join(join) => record(join.protocols.iter().map(|one| one.metadata.len()).sum()),
-        GroupCall::Sync(sync) => sync.assignments.iter().map(|one| one.assignment.len()).sum(),
-        GroupCall::ConsumerHeartbeat(beat) => {
-            let pattern = beat.subscribed_topic_regex.as_ref().map_or(0, String::len);
-            member(beat.member_epoch, names(&beat.subscribed_topic_names) + pattern)
+        GroupCall::Join(join) => record(join.protocols.iter().map(|entry| entry.metadata.len()).sum()),
+        GroupCall::Sync(sync) => sync.assignments.iter().map(|entry| entry.assignment.len()).sum(),
+        GroupCall::ConsumerHeartbeat(heartbeat) => {
+            let pattern = heartbeat.subscribed_topic_regex.as_ref().map_or(0, String::len);
+            member(heartbeat.member_epoch, names(&heartbeat.subscribed_topic_names) + pattern)
         }
-        GroupCall::ShareHeartbeat(beat) => member(beat.member_epoch, names(&beat.subscribed_topic_names)),
+        GroupCall::ShareHeartbeat(heartbeat) => {
+            member(heartbeat.member_epoch, names(&heartbeat.subscribed_topic_names))
+        }
         GroupCall::StreamsHeartbeat { request, .. } => {
             let tags = request.client_tags.iter().flatten();
             member(request.member_epoch, tags.map(|tag| tag.key.len() + tag.value.len()).sum())
         }
-        GroupCall::ShareMove { topics, .. } => {
-            record(topics.iter().map(|one| 4 * one.partitions.len()).sum())
+        GroupCall::ShareResetStates { topics, .. } => {
+            record(topics.iter().map(|entry| 4 * entry.partitions.len()).sum())
         }
         _ => 0,
     }
@@ -138,13 +140,13 @@ fn sum_over_offsets(call: &GroupCall, bytes: impl Fn(&str, i32, &str) -> usize) 
             topic
                 .partitions
                 .iter()
-                .for_each(|one| add(&topic.name, one.partition_index, &one.committed_metadata));
+                .for_each(|entry| add(&topic.name, entry.partition_index, &entry.committed_metadata));
         }),
         GroupCall::TxnOffsetCommit(request) => request.topics.iter().for_each(|topic| {
             topic
                 .partitions
                 .iter()
-                .for_each(|one| add(&topic.name, one.partition_index, &one.committed_metadata));
+                .for_each(|entry| add(&topic.name, entry.partition_index, &entry.committed_metadata));
         }),
         _ => {}
     }

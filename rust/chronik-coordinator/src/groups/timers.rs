@@ -53,16 +53,16 @@ impl Timers {
     /// Takes all deadlines of a group away.
     pub(crate) fn cancel_group(&mut self, group: &Arc<str>) {
         // `Rebalance` is the least of all timers.
-        let of_group = self.by_group.range((group.clone(), Timer::Rebalance)..);
+        let entries = self.by_group.range((group.clone(), Timer::Rebalance)..);
         let timers: Vec<Timer> =
-            of_group.take_while(|((of, _), _)| of == group).map(|((_, timer), _)| timer.clone()).collect();
+            entries.take_while(|((name, _), _)| name == group).map(|((_, timer), _)| timer.clone()).collect();
         for timer in timers {
             self.cancel(group, timer);
         }
     }
 
     /// The earliest deadline.
-    pub(crate) fn next_ms(&self) -> Option<i64> {
+    pub(crate) fn next_deadline_ms(&self) -> Option<i64> {
         self.by_time.first().map(|(at_ms, _, _)| *at_ms)
     }
 
@@ -82,19 +82,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn deadlines_come_in_order_once_and_a_later_one_replaces_an_earlier() {
+    fn timers_fire_once_in_order_and_can_be_replaced_or_cancelled() {
         let (a, b): (Arc<str>, Arc<str>) = ("a".into(), "b".into());
         let mut timers = Timers::default();
         timers.set(&a, Timer::Sync, 5);
         timers.set(&b, Timer::Session("m".into()), 3);
         timers.set(&a, Timer::Sync, 1);
         timers.set(&b, Timer::Rebalance, 3);
-        assert_eq!(timers.next_ms(), Some(1));
+        assert_eq!(timers.next_deadline_ms(), Some(1));
         assert_eq!(timers.take_due(0), None);
         assert_eq!(timers.take_due(1), Some((a.clone(), Timer::Sync)));
         timers.set(&a, Timer::PendingMember("p".into()), 9);
         timers.cancel_group(&b);
         assert_eq!(timers.take_due(9), Some((a.clone(), Timer::PendingMember("p".into()))));
-        assert_eq!((timers.take_due(9), timers.next_ms()), (None, None));
+        assert_eq!((timers.take_due(9), timers.next_deadline_ms()), (None, None));
     }
 }

@@ -7,20 +7,20 @@ use std::sync::Arc;
 /// The filter of the member that has used a pattern last, by group and pattern.
 pub(crate) type PatternFilters = BTreeMap<Arc<str>, BTreeMap<String, TopicFilter>>;
 
-type Admits = dyn Fn(&str) -> bool + Send + Sync;
+type TopicPredicate = dyn Fn(&str) -> bool + Send + Sync;
 
 /// Says of a topic's name whether a caller may describe it now. By default all.
 #[derive(Clone, Default)]
-pub struct TopicFilter(Option<Arc<Admits>>);
+pub struct TopicFilter(Option<Arc<TopicPredicate>>);
 
 impl TopicFilter {
     /// Only the topics that `admits` says yes to.
-    pub fn new(admits: impl Fn(&str) -> bool + Send + Sync + 'static) -> TopicFilter {
-        TopicFilter(Some(Arc::new(admits)))
+    pub fn new(predicate: impl Fn(&str) -> bool + Send + Sync + 'static) -> TopicFilter {
+        TopicFilter(Some(Arc::new(predicate)))
     }
 
-    pub(crate) fn admits(&self, topic: &str) -> bool {
-        self.0.as_ref().is_none_or(|admits| admits(topic))
+    pub(crate) fn allows(&self, topic: &str) -> bool {
+        self.0.as_ref().is_none_or(|predicate| predicate(topic))
     }
 }
 

@@ -61,7 +61,7 @@ pub struct StateBatch {
 
 impl StateBatch {
     /// Whether it is about records that a log can have, each delivered so often.
-    pub fn is_sound(&self) -> bool {
+    pub fn is_valid(&self) -> bool {
         0 <= self.first.0 && self.first <= self.last && self.last.0 < i64::MAX && self.delivery_count >= 0
     }
 }
@@ -71,9 +71,9 @@ type Delivery = (DeliveryState, i16);
 
 /// Joins `news` to what was known of the records from `start` on. Both are sound and may say anything about any record.
 /// The result is in order, no record is in it twice, and neighbours in the same state are one batch.
-pub fn join(known: &[StateBatch], updates: &[StateBatch], start: Offset) -> Vec<StateBatch> {
+pub fn merge_batches(existing: &[StateBatch], updates: &[StateBatch], start: Offset) -> Vec<StateBatch> {
     let mut states = DeliveryStates::default();
-    for batch in known.iter().chain(updates) {
+    for batch in existing.iter().chain(updates) {
         let offsets = batch.first.0.max(start.0)..batch.last.0.saturating_add(1);
         if !offsets.is_empty() {
             states.merge(offsets, (batch.state, batch.delivery_count));
@@ -96,21 +96,21 @@ impl DeliveryStates {
     fn merge(&mut self, offsets: Range<i64>, delivery: Delivery) {
         let before = self.0.range(..offsets.start).next_back().filter(|(_, (end, _))| *end > offsets.start);
         let from = before.map_or(offsets.start, |(first, _)| *first);
-        let touched: Vec<i64> = self.0.range(from..offsets.end).map(|(first, _)| *first).collect();
+        let overlapping: Vec<i64> = self.0.range(from..offsets.end).map(|(first, _)| *first).collect();
         let mut covered_to = offsets.start;
-        for first in touched {
-            let Some((end, known)) = self.0.remove(&first) else { continue };
-            let common = first.max(offsets.start)..end.min(offsets.end);
-            self.put(first..common.start, known);
-            self.put(covered_to..common.start, delivery);
-            self.put(common.clone(), joined(known, delivery));
-            self.put(common.end..end, known);
-            covered_to = common.end;
+        for first in overlapping {
+            let Some((end, existing)) = self.0.remove(&first) else { continue };
+            let overlap = first.max(offsets.start)..end.min(offsets.end);
+            self.insert(first..overlap.start, existing);
+            self.insert(covered_to..overlap.start, delivery);
+            self.insert(overlap.clone(), merge_delivery(existing, delivery));
+            self.insert(overlap.end..end, existing);
+            covered_to = overlap.end;
         }
-        self.put(covered_to..offsets.end, delivery);
+        self.insert(covered_to..offsets.end, delivery);
     }
 
-    fn put(&mut self, offsets: Range<i64>, delivery: Delivery) {
+    fn insert(&mut self, offsets: Range<i64>, delivery: Delivery) {
         if !offsets.is_empty() {
             self.0.insert(offsets.start, (offsets.end, delivery));
         }
@@ -135,11 +135,11 @@ impl DeliveryStates {
 }
 
 /// The first thing that was final stays; until then the record counts as delivered as often as anybody knows.
-fn joined(known: Delivery, update: Delivery) -> Delivery {
-    match (known.0.is_final(), update.0.is_final()) {
-        (true, _) => known,
+fn merge_delivery(existing: Delivery, update: Delivery) -> Delivery {
+    match (existing.0.is_final(), update.0.is_final()) {
+        (true, _) => existing,
         (false, true) => update,
-        (false, false) => (DeliveryState::Available, known.1.max(update.1)),
+        (false, false) => (DeliveryState::Available, existing.1.max(update.1)),
     }
 }
 
@@ -153,19 +153,19 @@ mod tests {
     }
 
     #[test]
-    fn done_is_done_and_counts_do_not_fall() {
+    fn merge_keeps_final_states_and_the_highest_delivery_count() {
         use DeliveryState::{Acknowledged, Archived, Available};
-        let known = [batch(0, 4, Available, 2), batch(5, 9, Acknowledged, 1)];
+        let existing = [batch(0, 4, Available, 2), batch(5, 9, Acknowledged, 1)];
         let updates = [batch(3, 6, Available, 1), batch(8, 12, Archived, 3)];
-        let joined = join(&known, &updates, Offset(2));
+        let merged = merge_batches(&existing, &updates, Offset(2));
         let expected = [batch(2, 4, Available, 2), batch(5, 9, Acknowledged, 1), batch(10, 12, Archived, 3)];
-        assert_eq!(joined, expected);
-        assert_eq!(complete_count(&joined, Offset(2)), 8);
-        assert_eq!(complete_count(&joined, Offset(8)), 5);
+        assert_eq!(merged, expected);
+        assert_eq!(complete_count(&merged, Offset(2)), 8);
+        assert_eq!(complete_count(&merged, Offset(8)), 5);
     }
 
     #[test]
-    fn numbers_are_kafkas() {
+    fn delivery_state_numbers_match_kafka() {
         for number in -1..=5 {
             let state = DeliveryState::from_number(number);
             assert_eq!(state.map(DeliveryState::number).unwrap_or(number), number);
@@ -181,28 +181,28 @@ mod tests {
 
     proptest! {
         #[test]
-        fn joining_is_what_a_table_of_records_says(
-            known in proptest::collection::vec(any_batch(), 0..6),
+        fn merge_matches_a_per_record_model(
+            existing in proptest::collection::vec(any_batch(), 0..6),
             updates in proptest::collection::vec(any_batch(), 0..6),
             start in 0_i64..10,
         ) {
             let mut table: BTreeMap<i64, Delivery> = BTreeMap::new();
-            for state_batch in known.iter().chain(&updates) {
+            for state_batch in existing.iter().chain(&updates) {
                 for offset in state_batch.first.0.max(start)..=state_batch.last.0 {
                     let delivery = (state_batch.state, state_batch.delivery_count);
-                    table.entry(offset).and_modify(|known| *known = joined(*known, delivery)).or_insert(delivery);
+                    table.entry(offset).and_modify(|existing| *existing = merge_delivery(*existing, delivery)).or_insert(delivery);
                 }
             }
-            let result = join(&known, &updates, Offset(start));
+            let result = merge_batches(&existing, &updates, Offset(start));
             let flat: BTreeMap<i64, Delivery> = result
                 .iter()
-                .flat_map(|one| (one.first.0..=one.last.0).map(|offset| (offset, (one.state, one.delivery_count))))
+                .flat_map(|item| (item.first.0..=item.last.0).map(|offset| (offset, (item.state, item.delivery_count))))
                 .collect();
             prop_assert_eq!(&flat, &table);
-            prop_assert_eq!(result.iter().map(|one| one.last.0 - one.first.0 + 1).sum::<i64>(), table.len() as i64);
+            prop_assert_eq!(result.iter().map(|item| item.last.0 - item.first.0 + 1).sum::<i64>(), table.len() as i64);
             prop_assert!(result.windows(2).all(|pair| pair[0].last < pair[1].first));
             // Told again, nothing changes.
-            prop_assert_eq!(join(&result, &updates, Offset(start)), result);
+            prop_assert_eq!(merge_batches(&result, &updates, Offset(start)), result);
         }
     }
 }

@@ -61,7 +61,7 @@ pub struct ShareCoordinator {
     /// The broker clock at the last input.
     now_ms: i64,
     /// The topics as they were when we last looked for deleted ones, and when to look again.
-    topics_before: Option<(Arc<MetaImage>, i64)>,
+    pending_topic_cleanup: Option<(Arc<MetaImage>, i64)>,
     /// See [`Coordinator::take_rejection`].
     rejection: Option<StateFull>,
 }
@@ -75,7 +75,7 @@ impl ShareCoordinator {
     }
 
     /// Applies records and gives them to be appended, each for itself: no two say anything that must not be parted.
-    fn put(&mut self, records: Vec<ShareRecord>) -> ShareOutput {
+    fn write_records(&mut self, records: Vec<ShareRecord>) -> ShareOutput {
         let mut output = Output::default();
         for record in records {
             let encoded = record.encode();
@@ -86,7 +86,7 @@ impl ShareCoordinator {
     }
 
     /// Checks that there is room for a state with so many batches.
-    fn admit(&mut self, key: &ShareKey, batches: usize) -> Result<(), ErrorCode> {
+    fn check_capacity(&mut self, key: &ShareKey, batches: usize) -> Result<(), ErrorCode> {
         let before = self.state.bytes_of(key);
         let growth = if before == 0 { Growth::New } else { Growth::Existing };
         let added = stored_bytes(key, batches).saturating_sub(before);
@@ -106,45 +106,45 @@ impl ShareCoordinator {
                 Ok((output, ShareResponse::Done))
             }
             ShareCall::Read { leader_epoch } => {
-                let state = self.open_to(&key, leader_epoch)?;
+                let state = self.state_for_leader(&key, leader_epoch)?;
                 let persisted = SharePartitionState {
                     state_epoch: state.state_epoch,
                     start: state.start,
                     batches: state.batches.clone(),
                 };
-                let raised = leader_epoch.0 != UNSPECIFIED && leader_epoch != state.leader_epoch;
-                let output = if raised {
-                    self.advance(key, &state, leader_epoch, state.start, Vec::new(), inputs)
+                let is_new_leader = leader_epoch.0 != UNSPECIFIED && leader_epoch != state.leader_epoch;
+                let output = if is_new_leader {
+                    self.write_update(key, &state, leader_epoch, state.start, Vec::new(), inputs)
                 } else {
                     Output::default()
                 };
                 Ok((output, ShareResponse::State(persisted)))
             }
             ShareCall::Write { state_epoch, leader_epoch, start, batches } => {
-                let state = self.open_to(&key, leader_epoch)?;
+                let state = self.state_for_leader(&key, leader_epoch)?;
                 if state_epoch != UNSPECIFIED && state.state_epoch > state_epoch {
                     return Err(ErrorCode::FENCED_STATE_EPOCH);
                 }
-                if start.0 < -1 || !batches.iter().all(StateBatch::is_sound) {
+                if start.0 < -1 || !batches.iter().all(StateBatch::is_valid) {
                     return Err(ErrorCode::INVALID_REQUEST);
                 }
-                let joined = delivery::join(&state.batches, &batches, state.start.max(start));
-                if joined.len() > limits::RUNS_MAX {
+                let merged = delivery::merge_batches(&state.batches, &batches, state.start.max(start));
+                if merged.len() > limits::RUNS_MAX {
                     return Err(ErrorCode::INVALID_REQUEST);
                 }
-                self.admit(&key, joined.len())?;
-                let nothing_new = start <= state.start && joined == state.batches;
-                let output = if nothing_new {
+                self.check_capacity(&key, merged.len())?;
+                let is_unchanged = start <= state.start && merged == state.batches;
+                let output = if is_unchanged {
                     Output::default()
                 } else {
-                    self.advance(key, &state, state.leader_epoch, start, batches, inputs)
+                    self.write_update(key, &state, state.leader_epoch, start, batches, inputs)
                 };
                 Ok((output, ShareResponse::Done))
             }
             ShareCall::Summarize => Ok((Output::default(), ShareResponse::Summary(self.summarize(&key)))),
             ShareCall::Delete => {
-                let deleted = if self.state.get(&key).is_some() { deleted(&key) } else { Vec::new() };
-                Ok((self.put(deleted), ShareResponse::Done))
+                let records = if self.state.get(&key).is_some() { tombstones(&key) } else { Vec::new() };
+                Ok((self.write_records(records), ShareResponse::Done))
             }
         }
     }
@@ -158,45 +158,50 @@ impl ShareCoordinator {
         start: Offset,
         inputs: Inputs,
     ) -> Result<ShareOutput, ErrorCode> {
-        let known = self.state.get(&key).cloned();
-        if start.0 == -1 && known.is_some() {
+        let existing = self.state.get(&key).cloned();
+        if start.0 == -1 && existing.is_some() {
             return Ok(Output::default());
         }
-        if known.is_none()
+        if existing.is_none()
             && (key.group.is_empty()
                 || key.group.len() > limits::GROUP_BYTES_MAX
                 || self.state.len() >= limits::SHARE_PARTITIONS_MAX)
         {
             return Err(ErrorCode::INVALID_REQUEST);
         }
-        let in_force = known.as_ref().map_or(0, |known| known.state_epoch);
-        let state_epoch = if state_epoch == UNSPECIFIED { in_force } else { state_epoch };
+        let current_epoch = existing.as_ref().map_or(0, |existing| existing.state_epoch);
+        let state_epoch = if state_epoch == UNSPECIFIED { current_epoch } else { state_epoch };
         if start.0 < -1 || state_epoch < 0 {
             return Err(ErrorCode::INVALID_REQUEST);
         }
-        if state_epoch < in_force {
+        if state_epoch < current_epoch {
             return Err(ErrorCode::FENCED_STATE_EPOCH);
         }
-        let stays = |known: &Arc<ShareState>| known.state_epoch == state_epoch && start == known.start;
-        if known.as_ref().is_some_and(stays) {
+        let is_unchanged =
+            |existing: &Arc<ShareState>| existing.state_epoch == state_epoch && start == existing.start;
+        if existing.as_ref().is_some_and(is_unchanged) {
             return Ok(Output::default());
         }
-        self.admit(&key, 0)?;
-        let begun = ShareState {
-            snapshot_epoch: known.as_ref().map_or(0, |known| known.snapshot_epoch.wrapping_add(1)),
+        self.check_capacity(&key, 0)?;
+        let initial = ShareState {
+            snapshot_epoch: existing.as_ref().map_or(0, |existing| existing.snapshot_epoch.wrapping_add(1)),
             state_epoch,
-            leader_epoch: known.map_or(LeaderEpoch(0), |known| known.leader_epoch),
+            leader_epoch: existing.map_or(LeaderEpoch(0), |existing| existing.leader_epoch),
             start,
             created_ms: inputs.wall_ms,
             written_ms: inputs.wall_ms,
             updates: 0,
             batches: Vec::new(),
         };
-        Ok(self.put(vec![ShareRecord::Snapshot(key, Some(begun))]))
+        Ok(self.write_records(vec![ShareRecord::Snapshot(key, Some(initial))]))
     }
 
     /// The state, if a leader of that epoch may have it.
-    fn open_to(&self, key: &ShareKey, leader_epoch: LeaderEpoch) -> Result<Arc<ShareState>, ErrorCode> {
+    fn state_for_leader(
+        &self,
+        key: &ShareKey,
+        leader_epoch: LeaderEpoch,
+    ) -> Result<Arc<ShareState>, ErrorCode> {
         let state = self.state.get(key).ok_or(ErrorCode::INVALID_REQUEST)?;
         if leader_epoch.0 != UNSPECIFIED && state.leader_epoch > leader_epoch {
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
@@ -205,7 +210,7 @@ impl ShareCoordinator {
     }
 
     /// Writes what is new, or the whole state if that was due.
-    fn advance(
+    fn write_update(
         &mut self,
         key: ShareKey,
         state: &ShareState,
@@ -225,7 +230,7 @@ impl ShareCoordinator {
             (next.updates, next.written_ms) = (0, inputs.wall_ms);
             ShareRecord::Snapshot(key, Some(next))
         };
-        self.put(vec![record])
+        self.write_records(vec![record])
     }
 
     fn summarize(&self, key: &ShareKey) -> ShareSummary {
@@ -245,18 +250,18 @@ impl ShareCoordinator {
         }
     }
 
-    fn forget_deleted_topics(&mut self) -> ShareOutput {
-        let Some((before, _)) = self.topics_before.take() else { return Output::default() };
+    fn remove_deleted_topics(&mut self) -> ShareOutput {
+        let Some((before, _)) = self.pending_topic_cleanup.take() else { return Output::default() };
         let now = &self.config.topics;
         let is_deleted =
             |key: &&ShareKey| before.topic_by_id(key.topic).is_some() && now.topic_by_id(key.topic).is_none();
-        let records = self.state.keys().filter(is_deleted).flat_map(deleted).collect();
-        self.put(records)
+        let records = self.state.keys().filter(is_deleted).flat_map(tombstones).collect();
+        self.write_records(records)
     }
 }
 
 /// The records that delete a state.
-fn deleted(key: &ShareKey) -> Vec<ShareRecord> {
+fn tombstones(key: &ShareKey) -> Vec<ShareRecord> {
     vec![ShareRecord::Update(key.clone(), None), ShareRecord::Snapshot(key.clone(), None)]
 }
 
@@ -266,28 +271,34 @@ impl Coordinator for ShareCoordinator {
     type Request = ShareRequest;
     type Reply = ShareReply;
 
-    fn lead(state: ShareStates, config: ShareConfig, inputs: Inputs) -> ShareCoordinator {
-        ShareCoordinator { state, config, now_ms: inputs.now_ms, topics_before: None, rejection: None }
+    fn activate(state: ShareStates, config: ShareConfig, inputs: Inputs) -> ShareCoordinator {
+        ShareCoordinator {
+            state,
+            config,
+            now_ms: inputs.now_ms,
+            pending_topic_cleanup: None,
+            rejection: None,
+        }
     }
 
     fn handle(&mut self, request_id: RequestId, request: ShareRequest, inputs: Inputs) -> ShareOutput {
         self.now_ms = inputs.now_ms;
         match self.handle_call(request.key, request.call, inputs) {
-            Ok((output, result)) => output.and(Output::reply(request_id, Ok(result))),
+            Ok((output, result)) => output.merge(Output::reply(request_id, Ok(result))),
             Err(error) => Output::reply(request_id, Err(error)),
         }
     }
 
     fn on_time(&mut self, inputs: Inputs) -> ShareOutput {
         self.now_ms = inputs.now_ms;
-        match &self.topics_before {
-            Some((_, due_ms)) if *due_ms <= inputs.now_ms => self.forget_deleted_topics(),
+        match &self.pending_topic_cleanup {
+            Some((_, due_ms)) if *due_ms <= inputs.now_ms => self.remove_deleted_topics(),
             _ => Output::default(),
         }
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {
-        self.topics_before.as_ref().map(|(_, due_ms)| *due_ms)
+        self.pending_topic_cleanup.as_ref().map(|(_, due_ms)| *due_ms)
     }
 
     fn on_marker(&mut self, _: OpenTransaction, _: bool, _: Inputs) -> ShareOutput {
@@ -300,9 +311,9 @@ impl Coordinator for ShareCoordinator {
 
     fn configure(&mut self, config: ShareConfig) {
         let before = std::mem::replace(&mut self.config, config).topics;
-        if self.topics_before.is_none() && !before.shares_topics_with(&self.config.topics) {
+        if self.pending_topic_cleanup.is_none() && !before.shares_topics_with(&self.config.topics) {
             let due_ms = self.now_ms.saturating_add(limits::DELETED_TOPICS_DELAY_MS);
-            self.topics_before = Some((before, due_ms));
+            self.pending_topic_cleanup = Some((before, due_ms));
         }
     }
 }

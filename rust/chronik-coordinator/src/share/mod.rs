@@ -28,10 +28,10 @@ mod tests;
 pub use delivery::{DeliveryState, StateBatch};
 pub use machine::{ShareConfig, ShareCoordinator};
 pub use partition::{
-    Accepted, AcknowledgeType, Acknowledgement, AcquireMode, AcquireRequest, AcquiredRange, DeliveryRules,
-    ReadRange, SharePartition, StateWrite,
+    AcknowledgeOutcome, AcknowledgeType, Acknowledgement, AcquireMode, AcquireRequest, AcquiredRange,
+    DeliveryRules, LogBatchRange, SharePartition, StateWrite,
 };
-pub use record::{read_batches, wire_batches};
+pub use record::{from_wire_batches, to_wire_batches};
 pub use request::{
     ShareCall, ShareKey, SharePartitionState, ShareReply, ShareRequest, ShareResponse, ShareSummary,
 };

@@ -45,11 +45,11 @@ impl ShareRecord {
         match self {
             ShareRecord::Snapshot(key, state) => CoordinatorRecord {
                 key: encode_key(SNAPSHOT, key),
-                value: state.as_ref().map(|state| versioned(VERSION, &snapshot_value(state))),
+                value: state.as_ref().map(|state| encode_with_prefix(VERSION, &snapshot_value(state))),
             },
             ShareRecord::Update(key, update) => CoordinatorRecord {
                 key: encode_key(UPDATE, key),
-                value: update.as_ref().map(|update| versioned(VERSION, &update_value(update))),
+                value: update.as_ref().map(|update| encode_with_prefix(VERSION, &update_value(update))),
             },
         }
     }
@@ -89,7 +89,7 @@ fn snapshot_value(state: &ShareState) -> ShareSnapshotValue {
         delivery_complete_count: state.complete_count(),
         create_timestamp: state.created_ms,
         write_timestamp: state.written_ms,
-        state_batches: wire_batches(&state.batches),
+        state_batches: to_wire_batches(&state.batches),
     }
 }
 
@@ -99,12 +99,12 @@ fn update_value(update: &ShareUpdate) -> ShareUpdateValue {
         leader_epoch: update.leader_epoch.0,
         start_offset: update.start.0,
         delivery_complete_count: update.complete_count,
-        state_batches: wire_batches(&update.batches),
+        state_batches: to_wire_batches(&update.batches),
     }
 }
 
 fn read_snapshot(value: &Bytes) -> Result<ShareState, DecodeError> {
-    let value: ShareSnapshotValue = read(value)?;
+    let value: ShareSnapshotValue = decode_value(value)?;
     Ok(ShareState {
         snapshot_epoch: value.snapshot_epoch,
         state_epoch: value.state_epoch,
@@ -113,23 +113,23 @@ fn read_snapshot(value: &Bytes) -> Result<ShareState, DecodeError> {
         created_ms: value.create_timestamp,
         written_ms: value.write_timestamp,
         updates: 0,
-        batches: read_batches(&value.state_batches)?,
+        batches: from_wire_batches(&value.state_batches)?,
     })
 }
 
 fn read_update(value: &Bytes) -> Result<ShareUpdate, DecodeError> {
-    let value: ShareUpdateValue = read(value)?;
+    let value: ShareUpdateValue = decode_value(value)?;
     Ok(ShareUpdate {
         snapshot_epoch: value.snapshot_epoch,
         leader_epoch: LeaderEpoch(value.leader_epoch),
         start: Offset(value.start_offset),
         complete_count: value.delivery_complete_count,
-        batches: read_batches(&value.state_batches)?,
+        batches: from_wire_batches(&value.state_batches)?,
     })
 }
 
 /// The batches as messages and records carry them.
-pub fn wire_batches(batches: &[StateBatch]) -> Vec<WireBatch> {
+pub fn to_wire_batches(batches: &[StateBatch]) -> Vec<WireBatch> {
     let batch = |batch: &StateBatch| WireBatch {
         first_offset: batch.first.0,
         last_offset: batch.last.0,
@@ -143,14 +143,14 @@ pub fn wire_batches(batches: &[StateBatch]) -> Vec<WireBatch> {
 ///
 /// # Errors
 /// A state that is not written down, or records that no log has.
-pub fn read_batches(batches: &[WireBatch]) -> Result<Vec<StateBatch>, DecodeError> {
+pub fn from_wire_batches(batches: &[WireBatch]) -> Result<Vec<StateBatch>, DecodeError> {
     let batch = |batch: &WireBatch| {
         let state = DeliveryState::from_number(batch.delivery_state)
             .ok_or(DecodeError::unknown("delivery state", batch.delivery_state as u8))?;
         let (first, last) = (Offset(batch.first_offset), Offset(batch.last_offset));
         let batch = StateBatch { first, last, state, delivery_count: batch.delivery_count };
         batch
-            .is_sound()
+            .is_valid()
             .then_some(batch)
             .ok_or(DecodeError::inconsistent("a batch of records that no log has"))
     };
@@ -159,17 +159,17 @@ pub fn read_batches(batches: &[WireBatch]) -> Result<Vec<StateBatch>, DecodeErro
 
 fn encode_key(kind: i16, key: &ShareKey) -> Bytes {
     let group_id = key.group.to_string();
-    versioned(kind, &ShareStateKey { group_id, topic_id: key.topic, partition: key.partition.0 })
+    encode_with_prefix(kind, &ShareStateKey { group_id, topic_id: key.topic, partition: key.partition.0 })
 }
 
-fn versioned<M: Message>(kind_or_version: i16, message: &M) -> Bytes {
+fn encode_with_prefix<M: Message>(kind_or_version: i16, message: &M) -> Bytes {
     let mut writer = Writer::new();
     writer.put_i16(kind_or_version);
     message.encode(&mut writer, VERSION).expect("groups and batches are bounded when they are accepted");
     writer.finish().concat().into()
 }
 
-fn read<M: Message>(bytes: &Bytes) -> Result<M, DecodeError> {
+fn decode_value<M: Message>(bytes: &Bytes) -> Result<M, DecodeError> {
     let mut reader = Reader::new(bytes.clone());
     let version = reader.read_i16()?;
     if version != VERSION {
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn the_layout_is_kafkas() {
+    fn layout_matches_kafka() {
         let update = records()[2].encode();
         let mut expected_key = b"\0\x01\0\x07readers".to_vec();
         expected_key.extend(5_u128.to_be_bytes());
@@ -250,14 +250,14 @@ mod tests {
     }
 
     #[test]
-    fn other_records_and_cut_bytes_are_refused() {
+    fn unknown_record_type_and_truncated_value_are_rejected() {
         let good = records()[0].encode();
         let other = CoordinatorRecord { key: Bytes::from_static(b"\0\x02\0\x01x"), value: None };
         assert!(matches!(ShareRecord::decode(&other).unwrap_err().kind, DecodeErrorKind::Unknown { .. }));
         let value = good.value.clone().expect("a value");
         for length in 0..value.len() {
-            let cut = CoordinatorRecord { value: Some(value.slice(..length)), ..good.clone() };
-            assert!(ShareRecord::decode(&cut).is_err(), "{length} bytes");
+            let truncated = CoordinatorRecord { value: Some(value.slice(..length)), ..good.clone() };
+            assert!(ShareRecord::decode(&truncated).is_err(), "{length} bytes");
         }
     }
 }

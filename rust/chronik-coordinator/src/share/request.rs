@@ -118,16 +118,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_says_which_share_partition_it_is() {
+    fn key_name_round_trips_and_invalid_names_are_rejected() {
         for group in ["readers", "a:b:c"] {
             let key =
                 ShareKey { group: Arc::from(group), topic: TopicId(7 << 70), partition: PartitionIndex(3) };
             assert_eq!(ShareKey::from_name(&key.name()), Some(key));
         }
-        for wrong in
+        for invalid in
             ["", "readers", "readers:x:1", ":AAAAAAAAAAAAAAAAAAAAAQ:1", "r:AAAAAAAAAAAAAAAAAAAAAQ:-1"]
         {
-            assert_eq!(ShareKey::from_name(wrong), None, "{wrong}");
+            assert_eq!(ShareKey::from_name(invalid), None, "{invalid}");
         }
     }
 }

@@ -51,9 +51,9 @@ impl ShareState {
     }
 
     /// Whether the batches are as joining leaves them.
-    fn is_in_order(&self) -> bool {
-        self.batches.iter().all(StateBatch::is_sound)
-            && delivery::join(&[], &self.batches, self.start) == self.batches
+    fn has_normalized_batches(&self) -> bool {
+        self.batches.iter().all(StateBatch::is_valid)
+            && delivery::merge_batches(&[], &self.batches, self.start) == self.batches
     }
 
     /// The state with what is new.
@@ -63,7 +63,7 @@ impl ShareState {
             leader_epoch: self.leader_epoch.max(update.leader_epoch),
             start,
             updates: self.updates.saturating_add(1),
-            batches: delivery::join(&self.batches, &update.batches, start),
+            batches: delivery::merge_batches(&self.batches, &update.batches, start),
             ..*self
         }
     }
@@ -124,7 +124,7 @@ impl ShareStates {
     pub(crate) fn apply_record(&mut self, record: ShareRecord) -> Result<(), DecodeError> {
         match record {
             ShareRecord::Snapshot(key, Some(mut state)) => {
-                state.batches = delivery::join(&[], &state.batches, state.start);
+                state.batches = delivery::merge_batches(&[], &state.batches, state.start);
                 self.put(key, state);
             }
             ShareRecord::Snapshot(key, None) => {
@@ -173,7 +173,7 @@ impl CoordinatorState for ShareStates {
     fn restore(snapshot: &Bytes) -> Result<Self, DecodeError> {
         let states: BTreeMap<ShareKey, Arc<ShareState>> =
             codec::decode_versioned(snapshot, SNAPSHOT_VERSION, "snapshot", limits::SNAPSHOT_BYTES_MAX)?;
-        if !states.values().all(|state| state.is_in_order()) {
+        if !states.values().all(|state| state.has_normalized_batches()) {
             return Err(DecodeError::inconsistent("batches are not in ascending order"));
         }
         let bytes = states.iter().map(|(key, state)| stored_bytes(key, state.batches.len())).sum();

@@ -35,14 +35,15 @@ fn key() -> ShareKey {
     ShareKey { group: Arc::from("readers"), topic: TopicId(5), partition: PartitionIndex(0) }
 }
 
-fn done(first: i64, last: i64) -> StateBatch {
+fn acknowledged(first: i64, last: i64) -> StateBatch {
     let state = DeliveryState::Acknowledged;
     StateBatch { first: Offset(first), last: Offset(last), state, delivery_count: 1 }
 }
 
 impl TestCoordinator {
     fn new(updates_per_snapshot: u32) -> TestCoordinator {
-        let machine = ShareCoordinator::lead(ShareStates::default(), config(updates_per_snapshot), inputs(0));
+        let machine =
+            ShareCoordinator::activate(ShareStates::default(), config(updates_per_snapshot), inputs(0));
         TestCoordinator { machine, log: ShareStates::default(), records: Vec::new(), request_count: 0 }
     }
 
@@ -62,8 +63,8 @@ impl TestCoordinator {
         }
         assert_eq!(&self.log, self.machine.state());
         assert_eq!(ShareStates::restore(&self.log.snapshot()), Ok(self.log.clone()));
-        let [(of, reply)] = &output.replies[..] else { panic!("one answer") };
-        assert_eq!(*of, request_id);
+        let [(replied_id, reply)] = &output.replies[..] else { panic!("one answer") };
+        assert_eq!(*replied_id, request_id);
         reply.clone()
     }
 
@@ -99,121 +100,124 @@ impl TestCoordinator {
 
 #[test]
 fn a_state_is_initialized_read_written_and_read_again() {
-    let mut broker = TestCoordinator::new(500);
-    assert_eq!(broker.read(1), Err(ErrorCode::INVALID_REQUEST), "never begun");
-    assert_eq!(broker.write(0, 1, 0, vec![]), Err(ErrorCode::INVALID_REQUEST));
-    assert_eq!(broker.summary().start, Offset(-1));
-    assert_eq!(broker.initialize(0, -1), Ok(ShareResponse::Done));
-    let persisted = broker.read(3).expect("begun");
+    let mut coordinator = TestCoordinator::new(500);
+    assert_eq!(coordinator.read(1), Err(ErrorCode::INVALID_REQUEST), "never begun");
+    assert_eq!(coordinator.write(0, 1, 0, vec![]), Err(ErrorCode::INVALID_REQUEST));
+    assert_eq!(coordinator.summary().start, Offset(-1));
+    assert_eq!(coordinator.initialize(0, -1), Ok(ShareResponse::Done));
+    let persisted = coordinator.read(3).expect("begun");
     assert_eq!(persisted, SharePartitionState { state_epoch: 0, start: Offset(-1), batches: vec![] });
-    broker.write(0, 3, 10, vec![]).expect("the leader's");
-    broker.write(0, 3, 10, vec![done(12, 14)]).expect("the leader's");
-    broker.write(0, 3, 13, vec![done(16, 16)]).expect("the leader's");
-    let persisted = broker.read(3).expect("begun");
-    let batches = vec![done(13, 14), done(16, 16)];
+    coordinator.write(0, 3, 10, vec![]).expect("the leader's");
+    coordinator.write(0, 3, 10, vec![acknowledged(12, 14)]).expect("the leader's");
+    coordinator.write(0, 3, 13, vec![acknowledged(16, 16)]).expect("the leader's");
+    let persisted = coordinator.read(3).expect("begun");
+    let batches = vec![acknowledged(13, 14), acknowledged(16, 16)];
     assert_eq!(persisted, SharePartitionState { state_epoch: 0, start: Offset(13), batches });
     let leader_epoch = LeaderEpoch(3);
     let summary = ShareSummary { state_epoch: 0, leader_epoch, start: Offset(13), complete_count: 3 };
-    assert_eq!(broker.summary(), summary);
+    assert_eq!(coordinator.summary(), summary);
 }
 
 #[test]
-fn a_leader_that_reads_fences_those_before_it() {
-    let mut broker = TestCoordinator::new(500);
-    broker.initialize(0, 0).expect("new");
-    broker.read(3).expect("begun");
-    broker.read(5).expect("a newer leader");
-    assert_eq!(broker.read(4), Err(ErrorCode::FENCED_LEADER_EPOCH));
-    assert_eq!(broker.write(0, 3, 5, vec![]), Err(ErrorCode::FENCED_LEADER_EPOCH));
-    assert_eq!(broker.summary().start, Offset(0));
-    broker.write(0, 5, 5, vec![]).expect("the leader's");
+fn read_fences_earlier_leaders() {
+    let mut coordinator = TestCoordinator::new(500);
+    coordinator.initialize(0, 0).expect("new");
+    coordinator.read(3).expect("begun");
+    coordinator.read(5).expect("a newer leader");
+    assert_eq!(coordinator.read(4), Err(ErrorCode::FENCED_LEADER_EPOCH));
+    assert_eq!(coordinator.write(0, 3, 5, vec![]), Err(ErrorCode::FENCED_LEADER_EPOCH));
+    assert_eq!(coordinator.summary().start, Offset(0));
+    coordinator.write(0, 5, 5, vec![]).expect("the leader's");
     // Whoever is no leader reads without fencing anybody.
-    broker.read(-1).expect("begun");
-    broker.write(0, 5, 6, vec![]).expect("the leader's");
+    coordinator.read(-1).expect("begun");
+    coordinator.write(0, 5, 6, vec![]).expect("the leader's");
 }
 
 #[test]
-fn a_state_that_is_initialized_anew_fences_who_goes_on_with_the_old_one() {
-    let mut broker = TestCoordinator::new(500);
-    broker.initialize(4, 0).expect("new");
-    broker.read(3).expect("begun");
-    broker.write(4, 3, 5, vec![done(7, 8)]).expect("the leader's");
-    assert_eq!(broker.initialize(3, 0), Err(ErrorCode::FENCED_STATE_EPOCH));
+fn reinitialization_fences_writes_with_the_old_state_epoch() {
+    let mut coordinator = TestCoordinator::new(500);
+    coordinator.initialize(4, 0).expect("new");
+    coordinator.read(3).expect("begun");
+    coordinator.write(4, 3, 5, vec![acknowledged(7, 8)]).expect("the leader's");
+    assert_eq!(coordinator.initialize(3, 0), Err(ErrorCode::FENCED_STATE_EPOCH));
     // Begun by whoever came second: nothing is lost.
-    let before = broker.records.len();
+    let before = coordinator.records.len();
     for state_epoch in [4, -1, 5, 3] {
-        broker.initialize(state_epoch, -1).expect("it is there");
+        coordinator.initialize(state_epoch, -1).expect("it is there");
     }
-    broker.initialize(4, 5).expect("it is there");
-    assert_eq!((broker.records.len(), broker.summary().start), (before, Offset(5)));
-    broker.initialize(5, 2).expect("anew");
-    assert_eq!(broker.write(4, 3, 9, vec![]), Err(ErrorCode::FENCED_STATE_EPOCH));
-    let persisted = broker.read(3).expect("begun");
+    coordinator.initialize(4, 5).expect("it is there");
+    assert_eq!((coordinator.records.len(), coordinator.summary().start), (before, Offset(5)));
+    coordinator.initialize(5, 2).expect("anew");
+    assert_eq!(coordinator.write(4, 3, 9, vec![]), Err(ErrorCode::FENCED_STATE_EPOCH));
+    let persisted = coordinator.read(3).expect("begun");
     assert_eq!(persisted, SharePartitionState { state_epoch: 5, start: Offset(2), batches: vec![] });
-    assert_eq!(broker.read(2), Err(ErrorCode::FENCED_LEADER_EPOCH), "leaders stay fenced");
+    assert_eq!(coordinator.read(2), Err(ErrorCode::FENCED_LEADER_EPOCH), "leaders stay fenced");
 }
 
 #[test]
-fn what_comes_twice_or_late_takes_nothing_back() {
-    let mut broker = TestCoordinator::new(500);
-    broker.initialize(0, 0).expect("new");
-    broker.read(1).expect("begun");
-    broker.write(0, 1, 0, vec![done(2, 3)]).expect("the leader's");
-    broker.write(0, 1, 5, vec![]).expect("the leader's");
-    let before = broker.records.len();
-    broker.write(0, 1, 0, vec![done(2, 3)]).expect("the same again");
+fn duplicate_and_late_writes_change_nothing() {
+    let mut coordinator = TestCoordinator::new(500);
+    coordinator.initialize(0, 0).expect("new");
+    coordinator.read(1).expect("begun");
+    coordinator.write(0, 1, 0, vec![acknowledged(2, 3)]).expect("the leader's");
+    coordinator.write(0, 1, 5, vec![]).expect("the leader's");
+    let before = coordinator.records.len();
+    coordinator.write(0, 1, 0, vec![acknowledged(2, 3)]).expect("the same again");
     let state = DeliveryState::Available;
-    broker.write(0, 1, 0, vec![StateBatch { state, delivery_count: 1, ..done(2, 3) }]).expect("late");
-    assert_eq!((broker.records.len(), broker.summary().start), (before, Offset(5)));
+    coordinator
+        .write(0, 1, 0, vec![StateBatch { state, delivery_count: 1, ..acknowledged(2, 3) }])
+        .expect("late");
+    assert_eq!((coordinator.records.len(), coordinator.summary().start), (before, Offset(5)));
 }
 
 #[test]
-fn every_so_often_the_state_is_written_whole() {
-    let mut broker = TestCoordinator::new(3);
-    broker.initialize(0, 0).expect("new");
-    broker.read(1).expect("begun");
+fn snapshot_is_written_after_the_configured_number_of_updates() {
+    let mut coordinator = TestCoordinator::new(3);
+    coordinator.initialize(0, 0).expect("new");
+    coordinator.read(1).expect("begun");
     for offset in 0..10 {
-        broker.write(0, 1, 0, vec![done(2 * offset, 2 * offset)]).expect("the leader's");
+        coordinator.write(0, 1, 0, vec![acknowledged(2 * offset, 2 * offset)]).expect("the leader's");
     }
-    let whole: Vec<bool> =
-        broker.records.iter().map(|record| matches!(record, ShareRecord::Snapshot(..))).collect();
+    let is_snapshot: Vec<bool> =
+        coordinator.records.iter().map(|record| matches!(record, ShareRecord::Snapshot(..))).collect();
     let expected = [true, false, false, false, true, false, false, false, true, false, false, false];
-    assert_eq!(whole, expected);
-    let ShareRecord::Snapshot(_, Some(last)) = &broker.records[8] else { panic!("a snapshot") };
+    assert_eq!(is_snapshot, expected);
+    let ShareRecord::Snapshot(_, Some(last)) = &coordinator.records[8] else { panic!("a snapshot") };
     assert_eq!((last.snapshot_epoch, last.batches.len()), (2, 7));
 }
 
 #[test]
-fn a_deleted_state_is_gone() {
-    let mut broker = TestCoordinator::new(500);
-    assert_eq!(broker.send(ShareCall::Delete), Ok(ShareResponse::Done), "nothing to delete");
-    broker.initialize(0, 0).expect("new");
-    assert_eq!(broker.send(ShareCall::Delete), Ok(ShareResponse::Done));
-    assert!(broker.log.is_empty());
-    assert_eq!(broker.write(0, 1, 0, vec![]), Err(ErrorCode::INVALID_REQUEST));
+fn delete_removes_the_state_and_later_writes_fail() {
+    let mut coordinator = TestCoordinator::new(500);
+    assert_eq!(coordinator.send(ShareCall::Delete), Ok(ShareResponse::Done), "nothing to delete");
+    coordinator.initialize(0, 0).expect("new");
+    assert_eq!(coordinator.send(ShareCall::Delete), Ok(ShareResponse::Done));
+    assert!(coordinator.log.is_empty());
+    assert_eq!(coordinator.write(0, 1, 0, vec![]), Err(ErrorCode::INVALID_REQUEST));
 }
 
 #[test]
 fn invalid_requests_are_rejected() {
-    let mut broker = TestCoordinator::new(500);
-    assert_eq!(broker.initialize(0, -2), Err(ErrorCode::INVALID_REQUEST));
-    assert_eq!(broker.initialize(-2, 0), Err(ErrorCode::INVALID_REQUEST));
-    broker.initialize(0, 0).expect("new");
-    for batches in [vec![done(5, 4)], vec![done(-1, 4)]] {
-        assert_eq!(broker.write(0, 1, 0, batches), Err(ErrorCode::INVALID_REQUEST));
+    let mut coordinator = TestCoordinator::new(500);
+    assert_eq!(coordinator.initialize(0, -2), Err(ErrorCode::INVALID_REQUEST));
+    assert_eq!(coordinator.initialize(-2, 0), Err(ErrorCode::INVALID_REQUEST));
+    coordinator.initialize(0, 0).expect("new");
+    for batches in [vec![acknowledged(5, 4)], vec![acknowledged(-1, 4)]] {
+        assert_eq!(coordinator.write(0, 1, 0, batches), Err(ErrorCode::INVALID_REQUEST));
     }
-    assert_eq!(broker.write(0, 1, -2, vec![]), Err(ErrorCode::INVALID_REQUEST));
-    let too_many = (0..=limits::RUNS_MAX as i64).map(|run| done(2 * run, 2 * run)).collect();
-    assert_eq!(broker.write(0, 1, 0, too_many), Err(ErrorCode::INVALID_REQUEST));
+    assert_eq!(coordinator.write(0, 1, -2, vec![]), Err(ErrorCode::INVALID_REQUEST));
+    let too_many = (0..=limits::RUNS_MAX as i64).map(|run| acknowledged(2 * run, 2 * run)).collect();
+    assert_eq!(coordinator.write(0, 1, 0, too_many), Err(ErrorCode::INVALID_REQUEST));
     let name = "x".repeat(limits::GROUP_BYTES_MAX + 1);
     let oversized_key = ShareKey { group: Arc::from(name), ..key() };
     let call = ShareCall::Initialize { state_epoch: 0, start: Offset(0) };
-    let output = broker.machine.handle(RequestId(99), ShareRequest { key: oversized_key, call }, inputs(0));
+    let output =
+        coordinator.machine.handle(RequestId(99), ShareRequest { key: oversized_key, call }, inputs(0));
     assert_eq!(output.replies, [(RequestId(99), Err(ErrorCode::INVALID_REQUEST))]);
 }
 
 #[test]
-fn the_configuration_is_kafkas() {
+fn snapshot_interval_has_the_kafka_key_and_default() {
     let image = Arc::new(MetaImage::default());
     let with = |statics: BTreeMap<String, String>| ShareConfig::from_image(&image, NodeId(1), &statics);
     assert_eq!(with(BTreeMap::new()).updates_per_snapshot, 500);
@@ -231,11 +235,11 @@ fn at_the_size_limit_only_writes_that_grow_the_state_are_rejected() {
         batches,
     };
     coordinator.initialize(1, 0).expect("there is room");
-    coordinator.send(write(vec![done(2, 2), done(4, 4)])).expect("there is room");
+    coordinator.send(write(vec![acknowledged(2, 2), acknowledged(4, 4)])).expect("there is room");
     coordinator.machine.configure(ShareConfig { state_bytes_max: 1, ..config(3) });
-    assert_eq!(coordinator.send(write(vec![done(6, 6)])), Err(ErrorCode::INVALID_REQUEST));
+    assert_eq!(coordinator.send(write(vec![acknowledged(6, 6)])), Err(ErrorCode::INVALID_REQUEST));
     assert!(coordinator.machine.take_rejection().is_some());
-    coordinator.send(write(vec![done(3, 3)])).expect("it joins two batches");
+    coordinator.send(write(vec![acknowledged(3, 3)])).expect("it joins two batches");
     coordinator.send(ShareCall::Delete).expect("a deletion");
     assert_eq!(coordinator.initialize(1, 0), Err(ErrorCode::INVALID_REQUEST));
 }

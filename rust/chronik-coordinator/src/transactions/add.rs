@@ -10,20 +10,20 @@ use chronik_wire::messages::add_partitions_to_txn::AddPartitionsToTxnTransaction
 use chronik_wire::types::PartitionIndex;
 
 use super::limits;
-use super::machine::{TransactionOutput, Transactions};
-use super::request::{TransactionReply, add_offsets_reply, add_partitions_result, fenced};
+use super::machine::{TransactionCoordinator, TransactionOutput};
+use super::request::{TransactionReply, add_offsets_reply, add_partitions_result, fencing_error};
 use super::state::TransactionsState;
-use super::transaction::{EPOCH_RAISING_VERSION, Partitions, Transaction, TransactionStatus};
+use super::transaction::{Partitions, TRANSACTION_VERSION_2, Transaction, TransactionStatus};
 use crate::coordinator::{Inputs, Output, RequestId};
 
 /// The topic that keeps the offsets of groups.
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The first version of either request that knows [`ErrorCode::PRODUCER_FENCED`].
-const FENCED_SINCE: i16 = 2;
+const PRODUCER_FENCED_SINCE: i16 = 2;
 /// The first version of AddPartitionsToTxn that leaders of partitions send, for producers of transaction version 2.
-const BROKERS_SINCE: i16 = 4;
+const SENT_BY_BROKERS_SINCE: i16 = 4;
 
-impl Transactions {
+impl TransactionCoordinator {
     pub(super) fn add_partitions(
         &mut self,
         request_id: RequestId,
@@ -31,12 +31,12 @@ impl Transactions {
         version: i16,
         inputs: Inputs,
     ) -> TransactionOutput {
-        let transaction_version = if version >= BROKERS_SINCE { EPOCH_RAISING_VERSION } else { 0 };
+        let transaction_version = if version >= SENT_BY_BROKERS_SINCE { TRANSACTION_VERSION_2 } else { 0 };
         let producer = (request.producer_id, request.producer_epoch);
-        let added = self.add(
+        let added = self.add_to_transaction(
             &request.transactional_id,
             producer,
-            requested(request),
+            requested_partitions(request),
             version,
             transaction_version,
             inputs,
@@ -46,7 +46,7 @@ impl Transactions {
             Err(code) => (code, Output::default()),
         };
         let reply = TransactionReply::AddPartitions(add_partitions_result(request, |_, _| code));
-        output.and(Output::reply(request_id, reply))
+        output.merge(Output::reply(request_id, reply))
     }
 
     pub(super) fn add_offsets(
@@ -59,13 +59,13 @@ impl Transactions {
     ) -> TransactionOutput {
         let producer = (request.producer_id, request.producer_epoch);
         let partitions = Partitions::from([(Arc::from(OFFSETS_TOPIC), offsets_partition)]);
-        match self.add(&request.transactional_id, producer, partitions, version, 0, inputs) {
-            Ok(output) => output.and(Output::reply(request_id, add_offsets_reply(ErrorCode::NONE))),
+        match self.add_to_transaction(&request.transactional_id, producer, partitions, version, 0, inputs) {
+            Ok(output) => output.merge(Output::reply(request_id, add_offsets_reply(ErrorCode::NONE))),
             Err(code) => Output::reply(request_id, add_offsets_reply(code)),
         }
     }
 
-    fn add(
+    fn add_to_transaction(
         &mut self,
         transactional_id: &str,
         producer: (i64, i16),
@@ -74,17 +74,17 @@ impl Transactions {
         transaction_version: i16,
         inputs: Inputs,
     ) -> Result<TransactionOutput, ErrorCode> {
-        let (id, present) = open_to(self.state(), transactional_id, producer, version)?;
-        let open = present.status == TransactionStatus::Ongoing;
-        if open && partitions.is_subset(&present.partitions) {
+        let (id, current) = validate_producer(self.state(), transactional_id, producer, version)?;
+        let is_ongoing = current.status == TransactionStatus::Ongoing;
+        if is_ongoing && partitions.is_subset(&current.partitions) {
             return Ok(Output::default());
         }
-        let next = present.with_partitions(partitions, transaction_version, inputs.wall_ms);
+        let next = current.with_partitions(partitions, transaction_version, inputs.wall_ms);
         let id = id.clone();
-        if !fits(&next.partitions) || !self.admits(&id, &next.partitions) {
+        if !fits_in_one_record(&next.partitions) || !self.has_capacity_for(&id, &next.partitions) {
             return Err(ErrorCode::POLICY_VIOLATION);
         }
-        Ok(self.put(&id, next, inputs))
+        Ok(self.write_transition(&id, next, inputs))
     }
 }
 
@@ -96,10 +96,10 @@ impl TransactionsState {
         version: i16,
     ) -> TransactionReply {
         let producer = (request.producer_id, request.producer_epoch);
-        let present = open_to(self, &request.transactional_id, producer, version);
-        TransactionReply::AddPartitions(add_partitions_result(request, |topic, partition| match present {
+        let current = validate_producer(self, &request.transactional_id, producer, version);
+        TransactionReply::AddPartitions(add_partitions_result(request, |topic, partition| match current {
             Err(code) => code,
-            Ok((_, present)) if present.partitions.contains(&(Arc::from(topic), partition)) => {
+            Ok((_, current)) if current.partitions.contains(&(Arc::from(topic), partition)) => {
                 ErrorCode::NONE
             }
             Ok(_) => ErrorCode::TRANSACTION_ABORTABLE,
@@ -108,7 +108,7 @@ impl TransactionsState {
 }
 
 /// The transactional id, if this producer may write under it now.
-fn open_to<'a>(
+fn validate_producer<'a>(
     state: &'a TransactionsState,
     transactional_id: &str,
     producer: (i64, i16),
@@ -117,20 +117,20 @@ fn open_to<'a>(
     if transactional_id.is_empty() {
         return Err(ErrorCode::INVALID_REQUEST);
     }
-    let (id, present) = state.entry(transactional_id).ok_or(ErrorCode::INVALID_PRODUCER_ID_MAPPING)?;
-    if present.producer_id != producer.0 {
+    let (id, current) = state.entry(transactional_id).ok_or(ErrorCode::INVALID_PRODUCER_ID_MAPPING)?;
+    if current.producer_id != producer.0 {
         return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     }
-    if present.producer_epoch != producer.1 {
-        return Err(fenced(version, FENCED_SINCE));
+    if current.producer_epoch != producer.1 {
+        return Err(fencing_error(version, PRODUCER_FENCED_SINCE));
     }
-    if present.status.is_prepared() {
+    if current.status.is_prepared() {
         return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
     }
-    Ok((id, present))
+    Ok((id, current))
 }
 
-fn requested(request: &AddPartitionsToTxnTransaction) -> Partitions {
+fn requested_partitions(request: &AddPartitionsToTxnTransaction) -> Partitions {
     let mut partitions = Partitions::new();
     for topic in &request.topics {
         let name: Arc<str> = Arc::from(topic.name.as_str());
@@ -140,7 +140,7 @@ fn requested(request: &AddPartitionsToTxnTransaction) -> Partitions {
 }
 
 /// Whether the partitions keep to the bounds of one record.
-fn fits(partitions: &Partitions) -> bool {
+fn fits_in_one_record(partitions: &Partitions) -> bool {
     // A partition takes four bytes, a topic its name and a few bytes of lengths; one topic each is the worst case.
     let bytes: usize = partitions.iter().map(|(topic, _)| topic.len() + 16).sum();
     partitions.len() <= limits::PARTITIONS_PER_TRANSACTION_MAX && bytes <= limits::PARTITIONS_BYTES_MAX

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn defaults_are_kafkas_and_what_is_set_counts() {
+    fn broker_config_overrides_the_kafka_defaults() {
         let image = Arc::new(MetaImage::default());
         let config = |statics| TransactionsConfig::from_image(&image, NodeId(1), &statics);
         assert_eq!(config(BTreeMap::new()), TransactionsConfig::default());

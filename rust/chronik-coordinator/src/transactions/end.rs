@@ -19,99 +19,105 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::end_txn::EndTxnRequest;
 
-use super::machine::{TransactionOutput, Transactions, is_fresh};
-use super::request::{TransactionReply, end_error_reply, ended, fenced};
-use super::transaction::{EPOCH_RAISING_VERSION, LAST_EPOCH, NO_PRODUCER_ID, Transaction, TransactionStatus};
+use super::machine::{TransactionCoordinator, TransactionOutput, is_valid_producer_id};
+use super::request::{TransactionReply, end_error_reply, end_success_reply, fencing_error};
+use super::transaction::{
+    LAST_USABLE_EPOCH, NO_PRODUCER_ID, TRANSACTION_VERSION_2, Transaction, TransactionStatus,
+};
 use crate::coordinator::{Inputs, Output, RequestId};
 
 /// The first version that knows [`ErrorCode::PRODUCER_FENCED`].
-const FENCED_SINCE: i16 = 2;
+const PRODUCER_FENCED_SINCE: i16 = 2;
 /// The first version after which the epoch is raised.
-const EPOCH_RAISED_SINCE: i16 = 5;
+const EPOCH_BUMP_SINCE: i16 = 5;
 
 /// What is to be done.
 enum EndTxnAction {
     /// The producer decides its transaction.
-    Decide,
+    Prepare,
     /// The transaction ended as asked before; nothing is to be done.
-    Ended,
+    AlreadyComplete,
 }
 
-impl Transactions {
+impl TransactionCoordinator {
     pub(super) fn end_txn(
         &mut self,
         request_id: RequestId,
         request: &EndTxnRequest,
         version: i16,
-        fresh: Option<i64>,
+        fresh_producer_id: Option<i64>,
         inputs: Inputs,
     ) -> TransactionOutput {
         if request.transactional_id.is_empty() {
             return Output::reply(request_id, end_error_reply(ErrorCode::INVALID_REQUEST));
         }
-        let Some((id, present)) = self.state().entry(&request.transactional_id) else {
+        let Some((id, current)) = self.state().entry(&request.transactional_id) else {
             return Output::reply(request_id, end_error_reply(ErrorCode::INVALID_PRODUCER_ID_MAPPING));
         };
-        let (id, present) = (id.clone(), present.clone());
-        let raising = version >= EPOCH_RAISED_SINCE;
-        let action = if raising {
-            validate_with_epoch_bump(&present, request)
+        let (id, current) = (id.clone(), current.clone());
+        let bumps_epoch = version >= EPOCH_BUMP_SINCE;
+        let action = if bumps_epoch {
+            validate_with_epoch_bump(&current, request)
         } else {
-            validate_without_epoch_bump(&present, request, version)
+            validate_without_epoch_bump(&current, request, version)
         };
-        let fresh = fresh.filter(|id| is_fresh(*id));
+        let fresh_producer_id = fresh_producer_id.filter(|id| is_valid_producer_id(*id));
         match action {
             Err(code) => Output::reply(request_id, end_error_reply(code)),
-            Ok(EndTxnAction::Ended) if raising && present.producer_epoch > LAST_EPOCH => {
-                self.ended_anew(request_id, &id, &present, fresh, inputs)
+            Ok(EndTxnAction::AlreadyComplete)
+                if bumps_epoch && current.producer_epoch > LAST_USABLE_EPOCH =>
+            {
+                self.reply_with_new_producer_id(request_id, &id, &current, fresh_producer_id, inputs)
             }
-            Ok(EndTxnAction::Ended) => Output::reply(request_id, ended(&present)),
-            Ok(EndTxnAction::Decide) => {
-                let next_id = match fresh {
-                    _ if !raising || !present.is_exhausted() => NO_PRODUCER_ID,
-                    Some(fresh) => fresh,
+            Ok(EndTxnAction::AlreadyComplete) => Output::reply(request_id, end_success_reply(&current)),
+            Ok(EndTxnAction::Prepare) => {
+                let next_id = match fresh_producer_id {
+                    _ if !bumps_epoch || !current.is_epoch_exhausted() => NO_PRODUCER_ID,
+                    Some(fresh_producer_id) => fresh_producer_id,
                     None => return Output::reply(request_id, TransactionReply::ProducerIdNeeded),
                 };
-                let transaction_version = if raising { EPOCH_RAISING_VERSION } else { 0 };
-                let decided =
-                    present.decided(request.committed, transaction_version, next_id, inputs.wall_ms);
-                self.decide(&id, decided, Some(request_id), inputs)
+                let transaction_version = if bumps_epoch { TRANSACTION_VERSION_2 } else { 0 };
+                let prepared =
+                    current.prepared(request.committed, transaction_version, next_id, inputs.wall_ms);
+                self.prepare(&id, prepared, Some(request_id), inputs)
             }
         }
     }
 
     /// The coordinator itself has aborted, and has used the last epoch to do so. The producer goes on under a new id.
-    fn ended_anew(
+    fn reply_with_new_producer_id(
         &mut self,
         request_id: RequestId,
         id: &Arc<str>,
-        present: &Transaction,
-        fresh: Option<i64>,
+        current: &Transaction,
+        fresh_producer_id: Option<i64>,
         inputs: Inputs,
     ) -> TransactionOutput {
-        let Some(fresh) = fresh else { return Output::reply(request_id, TransactionReply::ProducerIdNeeded) };
-        let next = present.with_rotated_producer_id(fresh, inputs.wall_ms);
-        let reply = ended(&next);
-        self.put(id, next, inputs).and(Output::reply(request_id, reply))
+        let Some(fresh_producer_id) = fresh_producer_id else {
+            return Output::reply(request_id, TransactionReply::ProducerIdNeeded);
+        };
+        let next = current.with_rotated_producer_id(fresh_producer_id, inputs.wall_ms);
+        let reply = end_success_reply(&next);
+        self.write_transition(id, next, inputs).merge(Output::reply(request_id, reply))
     }
 }
 
 /// Up to version 4.
 fn validate_without_epoch_bump(
-    present: &Transaction,
+    current: &Transaction,
     request: &EndTxnRequest,
     version: i16,
 ) -> Result<EndTxnAction, ErrorCode> {
-    if present.producer_id != request.producer_id {
+    if current.producer_id != request.producer_id {
         return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     }
-    if present.producer_epoch != request.producer_epoch && !is_injected(Mutant::ZombieEndsTransaction) {
-        return Err(fenced(version, FENCED_SINCE));
+    if current.producer_epoch != request.producer_epoch && !is_injected(Mutant::ZombieEndsTransaction) {
+        return Err(fencing_error(version, PRODUCER_FENCED_SINCE));
     }
-    match (present.status, request.committed) {
-        (TransactionStatus::Ongoing, _) => Ok(EndTxnAction::Decide),
+    match (current.status, request.committed) {
+        (TransactionStatus::Ongoing, _) => Ok(EndTxnAction::Prepare),
         (TransactionStatus::CompleteCommit, true) | (TransactionStatus::CompleteAbort, false) => {
-            Ok(EndTxnAction::Ended)
+            Ok(EndTxnAction::AlreadyComplete)
         }
         (TransactionStatus::PrepareCommit, true) | (TransactionStatus::PrepareAbort, false) => {
             Err(ErrorCode::CONCURRENT_TRANSACTIONS)
@@ -122,43 +128,43 @@ fn validate_without_epoch_bump(
 
 /// From version 5 on.
 fn validate_with_epoch_bump(
-    present: &Transaction,
+    current: &Transaction,
     request: &EndTxnRequest,
 ) -> Result<EndTxnAction, ErrorCode> {
-    let claim = (request.producer_id, request.producer_epoch);
-    let is_retry_after_id_change = request.producer_id == present.previous_producer_id
-        && request.producer_epoch == LAST_EPOCH
-        && present.producer_epoch == 0;
-    if present.producer_id != request.producer_id && !is_retry_after_id_change {
+    let requested_producer = (request.producer_id, request.producer_epoch);
+    let is_retry_after_id_change = request.producer_id == current.previous_producer_id
+        && request.producer_epoch == LAST_USABLE_EPOCH
+        && current.producer_epoch == 0;
+    if current.producer_id != request.producer_id && !is_retry_after_id_change {
         return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     }
-    let is_present = claim == present.producer();
+    let is_current = requested_producer == current.producer();
     // The present epoch counts as the answer to this producer only if it was raised by an end. It may as well be that
     // of another producer, of the old kind, which has ended a transaction of its own: Kafka does not tell the two
     // apart.
-    let raised = present.version >= EPOCH_RAISING_VERSION;
+    let was_bumped = current.version >= TRANSACTION_VERSION_2;
     let next_epoch = request.producer_epoch.checked_add(1);
-    let again = is_retry_after_id_change || raised && next_epoch == Some(present.producer_epoch);
-    let epoch_fits = match present.status {
-        TransactionStatus::Ongoing | TransactionStatus::Empty => is_present,
-        TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort => again,
-        TransactionStatus::CompleteCommit | TransactionStatus::CompleteAbort => is_present || again,
+    let is_retry = is_retry_after_id_change || was_bumped && next_epoch == Some(current.producer_epoch);
+    let is_valid_epoch = match current.status {
+        TransactionStatus::Ongoing | TransactionStatus::Empty => is_current,
+        TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort => is_retry,
+        TransactionStatus::CompleteCommit | TransactionStatus::CompleteAbort => is_current || is_retry,
     };
-    if !epoch_fits && !is_injected(Mutant::ZombieEndsTransaction) {
+    if !is_valid_epoch && !is_injected(Mutant::ZombieEndsTransaction) {
         return Err(ErrorCode::PRODUCER_FENCED);
     }
-    match (present.status, request.committed) {
-        (TransactionStatus::Ongoing, _) => Ok(EndTxnAction::Decide),
+    match (current.status, request.committed) {
+        (TransactionStatus::Ongoing, _) => Ok(EndTxnAction::Prepare),
         (TransactionStatus::PrepareCommit, true) | (TransactionStatus::PrepareAbort, false) => {
             Err(ErrorCode::CONCURRENT_TRANSACTIONS)
         }
-        (TransactionStatus::CompleteCommit, true) | (TransactionStatus::CompleteAbort, false) if again => {
-            Ok(EndTxnAction::Ended)
+        (TransactionStatus::CompleteCommit, true) | (TransactionStatus::CompleteAbort, false) if is_retry => {
+            Ok(EndTxnAction::AlreadyComplete)
         }
         (
             TransactionStatus::Empty | TransactionStatus::CompleteCommit | TransactionStatus::CompleteAbort,
             false,
-        ) if is_present => Ok(EndTxnAction::Decide),
+        ) if is_current => Ok(EndTxnAction::Prepare),
         _ => Err(ErrorCode::INVALID_TXN_STATE),
     }
 }

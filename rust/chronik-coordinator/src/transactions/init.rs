@@ -11,16 +11,18 @@ use chronik_wire::messages::init_producer_id::{InitProducerIdRequest, InitProduc
 
 use super::config::TransactionsConfig;
 use super::limits;
-use super::machine::{TransactionOutput, Transactions, is_fresh};
-use super::request::{TransactionReply, fenced, init_error_reply};
-use super::transaction::{LAST_EPOCH, NO_EPOCH, NO_PRODUCER_ID, Partitions, Transaction, TransactionStatus};
+use super::machine::{TransactionCoordinator, TransactionOutput, is_valid_producer_id};
+use super::request::{TransactionReply, fencing_error, init_error_reply};
+use super::transaction::{
+    LAST_USABLE_EPOCH, NO_EPOCH, NO_PRODUCER_ID, Partitions, Transaction, TransactionStatus,
+};
 use crate::coordinator::{Inputs, Output, RequestId};
 
 /// The first version that knows [`ErrorCode::PRODUCER_FENCED`].
-const FENCED_SINCE: i16 = 4;
+const PRODUCER_FENCED_SINCE: i16 = 4;
 
 /// The producer id and epoch a producer says it has.
-type Claim = (i64, i16);
+type ProducerIdAndEpoch = (i64, i16);
 
 /// Why no record follows.
 enum InitProducerIdError {
@@ -37,40 +39,50 @@ impl From<InitProducerIdError> for TransactionReply {
     }
 }
 
-impl Transactions {
+impl TransactionCoordinator {
     pub(super) fn init_producer_id(
         &mut self,
         request_id: RequestId,
         request: InitProducerIdRequest,
         version: i16,
-        fresh: Option<i64>,
+        fresh_producer_id: Option<i64>,
         inputs: Inputs,
     ) -> TransactionOutput {
-        let claim = match checked(self.config(), &request) {
-            Ok(claim) => claim,
+        let claimed = match validate_request(self.config(), &request) {
+            Ok(claimed) => claimed,
             Err(code) => return Output::reply(request_id, init_error_reply(code)),
         };
         let name = request.transactional_id.unwrap_or_default();
-        let fresh = fresh.filter(|id| is_fresh(*id)).ok_or(InitProducerIdError::ProducerIdNeeded);
+        let fresh_producer_id = fresh_producer_id
+            .filter(|id| is_valid_producer_id(*id))
+            .ok_or(InitProducerIdError::ProducerIdNeeded);
         let timeout_ms = request.transaction_timeout_ms;
-        let Some((id, present)) = self.state().entry(&name) else {
-            return self.first_day(request_id, Arc::from(name), fresh, timeout_ms, inputs);
+        let Some((id, current)) = self.state().entry(&name) else {
+            return self.create_transactional_id(
+                request_id,
+                Arc::from(name),
+                fresh_producer_id,
+                timeout_ms,
+                inputs,
+            );
         };
-        let (id, present) = (id.clone(), present.clone());
-        let next = match claim {
-            _ if present.status.is_prepared() => {
+        let (id, current) = (id.clone(), current.clone());
+        let next = match claimed {
+            _ if current.status.is_prepared() => {
                 Err(InitProducerIdError::Code(ErrorCode::CONCURRENT_TRANSACTIONS))
             }
-            _ if present.status == TransactionStatus::Ongoing => {
-                return self.abort_first(request_id, &id, &present, claim, version, inputs);
+            _ if current.status == TransactionStatus::Ongoing => {
+                return self.abort_ongoing_transaction(request_id, &id, &current, claimed, version, inputs);
             }
-            None => taken_over(&present, fresh, timeout_ms, inputs),
-            Some(claim) => continued(&present, claim, fresh, timeout_ms, version, inputs),
+            None => init_new_producer(&current, fresh_producer_id, timeout_ms, inputs),
+            Some(claimed) => {
+                reinit_existing_producer(&current, claimed, fresh_producer_id, timeout_ms, version, inputs)
+            }
         };
         match next {
             Ok(next) => {
-                let reply = initialised(&next);
-                self.put(&id, next, inputs).and(Output::reply(request_id, reply))
+                let reply = init_success_reply(&next);
+                self.write_transition(&id, next, inputs).merge(Output::reply(request_id, reply))
             }
             Err(error) => Output::reply(request_id, error.into()),
         }
@@ -78,22 +90,24 @@ impl Transactions {
 
     /// A transactional id nobody knows, or one that has expired: whatever the producer claims, it gets a new producer
     /// id.
-    fn first_day(
+    fn create_transactional_id(
         &mut self,
         request_id: RequestId,
         id: Arc<str>,
-        fresh: Result<i64, InitProducerIdError>,
+        fresh_producer_id: Result<i64, InitProducerIdError>,
         timeout_ms: i32,
         inputs: Inputs,
     ) -> TransactionOutput {
-        if self.state().len() >= limits::TRANSACTIONAL_IDS_MAX || !self.admits(&id, &Partitions::new()) {
+        if self.state().len() >= limits::TRANSACTIONAL_IDS_MAX
+            || !self.has_capacity_for(&id, &Partitions::new())
+        {
             return Output::reply(request_id, init_error_reply(ErrorCode::POLICY_VIOLATION));
         }
-        match fresh {
+        match fresh_producer_id {
             Ok(producer_id) => {
                 let next = Transaction::new(producer_id, timeout_ms, inputs.wall_ms);
-                let reply = initialised(&next);
-                self.put(&id, next, inputs).and(Output::reply(request_id, reply))
+                let reply = init_success_reply(&next);
+                self.write_transition(&id, next, inputs).merge(Output::reply(request_id, reply))
             }
             Err(error) => Output::reply(request_id, error.into()),
         }
@@ -101,82 +115,88 @@ impl Transactions {
 
     /// Aborts the open transaction. A producer that claims to be an older one than the present is fenced instead: Kafka
     /// would let it abort the transaction of its successor before it told it so.
-    fn abort_first(
+    fn abort_ongoing_transaction(
         &mut self,
         request_id: RequestId,
         id: &Arc<str>,
-        present: &Transaction,
-        claim: Option<Claim>,
+        current: &Transaction,
+        claimed: Option<ProducerIdAndEpoch>,
         version: i16,
         inputs: Inputs,
     ) -> TransactionOutput {
-        if claim.is_some_and(|claim| claim != present.producer()) {
-            return Output::reply(request_id, init_error_reply(fenced(version, FENCED_SINCE)));
+        if claimed.is_some_and(|claimed| claimed != current.producer()) {
+            return Output::reply(
+                request_id,
+                init_error_reply(fencing_error(version, PRODUCER_FENCED_SINCE)),
+            );
         }
-        let aborted = self.decide(id, present.fenced(inputs.wall_ms), None, inputs);
-        aborted.and(Output::reply(request_id, init_error_reply(ErrorCode::CONCURRENT_TRANSACTIONS)))
+        let aborted = self.prepare(id, current.aborted_by_fencing(inputs.wall_ms), None, inputs);
+        aborted.merge(Output::reply(request_id, init_error_reply(ErrorCode::CONCURRENT_TRANSACTIONS)))
     }
 }
 
 /// What can be wrong with the request itself. Gives the producer's claim, if it makes one.
-fn checked(config: &TransactionsConfig, request: &InitProducerIdRequest) -> Result<Option<Claim>, ErrorCode> {
+fn validate_request(
+    config: &TransactionsConfig,
+    request: &InitProducerIdRequest,
+) -> Result<Option<ProducerIdAndEpoch>, ErrorCode> {
     let name = request.transactional_id.as_deref().unwrap_or_default();
     if name.is_empty() || name.len() > limits::TRANSACTIONAL_ID_BYTES_MAX {
         return Err(ErrorCode::INVALID_REQUEST);
     }
-    let claim = match (request.producer_id, request.producer_epoch) {
+    let claimed = match (request.producer_id, request.producer_epoch) {
         (NO_PRODUCER_ID, NO_EPOCH) => None,
         (NO_PRODUCER_ID, _) | (_, NO_EPOCH) => return Err(ErrorCode::INVALID_REQUEST),
-        claim => Some(claim),
+        claimed => Some(claimed),
     };
     if !(1..=config.timeout_ms_max).contains(&request.transaction_timeout_ms) {
         return Err(ErrorCode::INVALID_TRANSACTION_TIMEOUT);
     }
-    Ok(claim)
+    Ok(claimed)
 }
 
 /// Another producer begins.
-fn taken_over(
-    present: &Transaction,
-    fresh: Result<i64, InitProducerIdError>,
+fn init_new_producer(
+    current: &Transaction,
+    fresh_producer_id: Result<i64, InitProducerIdError>,
     timeout_ms: i32,
     inputs: Inputs,
 ) -> Result<Transaction, InitProducerIdError> {
-    if present.is_exhausted() {
-        return Ok(present.with_producer_id(fresh?, timeout_ms, false, inputs.wall_ms));
+    if current.is_epoch_exhausted() {
+        return Ok(current.with_producer_id(fresh_producer_id?, timeout_ms, false, inputs.wall_ms));
     }
-    Ok(present.with_raised_epoch(timeout_ms, false, inputs.wall_ms))
+    Ok(current.with_bumped_epoch(timeout_ms, false, inputs.wall_ms))
 }
 
 /// The producer that makes this claim goes on, if it is the present one; or asks again for what it was given before.
-fn continued(
-    present: &Transaction,
-    (producer_id, epoch): Claim,
-    fresh: Result<i64, InitProducerIdError>,
+fn reinit_existing_producer(
+    current: &Transaction,
+    (producer_id, epoch): ProducerIdAndEpoch,
+    fresh_producer_id: Result<i64, InitProducerIdError>,
     timeout_ms: i32,
     version: i16,
     inputs: Inputs,
 ) -> Result<Transaction, InitProducerIdError> {
-    let is_present = (producer_id, epoch) == present.producer();
-    let same_id = producer_id == present.producer_id;
-    let exhausted_before = producer_id == present.previous_producer_id && epoch >= LAST_EPOCH;
-    if is_present && present.is_exhausted() {
-        return Ok(present.with_producer_id(fresh?, timeout_ms, true, inputs.wall_ms));
+    let is_current = (producer_id, epoch) == current.producer();
+    let same_id = producer_id == current.producer_id;
+    let is_exhausted_previous_id = producer_id == current.previous_producer_id && epoch >= LAST_USABLE_EPOCH;
+    if is_current && current.is_epoch_exhausted() {
+        return Ok(current.with_producer_id(fresh_producer_id?, timeout_ms, true, inputs.wall_ms));
     }
-    if is_present {
-        return Ok(present.with_raised_epoch(timeout_ms, true, inputs.wall_ms));
+    if is_current {
+        return Ok(current.with_bumped_epoch(timeout_ms, true, inputs.wall_ms));
     }
-    if (same_id || exhausted_before) && epoch == present.last_producer_epoch {
-        if present.producer_epoch > LAST_EPOCH {
+    if (same_id || is_exhausted_previous_id) && epoch == current.last_producer_epoch {
+        if current.producer_epoch > LAST_USABLE_EPOCH {
             // Its time was up in its last epoch. The one behind that is nobody's: it fences.
-            return Ok(present.with_producer_id(fresh?, timeout_ms, true, inputs.wall_ms));
+            return Ok(current.with_producer_id(fresh_producer_id?, timeout_ms, true, inputs.wall_ms));
         }
-        return Ok(present.initialised_again(timeout_ms, inputs.wall_ms));
+        return Ok(current.with_init_retried(timeout_ms, inputs.wall_ms));
     }
-    Err(InitProducerIdError::Code(fenced(version, FENCED_SINCE)))
+    Err(InitProducerIdError::Code(fencing_error(version, PRODUCER_FENCED_SINCE)))
 }
 
-fn initialised(transaction: &Transaction) -> TransactionReply {
+fn init_success_reply(transaction: &Transaction) -> TransactionReply {
     let (producer_id, producer_epoch) = transaction.producer();
     TransactionReply::InitProducerId(InitProducerIdResponse {
         producer_id,

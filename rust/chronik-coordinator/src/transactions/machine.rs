@@ -16,31 +16,32 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::PartitionIndex;
 
 use super::config::TransactionsConfig;
-use super::markers::Markers;
-use super::request::{TransactionReply, TransactionRequest, end_error_reply, ended};
+use super::markers::PendingMarkers;
+use super::request::{TransactionReply, TransactionRequest, end_error_reply, end_success_reply};
 use super::state::{TransactionsState, stored_bytes};
 use super::timer_queue::TimerQueue;
 use super::transaction::{NO_PRODUCER_ID, Partitions, Transaction, TransactionStatus};
 use super::{limits, query, record};
 use crate::capacity::{Growth, StateFull};
 use crate::coordinator::{
-    Coordinator, CoordinatorBatch, CoordinatorRecord, Inputs, MarkerOrder, OpenTransaction, Output, RequestId,
+    Coordinator, CoordinatorBatch, CoordinatorRecord, Inputs, MarkerRequest, OpenTransaction, Output,
+    RequestId,
 };
 
 /// The leader's machine for one partition of `__transaction_state`.
 #[derive(Debug)]
-pub struct Transactions {
+pub struct TransactionCoordinator {
     state: TransactionsState,
     config: TransactionsConfig,
     timers: TimerQueue,
-    markers: Markers,
+    markers: PendingMarkers,
     /// See [`Coordinator::take_rejection`].
     rejection: Option<StateFull>,
 }
 
 pub(super) type TransactionOutput = Output<TransactionReply>;
 
-impl Transactions {
+impl TransactionCoordinator {
     /// The hard state, ahead of the log by what is not committed yet.
     pub fn state(&self) -> &TransactionsState {
         &self.state
@@ -51,7 +52,7 @@ impl Transactions {
     }
 
     /// Whether the state has room for a transactional id with these partitions.
-    pub(super) fn admits(&mut self, id: &str, partitions: &Partitions) -> bool {
+    pub(super) fn has_capacity_for(&mut self, id: &str, partitions: &Partitions) -> bool {
         let before = self.state.bytes_of(id);
         let growth = if before == 0 { Growth::New } else { Growth::Existing };
         let added = stored_bytes(id, partitions).saturating_sub(before);
@@ -60,7 +61,12 @@ impl Transactions {
     }
 
     /// Takes a step: applies it, and gives the record that makes it so.
-    pub(super) fn put(&mut self, id: &Arc<str>, next: Transaction, inputs: Inputs) -> TransactionOutput {
+    pub(super) fn write_transition(
+        &mut self,
+        id: &Arc<str>,
+        next: Transaction,
+        inputs: Inputs,
+    ) -> TransactionOutput {
         let was_open = self.state.get(id).is_some_and(|before| before.status == TransactionStatus::Ongoing);
         match next.status {
             TransactionStatus::Ongoing if was_open => {}
@@ -72,23 +78,23 @@ impl Transactions {
         }
         let record = record::encode(id, &next);
         self.state.put(id.clone(), next);
-        appended(vec![record])
+        batch_output(vec![record])
     }
 
     /// Takes the step to a decided transaction and orders its markers; one without partitions is complete at once.
-    pub(super) fn decide(
+    pub(super) fn prepare(
         &mut self,
         id: &Arc<str>,
-        decided: Transaction,
+        prepared: Transaction,
         waiter: Option<RequestId>,
         inputs: Inputs,
     ) -> TransactionOutput {
-        assert!(decided.status.is_prepared(), "only a decision has markers");
-        if decided.partitions.is_empty() {
-            return self.complete(id, &decided, waiter, inputs);
+        assert!(prepared.status.is_prepared(), "only a decision has markers");
+        if prepared.partitions.is_empty() {
+            return self.complete(id, &prepared, waiter, inputs);
         }
-        self.markers.request_markers(id, &decided, waiter);
-        let output = self.put(id, decided, inputs);
+        self.markers.request_markers(id, &prepared, waiter);
+        let output = self.write_transition(id, prepared, inputs);
         if waiter.is_some() {
             self.timers.set(id, Some(inputs.now_ms.saturating_add(self.config.end_wait_ms_max)));
         }
@@ -99,13 +105,13 @@ impl Transactions {
     fn complete(
         &mut self,
         id: &Arc<str>,
-        decided: &Transaction,
+        prepared: &Transaction,
         waiter: Option<RequestId>,
         inputs: Inputs,
     ) -> TransactionOutput {
-        let completed = decided.completed(inputs.wall_ms);
-        let reply = waiter.map(|request_id| (request_id, ended(&completed)));
-        let mut output = self.put(id, completed, inputs);
+        let completed = prepared.completed(inputs.wall_ms);
+        let reply = waiter.map(|request_id| (request_id, end_success_reply(&completed)));
+        let mut output = self.write_transition(id, completed, inputs);
         output.replies.extend(reply);
         output
     }
@@ -132,15 +138,15 @@ impl Transactions {
         let Some(transaction) = self.state.get(id) else { return false };
         match transaction.status {
             TransactionStatus::Ongoing => {
-                let expired = transaction.expired(inputs.wall_ms);
-                let aborted = self.decide(id, expired, None, inputs);
-                *output = mem::take(output).and(aborted);
+                let expired = transaction.aborted_by_timeout(inputs.wall_ms);
+                let aborted = self.prepare(id, expired, None, inputs);
+                *output = mem::take(output).merge(aborted);
                 false
             }
             _ if transaction.status.is_prepared() && transaction.partitions.is_empty() => {
                 let completed = transaction.completed(inputs.wall_ms);
-                let completion = self.put(id, completed, inputs);
-                *output = mem::take(output).and(completion);
+                let completion = self.write_transition(id, completed, inputs);
+                *output = mem::take(output).merge(completion);
                 false
             }
             TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort => {
@@ -157,19 +163,23 @@ impl Transactions {
     }
 }
 
-impl Coordinator for Transactions {
+impl Coordinator for TransactionCoordinator {
     type State = TransactionsState;
     type Config = TransactionsConfig;
     type Request = TransactionRequest;
     type Reply = TransactionReply;
 
     /// Every open transaction has its whole time again: a wall clock decides about nobody who lives.
-    fn lead(state: TransactionsState, config: TransactionsConfig, inputs: Inputs) -> Transactions {
-        let mut coordinator = Transactions {
+    fn activate(
+        state: TransactionsState,
+        config: TransactionsConfig,
+        inputs: Inputs,
+    ) -> TransactionCoordinator {
+        let mut coordinator = TransactionCoordinator {
             state: TransactionsState::default(),
             config,
             timers: TimerQueue::default(),
-            markers: Markers::default(),
+            markers: PendingMarkers::default(),
             rejection: None,
         };
         for (id, transaction) in state.iter() {
@@ -188,9 +198,9 @@ impl Coordinator for Transactions {
                 _ => {
                     let since_ms = transaction.updated_ms.max(config.ages_from_ms.unwrap_or(i64::MIN));
                     let idle_ms = inputs.wall_ms.saturating_sub(since_ms);
-                    let left_ms =
+                    let remaining_ms =
                         config.id_expiration_ms.saturating_sub(idle_ms).clamp(0, config.id_expiration_ms);
-                    coordinator.timers.set(id, Some(inputs.now_ms.saturating_add(left_ms)));
+                    coordinator.timers.set(id, Some(inputs.now_ms.saturating_add(remaining_ms)));
                 }
             }
         }
@@ -234,7 +244,7 @@ impl Coordinator for Transactions {
             } => {
                 let producer = (producer_id, producer_epoch);
                 let mut output = self.on_markers_written(&transactional_id, producer, partitions, inputs);
-                output.replies.push((request_id, TransactionReply::MarkersNoted));
+                output.replies.push((request_id, TransactionReply::MarkersRecorded));
                 output
             }
         }
@@ -254,7 +264,7 @@ impl Coordinator for Transactions {
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {
-        self.timers.next_ms()
+        self.timers.next_deadline_ms()
     }
 
     /// Nothing: no record of this log waits for a marker.
@@ -267,7 +277,7 @@ impl Coordinator for Transactions {
         Output::default()
     }
 
-    fn take_markers(&mut self) -> Vec<MarkerOrder> {
+    fn take_markers(&mut self) -> Vec<MarkerRequest> {
         self.markers.take_orders()
     }
 
@@ -277,22 +287,22 @@ impl Coordinator for Transactions {
 
     /// Time-outs already granted stand; the expiry of idle transactional ids moves with the new setting.
     fn configure(&mut self, config: TransactionsConfig) {
-        let moved_ms = config.id_expiration_ms.saturating_sub(self.config.id_expiration_ms);
+        let shift_ms = config.id_expiration_ms.saturating_sub(self.config.id_expiration_ms);
         self.config = config;
-        if moved_ms == 0 {
+        if shift_ms == 0 {
             return;
         }
         for (id, transaction) in self.state.iter() {
             let idle = transaction.status != TransactionStatus::Ongoing && !transaction.status.is_prepared();
             if let Some(deadline_ms) = self.timers.get(id).filter(|_| idle) {
-                self.timers.set(id, Some(deadline_ms.saturating_add(moved_ms)));
+                self.timers.set(id, Some(deadline_ms.saturating_add(shift_ms)));
             }
         }
     }
 }
 
 /// An output of one batch of these records.
-fn appended(records: Vec<CoordinatorRecord>) -> TransactionOutput {
+fn batch_output(records: Vec<CoordinatorRecord>) -> TransactionOutput {
     Output { batches: vec![CoordinatorBatch { records, transaction: None }], replies: Vec::new() }
 }
 
@@ -317,7 +327,7 @@ fn tombstones(expired: &[Arc<str>]) -> Vec<CoordinatorBatch> {
 }
 
 /// Whether this is a producer id at all: the one that stands for "none" is never handed out.
-pub(super) fn is_fresh(producer_id: i64) -> bool {
+pub(super) fn is_valid_producer_id(producer_id: i64) -> bool {
     producer_id > NO_PRODUCER_ID
 }
 
@@ -326,14 +336,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_decision_without_partitions_is_completed_by_the_clock() {
+    fn prepared_transaction_without_partitions_is_completed_by_a_timer() {
         for commit in [true, false] {
             let inputs = Inputs { now_ms: 5, wall_ms: 2_000, random: 1 };
             let mut state = TransactionsState::default();
-            let decided = Transaction::new(7, 60_000, 1_000).decided(commit, 0, NO_PRODUCER_ID, 1_500);
-            assert!(decided.status.is_prepared() && decided.partitions.is_empty());
-            state.put(Arc::from("pay"), decided);
-            let mut coordinator = Transactions::lead(state, TransactionsConfig::default(), inputs);
+            let prepared = Transaction::new(7, 60_000, 1_000).prepared(commit, 0, NO_PRODUCER_ID, 1_500);
+            assert!(prepared.status.is_prepared() && prepared.partitions.is_empty());
+            state.put(Arc::from("pay"), prepared);
+            let mut coordinator =
+                TransactionCoordinator::activate(state, TransactionsConfig::default(), inputs);
             assert_eq!(coordinator.next_deadline_ms(), Some(5));
             assert_eq!(coordinator.on_time(inputs).batches.len(), 1);
             assert!(coordinator.take_markers().is_empty(), "there is nothing to mark");

@@ -2,7 +2,7 @@
 //! wrote.
 //!
 //! Hard state is [`TransactionsState`], from the records of one partition of `__transaction_state` in Kafka's layout;
-//! the leader's machine is [`Transactions`]. The promise: a decision, once in the log, is carried out in every
+//! the leader's machine is [`TransactionCoordinator`]. The promise: a decision, once in the log, is carried out in every
 //! partition whoever leads; a producer is told only when it has been.
 //!
 //! | file | what it holds |
@@ -32,7 +32,7 @@ mod transaction;
 
 pub use crate::coordinator::partition_for;
 pub use config::TransactionsConfig;
-pub use machine::Transactions;
+pub use machine::TransactionCoordinator;
 pub use request::{TransactionReply, TransactionRequest};
 pub use state::TransactionsState;
 pub use transaction::{Transaction, TransactionStatus};

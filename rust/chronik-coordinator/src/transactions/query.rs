@@ -26,7 +26,7 @@ pub(super) fn describe(state: &TransactionsState, transactional_id: String) -> T
             described.transaction_state = transaction.status.name().to_owned();
             described.transaction_timeout_ms = transaction.timeout_ms;
             described.transaction_start_time_ms = transaction.started_ms;
-            described.topics = topics(&transaction.partitions);
+            described.topics = group_by_topic(&transaction.partitions);
         }
     }
     TransactionReply::Describe(described)
@@ -45,7 +45,7 @@ pub(super) fn list(
         },
     };
     let unknown_state_filters =
-        request.state_filters.iter().filter(|name| !is_state(name)).cloned().collect();
+        request.state_filters.iter().filter(|name| !is_known_state(name)).cloned().collect();
     let transaction_states = state
         .iter()
         .filter(|(_, transaction)| matches_filters(request, transaction, inputs))
@@ -63,7 +63,7 @@ pub(super) fn list(
     })
 }
 
-fn is_state(name: &str) -> bool {
+fn is_known_state(name: &str) -> bool {
     UNUSED_KAFKA_STATES.contains(&name) || TransactionStatus::ALL.iter().any(|status| status.name() == name)
 }
 
@@ -80,7 +80,7 @@ fn matches_filters(request: &ListTransactionsRequest, transaction: &Transaction,
         && (duration_ms < 0 || running_ms.is_some_and(|running_ms| running_ms > duration_ms))
 }
 
-fn topics(partitions: &Partitions) -> Vec<TopicData> {
+fn group_by_topic(partitions: &Partitions) -> Vec<TopicData> {
     let mut topics: Vec<TopicData> = Vec::new();
     for (topic, partition) in partitions {
         match topics.last_mut() {

@@ -34,12 +34,15 @@ pub(crate) fn encode(transactional_id: &str, transaction: &Transaction) -> Coord
         client_transaction_version: transaction.version,
         last_producer_epoch: transaction.last_producer_epoch,
     };
-    CoordinatorRecord { key: key(transactional_id), value: Some(versioned(&value, VALUE_VERSION)) }
+    CoordinatorRecord {
+        key: encode_key(transactional_id),
+        value: Some(encode_versioned(&value, VALUE_VERSION)),
+    }
 }
 
 /// The record that makes a transactional id forgotten.
 pub(crate) fn encode_tombstone(transactional_id: &str) -> CoordinatorRecord {
-    CoordinatorRecord { key: key(transactional_id), value: None }
+    CoordinatorRecord { key: encode_key(transactional_id), value: None }
 }
 
 /// Which transactional id a record is about, and what it says of it; `None` after a tombstone.
@@ -47,10 +50,11 @@ pub(crate) fn encode_tombstone(transactional_id: &str) -> CoordinatorRecord {
 /// # Errors
 /// The key is of another kind, or the bytes do not decode.
 pub(crate) fn decode(record: &CoordinatorRecord) -> Result<(Arc<str>, Option<Transaction>), DecodeError> {
-    let key: TransactionLogKey = read(&record.key, "transaction log key", KEY_VERSION..=KEY_VERSION)?;
+    let key: TransactionLogKey =
+        decode_versioned(&record.key, "transaction log key", KEY_VERSION..=KEY_VERSION)?;
     let transactional_id = Arc::from(key.transactional_id);
     let Some(value) = &record.value else { return Ok((transactional_id, None)) };
-    let value: TransactionLogValue = read(value, "transaction log value", VALUE_VERSIONS_READ)?;
+    let value: TransactionLogValue = decode_versioned(value, "transaction log value", VALUE_VERSIONS_READ)?;
     let status = TransactionStatus::from_number(value.transaction_status)
         .ok_or(DecodeError::unknown("transaction status", value.transaction_status as u8))?;
     let transaction = Transaction {
@@ -61,7 +65,7 @@ pub(crate) fn decode(record: &CoordinatorRecord) -> Result<(Arc<str>, Option<Tra
         last_producer_epoch: value.last_producer_epoch,
         timeout_ms: value.transaction_timeout_ms,
         status,
-        partitions: flat(value.transaction_partitions.unwrap_or_default()),
+        partitions: flatten_partitions(value.transaction_partitions.unwrap_or_default()),
         started_ms: value.transaction_start_timestamp_ms,
         updated_ms: value.transaction_last_update_timestamp_ms,
         version: value.client_transaction_version,
@@ -69,26 +73,26 @@ pub(crate) fn decode(record: &CoordinatorRecord) -> Result<(Arc<str>, Option<Tra
     Ok((transactional_id, Some(transaction)))
 }
 
-fn key(transactional_id: &str) -> Bytes {
-    versioned(&TransactionLogKey { transactional_id: transactional_id.to_owned() }, KEY_VERSION)
+fn encode_key(transactional_id: &str) -> Bytes {
+    encode_versioned(&TransactionLogKey { transactional_id: transactional_id.to_owned() }, KEY_VERSION)
 }
 
-fn versioned<M: Message>(message: &M, version: i16) -> Bytes {
+fn encode_versioned<M: Message>(message: &M, version: i16) -> Bytes {
     let mut writer = Writer::new();
     writer.put_i16(version);
     message.encode(&mut writer, version).expect("ids and partitions are bounded when they are accepted");
     writer.finish().concat().into()
 }
 
-fn read<M: Message>(
+fn decode_versioned<M: Message>(
     bytes: &Bytes,
-    what: &'static str,
+    description: &'static str,
     versions: std::ops::RangeInclusive<i16>,
 ) -> Result<M, DecodeError> {
     let mut reader = Reader::new(bytes.clone());
     let version = reader.read_i16()?;
     if !versions.contains(&version) {
-        return Err(DecodeError::unknown(what, version as u16));
+        return Err(DecodeError::unknown(description, version as u16));
     }
     let message = M::decode(&mut reader, version)?;
     reader.finish()?;
@@ -106,7 +110,7 @@ fn group_by_topic(partitions: &Partitions) -> Vec<PartitionsSchema> {
     topics
 }
 
-fn flat(topics: Vec<PartitionsSchema>) -> Partitions {
+fn flatten_partitions(topics: Vec<PartitionsSchema>) -> Partitions {
     let mut partitions = Partitions::new();
     for topic in topics {
         let name: Arc<str> = Arc::from(topic.topic);
@@ -130,9 +134,9 @@ mod tests {
         for transaction in [
             Transaction::new(7, 60_000, 1_000),
             transaction(),
-            transaction().fenced(1_600),
-            transaction().decided(true, 2, 9, 1_600),
-            transaction().decided(true, 2, 9, 1_600).completed(1_700),
+            transaction().aborted_by_fencing(1_600),
+            transaction().prepared(true, 2, 9, 1_600),
+            transaction().prepared(true, 2, 9, 1_600).completed(1_700),
         ] {
             let record = encode("pay", &transaction);
             assert_eq!(decode(&record), Ok((Arc::from("pay"), Some(transaction))));
@@ -141,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn the_layout_is_kafkas() {
+    fn layout_matches_kafka() {
         let record = encode("pay", &transaction());
         assert_eq!(record.key[..], *b"\0\0\0\x03pay");
         let mut expected = Vec::new();
@@ -160,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn kafkas_first_layout_is_read() {
+    fn value_version_0_is_decoded() {
         let mut value = Vec::new();
         value.extend(0_i16.to_be_bytes());
         value.extend(7_i64.to_be_bytes());
@@ -170,14 +174,14 @@ mod tests {
         value.extend((-1_i32).to_be_bytes());
         value.extend(1_000_i64.to_be_bytes());
         value.extend((-1_i64).to_be_bytes());
-        let record = CoordinatorRecord { key: key("pay"), value: Some(value.into()) };
+        let record = CoordinatorRecord { key: encode_key("pay"), value: Some(value.into()) };
         let (_, transaction) = decode(&record).expect("version 0 is readable");
         let expected = Transaction { producer_epoch: 3, ..Transaction::new(7, 60_000, 1_000) };
         assert_eq!(transaction, Some(expected));
     }
 
     #[test]
-    fn other_keys_statuses_and_cut_bytes_are_refused() {
+    fn unknown_key_unknown_status_and_truncated_value_are_rejected() {
         let good = encode("pay", &transaction());
         let other_key = CoordinatorRecord { key: Bytes::from_static(b"\0\x09\0\x01x"), ..good.clone() };
         assert!(matches!(decode(&other_key).unwrap_err().kind, DecodeErrorKind::Unknown { .. }));
@@ -187,8 +191,8 @@ mod tests {
         assert_eq!(decode(&unknown), Err(DecodeError::unknown("transaction status", 6_u8)));
         let value = good.value.clone().expect("a value");
         for length in 0..value.len() {
-            let cut = CoordinatorRecord { value: Some(value.slice(..length)), ..good.clone() };
-            assert!(decode(&cut).is_err(), "{length} bytes");
+            let truncated = CoordinatorRecord { value: Some(value.slice(..length)), ..good.clone() };
+            assert!(decode(&truncated).is_err(), "{length} bytes");
         }
     }
 }

@@ -61,7 +61,7 @@ pub enum TransactionRequest {
     },
     /// The transactional ids of this partition that pass the filters.
     List(ListTransactionsRequest),
-    /// The broker's report about a [`MarkerOrder`](crate::coordinator::MarkerOrder): each of these partitions has the
+    /// The broker's report about a [`MarkerRequest`](crate::coordinator::MarkerRequest): each of these partitions has the
     /// marker committed, or does not exist any more. A report that does not fit the present transaction is ignored.
     MarkersWritten {
         /// The order's transactional id.
@@ -94,7 +94,7 @@ pub enum TransactionReply {
     /// To ListTransactions, for one partition.
     List(ListTransactionsResponse),
     /// The report was taken.
-    MarkersNoted,
+    MarkersRecorded,
 }
 
 impl TransactionRequest {
@@ -128,7 +128,7 @@ impl TransactionRequest {
                 })
             }
             TransactionRequest::List(_) => list_error_reply(error_code),
-            TransactionRequest::MarkersWritten { .. } => TransactionReply::MarkersNoted,
+            TransactionRequest::MarkersWritten { .. } => TransactionReply::MarkersRecorded,
         }
     }
 }
@@ -179,12 +179,12 @@ pub(crate) fn add_partitions_result(
 
 /// The code for a producer whose epoch is not the present one. Requests older than `since` do not know
 /// [`ErrorCode::PRODUCER_FENCED`].
-pub(crate) fn fenced(version: i16, since: i16) -> ErrorCode {
+pub(crate) fn fencing_error(version: i16, since: i16) -> ErrorCode {
     if version < since { ErrorCode::INVALID_PRODUCER_EPOCH } else { ErrorCode::PRODUCER_FENCED }
 }
 
 /// The answer to an EndTxn that has been carried out.
-pub(super) fn ended(transaction: &Transaction) -> TransactionReply {
+pub(super) fn end_success_reply(transaction: &Transaction) -> TransactionReply {
     let (producer_id, producer_epoch) = transaction.producer();
     TransactionReply::EndTxn(EndTxnResponse { producer_id, producer_epoch, ..Default::default() })
 }

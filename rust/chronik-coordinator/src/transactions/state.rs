@@ -69,7 +69,8 @@ impl TransactionsState {
 
     /// The share of one transactional id in that.
     pub(crate) fn bytes_of(&self, transactional_id: &str) -> usize {
-        self.get(transactional_id).map_or(0, |known| stored_bytes(transactional_id, &known.partitions))
+        self.get(transactional_id)
+            .map_or(0, |transaction| stored_bytes(transactional_id, &transaction.partitions))
     }
 }
 
@@ -109,7 +110,8 @@ impl CoordinatorState for TransactionsState {
     fn restore(snapshot: &Bytes) -> Result<Self, DecodeError> {
         let transactions: BTreeMap<Arc<str>, Arc<Transaction>> =
             codec::decode_versioned(snapshot, SNAPSHOT_VERSION, "snapshot", limits::SNAPSHOT_BYTES_MAX)?;
-        let bytes = transactions.iter().map(|(id, known)| stored_bytes(id, &known.partitions)).sum();
+        let bytes =
+            transactions.iter().map(|(id, transaction)| stored_bytes(id, &transaction.partitions)).sum();
         Ok(TransactionsState { transactions, bytes })
     }
 }
@@ -149,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_gives_the_state_that_wrote_it() {
+    fn replaying_the_log_restores_the_state() {
         let written = state();
         let mut read = TransactionsState::default();
         for (id, transaction) in written.iter() {
@@ -161,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_gives_the_state_back_and_damage_is_refused() {
+    fn snapshot_round_trips_and_truncated_snapshot_is_rejected() {
         let snapshot = state().snapshot();
         assert_eq!(TransactionsState::restore(&snapshot), Ok(state()));
         for length in 0..snapshot.len() {
@@ -170,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_within_a_transaction_is_skipped() {
+    fn transactional_record_is_rejected() {
         let mut state = TransactionsState::default();
         let record = record::encode("pay", &Transaction::new(7, 60_000, 1_000));
         let open = Some(OpenTransaction { producer: 1, epoch: 0 });

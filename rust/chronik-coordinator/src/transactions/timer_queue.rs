@@ -32,13 +32,13 @@ impl TimerQueue {
     }
 
     /// The earliest deadline.
-    pub(crate) fn next_ms(&self) -> Option<i64> {
+    pub(crate) fn next_deadline_ms(&self) -> Option<i64> {
         self.by_time.first().map(|(deadline_ms, _)| *deadline_ms)
     }
 
     /// Takes the earliest deadline off if it is reached.
     pub(crate) fn take_due(&mut self, now_ms: i64) -> Option<Arc<str>> {
-        if self.next_ms()? > now_ms {
+        if self.next_deadline_ms()? > now_ms {
             return None;
         }
         let (_, id) = self.by_time.pop_first()?;

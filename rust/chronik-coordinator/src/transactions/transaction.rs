@@ -19,9 +19,9 @@ pub(crate) const NO_EPOCH: i16 = -1;
 /// In place of a time where there is none.
 pub(crate) const NO_TIMESTAMP: i64 = -1;
 /// The highest epoch a producer is ever given. One is kept back, so that it can still be fenced.
-pub(crate) const LAST_EPOCH: i16 = i16::MAX - 1;
+pub(crate) const LAST_USABLE_EPOCH: i16 = i16::MAX - 1;
 /// The transaction version from which on every end raises the epoch.
-pub(crate) const EPOCH_RAISING_VERSION: i16 = 2;
+pub(crate) const TRANSACTION_VERSION_2: i16 = 2;
 
 /// Partitions by topic name, in order.
 pub(crate) type Partitions = BTreeSet<(Arc<str>, PartitionIndex)>;
@@ -151,15 +151,20 @@ impl Transaction {
     }
 
     /// Whether the next epoch could not be given to a producer any more.
-    pub(crate) fn is_exhausted(&self) -> bool {
-        self.producer_epoch >= LAST_EPOCH
+    pub(crate) fn is_epoch_exhausted(&self) -> bool {
+        self.producer_epoch >= LAST_USABLE_EPOCH
     }
 
-    /// A producer begins: the epoch rises, which fences the one before. `continues`: it is the same producer, which may
+    /// A producer begins: the epoch rises, which fences the one before. `is_same_producer`: it is the same producer, which may
     /// ask again if the answer is lost.
-    pub(crate) fn with_raised_epoch(&self, timeout_ms: i32, continues: bool, wall_ms: i64) -> Transaction {
-        let last = if continues { self.producer_epoch } else { NO_EPOCH };
-        self.initialised(self.producer_id, self.producer_epoch + 1, last, timeout_ms, wall_ms)
+    pub(crate) fn with_bumped_epoch(
+        &self,
+        timeout_ms: i32,
+        is_same_producer: bool,
+        wall_ms: i64,
+    ) -> Transaction {
+        let last = if is_same_producer { self.producer_epoch } else { NO_EPOCH };
+        self.with_init(self.producer_id, self.producer_epoch + 1, last, timeout_ms, wall_ms)
     }
 
     /// A producer begins under another producer id, because the epochs of the old one are used up.
@@ -167,17 +172,17 @@ impl Transaction {
         &self,
         producer_id: i64,
         timeout_ms: i32,
-        continues: bool,
+        is_same_producer: bool,
         wall_ms: i64,
     ) -> Transaction {
-        let last = if continues { self.producer_epoch } else { NO_EPOCH };
-        self.initialised(producer_id, 0, last, timeout_ms, wall_ms)
+        let last = if is_same_producer { self.producer_epoch } else { NO_EPOCH };
+        self.with_init(producer_id, 0, last, timeout_ms, wall_ms)
     }
 
     /// A producer repeats the request that gave it its epoch.
-    pub(crate) fn initialised_again(&self, timeout_ms: i32, wall_ms: i64) -> Transaction {
+    pub(crate) fn with_init_retried(&self, timeout_ms: i32, wall_ms: i64) -> Transaction {
         let previous = self.previous_producer_id;
-        let again = self.initialised(
+        let again = self.with_init(
             self.producer_id,
             self.producer_epoch,
             self.last_producer_epoch,
@@ -188,7 +193,7 @@ impl Transaction {
         Transaction { previous_producer_id: previous, ..again }
     }
 
-    fn initialised(
+    fn with_init(
         &self,
         producer_id: i64,
         producer_epoch: i16,
@@ -206,7 +211,7 @@ impl Transaction {
             status: TransactionStatus::Empty,
             partitions: Partitions::new(),
             started_ms: NO_TIMESTAMP,
-            updated_ms: self.not_before(wall_ms),
+            updated_ms: self.monotonic_timestamp(wall_ms),
             version: self.version,
         }
     }
@@ -215,7 +220,7 @@ impl Transaction {
     pub(crate) fn with_partitions(&self, added: Partitions, version: i16, wall_ms: i64) -> Transaction {
         let (mut partitions, started_ms) = match self.status {
             TransactionStatus::Ongoing => (self.partitions.clone(), self.started_ms),
-            _ => (Partitions::new(), self.not_before(wall_ms)),
+            _ => (Partitions::new(), self.monotonic_timestamp(wall_ms)),
         };
         partitions.extend(added);
         Transaction {
@@ -223,7 +228,7 @@ impl Transaction {
             status: TransactionStatus::Ongoing,
             partitions,
             started_ms,
-            updated_ms: self.not_before(wall_ms),
+            updated_ms: self.monotonic_timestamp(wall_ms),
             version,
             ..self.clone()
         }
@@ -231,24 +236,28 @@ impl Transaction {
 
     /// The producer has decided. From transaction version 2 on the epoch rises, and `next_producer_id` takes over if it
     /// was the last one.
-    pub(crate) fn decided(
+    pub(crate) fn prepared(
         &self,
         commit: bool,
         version: i16,
         next_producer_id: i64,
         wall_ms: i64,
     ) -> Transaction {
-        let raise = version >= EPOCH_RAISING_VERSION;
-        let open = self.status == TransactionStatus::Ongoing;
+        let bumps_epoch = version >= TRANSACTION_VERSION_2;
+        let is_ongoing = self.status == TransactionStatus::Ongoing;
         Transaction {
             previous_producer_id: self.producer_id,
             next_producer_id,
-            producer_epoch: if raise { self.producer_epoch.saturating_add(1) } else { self.producer_epoch },
-            last_producer_epoch: if raise { self.producer_epoch } else { self.last_producer_epoch },
+            producer_epoch: if bumps_epoch {
+                self.producer_epoch.saturating_add(1)
+            } else {
+                self.producer_epoch
+            },
+            last_producer_epoch: if bumps_epoch { self.producer_epoch } else { self.last_producer_epoch },
             status: if commit { TransactionStatus::PrepareCommit } else { TransactionStatus::PrepareAbort },
-            partitions: if open { self.partitions.clone() } else { Partitions::new() },
-            started_ms: if open { self.started_ms } else { self.not_before(wall_ms) },
-            updated_ms: self.not_before(wall_ms),
+            partitions: if is_ongoing { self.partitions.clone() } else { Partitions::new() },
+            started_ms: if is_ongoing { self.started_ms } else { self.monotonic_timestamp(wall_ms) },
+            updated_ms: self.monotonic_timestamp(wall_ms),
             version,
             ..self.clone()
         }
@@ -256,13 +265,13 @@ impl Transaction {
 
     /// The coordinator aborts because the time is up. The epoch rises once, whatever the producer's version, so that it
     /// learns of it; it may go on after asking for its id again (KIP-588).
-    pub(crate) fn expired(&self, wall_ms: i64) -> Transaction {
-        self.decided(false, EPOCH_RAISING_VERSION, NO_PRODUCER_ID, wall_ms)
+    pub(crate) fn aborted_by_timeout(&self, wall_ms: i64) -> Transaction {
+        self.prepared(false, TRANSACTION_VERSION_2, NO_PRODUCER_ID, wall_ms)
     }
 
     /// The coordinator aborts because another producer begins: this one is not to come back.
-    pub(crate) fn fenced(&self, wall_ms: i64) -> Transaction {
-        Transaction { last_producer_epoch: NO_EPOCH, ..self.expired(wall_ms) }
+    pub(crate) fn aborted_by_fencing(&self, wall_ms: i64) -> Transaction {
+        Transaction { last_producer_epoch: NO_EPOCH, ..self.aborted_by_timeout(wall_ms) }
     }
 
     /// Every marker is written.
@@ -281,7 +290,7 @@ impl Transaction {
                 _ => TransactionStatus::CompleteAbort,
             },
             partitions: Partitions::new(),
-            updated_ms: self.not_before(wall_ms),
+            updated_ms: self.monotonic_timestamp(wall_ms),
             ..self.clone()
         }
     }
@@ -293,14 +302,14 @@ impl Transaction {
             producer_id,
             previous_producer_id: self.producer_id,
             producer_epoch: 0,
-            last_producer_epoch: LAST_EPOCH,
-            updated_ms: self.not_before(wall_ms),
+            last_producer_epoch: LAST_USABLE_EPOCH,
+            updated_ms: self.monotonic_timestamp(wall_ms),
             ..self.clone()
         }
     }
 
     /// A wall clock that was set back must not make a record older than the one before.
-    fn not_before(&self, wall_ms: i64) -> i64 {
+    fn monotonic_timestamp(&self, wall_ms: i64) -> i64 {
         wall_ms.max(self.updated_ms)
     }
 }

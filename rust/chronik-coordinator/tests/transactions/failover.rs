@@ -8,10 +8,10 @@ use super::harness::*;
 const PARTITIONS: [(&str, i32); 3] = [("t", 0), ("t", 1), ("u", 0)];
 
 /// Asks until the answer is a definite one, as clients do.
-fn persist(broker: &mut TestBroker, request: &TransactionRequest) -> Producer {
+fn retry_until_success(broker: &mut TestBroker, request: &TransactionRequest) -> Producer {
     for _ in 0..4 {
         let reply = broker.call(request.clone());
-        match initialised(reply) {
+        match producer_from(reply) {
             Ok(producer) => return producer,
             Err(ErrorCode::CONCURRENT_TRANSACTIONS) => broker.write_markers(),
             Err(code) => panic!("{code}"),
@@ -21,22 +21,27 @@ fn persist(broker: &mut TestBroker, request: &TransactionRequest) -> Producer {
 }
 
 #[test]
-fn whoever_leads_carries_out_what_is_decided() {
+fn transaction_completes_after_failover_at_any_step() {
     // Before the failover: nothing, the partitions, the decision, one marker, two, all three.
     for steps in 0..=5 {
-        for (commit, version) in [(true, KEEPING), (false, KEEPING), (true, RAISING), (false, RAISING)] {
+        for (commit, version) in
+            [(true, END_TXN_V4), (false, END_TXN_V4), (true, END_TXN_V5), (false, END_TXN_V5)]
+        {
             let mut broker = TestBroker::new();
             let producer = broker.init();
             let mut request_id = None;
             if steps >= 1 {
-                assert_eq!(error_code(broker.call(add(ID, producer, &PARTITIONS, 3))), ErrorCode::NONE);
+                assert_eq!(
+                    error_code(broker.call(add_request(ID, producer, &PARTITIONS, 3))),
+                    ErrorCode::NONE
+                );
             }
             if steps >= 2 {
-                request_id = Some(broker.send(end(ID, producer, commit, version)));
+                request_id = Some(broker.send(end_request(ID, producer, commit, version)));
             }
             if steps >= 3 {
-                let order = broker.marker_requests[0].clone();
-                broker.report(&order, &order.partitions[..steps - 2]);
+                let markers = broker.marker_requests[0].clone();
+                broker.report_markers(&markers, &markers.partitions[..steps - 2]);
             }
             let replied = request_id.is_some_and(|request_id| broker.replies.contains_key(&request_id));
             assert_eq!(replied, steps == 5, "answered when all markers are reported and not before");
@@ -47,19 +52,26 @@ fn whoever_leads_carries_out_what_is_decided() {
             match steps {
                 0 | 1 => {
                     assert!(broker.marker_requests.is_empty(), "nothing is decided");
-                    assert_eq!(error_code(broker.call(add(ID, producer, &PARTITIONS, 3))), ErrorCode::NONE);
+                    assert_eq!(
+                        error_code(broker.call(add_request(ID, producer, &PARTITIONS, 3))),
+                        ErrorCode::NONE
+                    );
                 }
                 2..=4 => {
-                    let order = &broker.marker_requests[0];
-                    assert_eq!((order.commit, order.partitions.len()), (commit, 3), "all are ordered again");
+                    let markers = &broker.marker_requests[0];
+                    assert_eq!(
+                        (markers.commit, markers.partitions.len()),
+                        (commit, 3),
+                        "all are ordered again"
+                    );
                 }
                 _ => assert!(broker.marker_requests.is_empty(), "all is done"),
             }
-            let next = persist(&mut broker, &end(ID, producer, commit, version));
-            let done =
+            let next = retry_until_success(&mut broker, &end_request(ID, producer, commit, version));
+            let completed =
                 if commit { TransactionStatus::CompleteCommit } else { TransactionStatus::CompleteAbort };
-            assert_eq!(broker.status(), Some(done), "after {steps} steps");
-            if version == RAISING {
+            assert_eq!(broker.status(), Some(completed), "after {steps} steps");
+            if version == END_TXN_V5 {
                 assert_eq!(next, (producer.0, 1), "the same epoch whoever answers");
                 assert_eq!(broker.add(next), ErrorCode::NONE);
             } else {
@@ -70,28 +82,28 @@ fn whoever_leads_carries_out_what_is_decided() {
 }
 
 #[test]
-fn an_abort_for_a_new_producer_goes_on_after_a_failover() {
+fn abort_caused_by_new_producer_continues_after_failover() {
     let mut broker = TestBroker::new();
     let first = broker.init();
     broker.add(first);
-    assert_eq!(error_code(broker.call(init(ID, None))), ErrorCode::CONCURRENT_TRANSACTIONS);
+    assert_eq!(error_code(broker.call(init_request(ID, None))), ErrorCode::CONCURRENT_TRANSACTIONS);
     broker.fail_over();
-    assert_eq!(error_code(broker.call(init(ID, None))), ErrorCode::CONCURRENT_TRANSACTIONS);
+    assert_eq!(error_code(broker.call(init_request(ID, None))), ErrorCode::CONCURRENT_TRANSACTIONS);
     broker.write_markers();
     assert_eq!(broker.init(), (first.0, 2));
 }
 
 #[test]
-fn a_coordinator_that_was_never_heard_changes_nothing() {
+fn uncommitted_prepare_record_has_no_effect_after_failover() {
     let mut broker = TestBroker::new();
     let first = broker.init();
     broker.add(first);
     let state = broker.follower.clone();
-    broker.send(end(ID, first, true, KEEPING));
+    broker.send(end_request(ID, first, true, END_TXN_V4));
     // Its record was not committed: the next coordinator begins before it.
     let mut next = TestBroker::with(state, broker.config, broker.now_ms);
     assert!(next.marker_requests.is_empty());
     assert_eq!(next.status(), Some(TransactionStatus::Ongoing));
-    assert_eq!(error_code(next.end(first, false, KEEPING)), ErrorCode::NONE);
+    assert_eq!(error_code(next.end(first, false, END_TXN_V4)), ErrorCode::NONE);
     assert_eq!(next.status(), Some(TransactionStatus::CompleteAbort));
 }

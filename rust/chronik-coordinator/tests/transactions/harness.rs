@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_coordinator::coordinator::{
-    Coordinator, CoordinatorState, Inputs, MarkerOrder, Output, RequestId,
+    Coordinator, CoordinatorState, Inputs, MarkerRequest, Output, RequestId,
 };
 use chronik_coordinator::transactions::{
-    TransactionReply, TransactionRequest, TransactionStatus, Transactions, TransactionsConfig,
+    TransactionCoordinator, TransactionReply, TransactionRequest, TransactionStatus, TransactionsConfig,
     TransactionsState,
 };
 use chronik_wire::error_code::ErrorCode;
@@ -28,17 +28,17 @@ pub(crate) const ID: &str = "pay";
 /// How long its transactions may stay open.
 pub(crate) const TIMEOUT_MS: i32 = 60_000;
 /// The version of InitProducerId that most tests use.
-pub(crate) const INIT: i16 = 4;
+pub(crate) const INIT_VERSION: i16 = 4;
 /// The last version of EndTxn that keeps the epoch, and the first that raises it.
-pub(crate) const KEEPING: i16 = 4;
-pub(crate) const RAISING: i16 = 5;
+pub(crate) const END_TXN_V4: i16 = 4;
+pub(crate) const END_TXN_V5: i16 = 5;
 
 pub(crate) struct TestBroker {
-    pub(crate) machine: Transactions,
+    pub(crate) machine: TransactionCoordinator,
     pub(crate) follower: TransactionsState,
     pub(crate) config: TransactionsConfig,
     pub(crate) now_ms: i64,
-    pub(crate) marker_requests: Vec<MarkerOrder>,
+    pub(crate) marker_requests: Vec<MarkerRequest>,
     pub(crate) replies: BTreeMap<RequestId, TransactionReply>,
     pub(crate) records: usize,
     last_request_id: u64,
@@ -51,7 +51,7 @@ impl TestBroker {
     }
 
     pub(crate) fn with(state: TransactionsState, config: TransactionsConfig, now_ms: i64) -> TestBroker {
-        let mut machine = Transactions::lead(state.clone(), config, inputs(now_ms));
+        let mut machine = TransactionCoordinator::activate(state.clone(), config, inputs(now_ms));
         let marker_requests = machine.take_markers();
         TestBroker {
             machine,
@@ -73,7 +73,7 @@ impl TestBroker {
         *self = TestBroker { last_request_id: request_id, fresh_producer_id: fresh, ..next };
     }
 
-    pub(crate) fn take(&mut self, output: Output<TransactionReply>) {
+    pub(crate) fn apply_output(&mut self, output: Output<TransactionReply>) {
         for batch in output.batches {
             assert!(!batch.records.is_empty(), "a batch has records");
             for record in &batch.records {
@@ -93,14 +93,14 @@ impl TestBroker {
 
     /// Asks, and leaves the answer for later.
     pub(crate) fn send(&mut self, request: TransactionRequest) -> RequestId {
-        self.send_at(request, inputs(self.now_ms))
+        self.send_with_inputs(request, inputs(self.now_ms))
     }
 
-    pub(crate) fn send_at(&mut self, request: TransactionRequest, inputs: Inputs) -> RequestId {
+    pub(crate) fn send_with_inputs(&mut self, request: TransactionRequest, inputs: Inputs) -> RequestId {
         self.last_request_id += 1;
         let request_id = RequestId(self.last_request_id);
         let output = self.machine.handle(request_id, request, inputs);
-        self.take(output);
+        self.apply_output(output);
         request_id
     }
 
@@ -135,20 +135,24 @@ impl TestBroker {
 
     /// Carries out all orders.
     pub(crate) fn write_markers(&mut self) {
-        for order in std::mem::take(&mut self.marker_requests) {
-            self.report(&order, &order.partitions);
+        for markers in std::mem::take(&mut self.marker_requests) {
+            self.report_markers(&markers, &markers.partitions);
         }
     }
 
     /// Reports some partitions of an order.
-    pub(crate) fn report(&mut self, order: &MarkerOrder, partitions: &[(Arc<str>, PartitionIndex)]) {
+    pub(crate) fn report_markers(
+        &mut self,
+        markers: &MarkerRequest,
+        partitions: &[(Arc<str>, PartitionIndex)],
+    ) {
         let request_id = self.send(TransactionRequest::MarkersWritten {
-            transactional_id: order.transactional_id.to_string(),
-            producer_id: order.producer_id,
-            producer_epoch: order.producer_epoch,
+            transactional_id: markers.transactional_id.to_string(),
+            producer_id: markers.producer_id,
+            producer_epoch: markers.producer_epoch,
             partitions: partitions.iter().map(|(topic, id)| (topic.to_string(), *id)).collect(),
         });
-        assert_eq!(self.replies.remove(&request_id), Some(TransactionReply::MarkersNoted));
+        assert_eq!(self.replies.remove(&request_id), Some(TransactionReply::MarkersRecorded));
     }
 
     /// Puts the clock forward and lets the machine see it.
@@ -156,7 +160,7 @@ impl TestBroker {
         self.now_ms += ms;
         while self.machine.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= self.now_ms) {
             let output = self.machine.on_time(inputs(self.now_ms));
-            self.take(output);
+            self.apply_output(output);
         }
     }
 
@@ -166,17 +170,17 @@ impl TestBroker {
 
     /// A producer begins and is told its id and epoch.
     pub(crate) fn init(&mut self) -> Producer {
-        initialised(self.call(init(ID, None))).expect("a producer id")
+        producer_from(self.call(init_request(ID, None))).expect("a producer id")
     }
 
     /// Partition 0 of topic `t` joins the transaction.
     pub(crate) fn add(&mut self, producer: Producer) -> ErrorCode {
-        error_code(self.call(add(ID, producer, &[("t", 0)], 3)))
+        error_code(self.call(add_request(ID, producer, &[("t", 0)], 3)))
     }
 
     /// Asks for the end; the answer comes when the markers are written.
     pub(crate) fn end(&mut self, producer: Producer, commit: bool, version: i16) -> TransactionReply {
-        self.call(end(ID, producer, commit, version))
+        self.call(end_request(ID, producer, commit, version))
     }
 }
 
@@ -185,12 +189,16 @@ pub(crate) fn inputs(now_ms: i64) -> Inputs {
     Inputs { now_ms, wall_ms: now_ms + 10_000, random: 0 }
 }
 
-pub(crate) fn init(id: &str, claim: Option<Producer>) -> TransactionRequest {
-    init_at(id, claim, INIT)
+pub(crate) fn init_request(id: &str, current: Option<Producer>) -> TransactionRequest {
+    init_request_with_version(id, current, INIT_VERSION)
 }
 
-pub(crate) fn init_at(id: &str, claim: Option<Producer>, version: i16) -> TransactionRequest {
-    let (producer_id, producer_epoch) = claim.unwrap_or((-1, -1));
+pub(crate) fn init_request_with_version(
+    id: &str,
+    current: Option<Producer>,
+    version: i16,
+) -> TransactionRequest {
+    let (producer_id, producer_epoch) = current.unwrap_or((-1, -1));
     TransactionRequest::InitProducerId {
         request: InitProducerIdRequest {
             transactional_id: Some(id.to_owned()),
@@ -210,7 +218,7 @@ fn topics(partitions: &[(&str, i32)]) -> Vec<AddPartitionsToTxnTopic> {
         .collect()
 }
 
-pub(crate) fn add(
+pub(crate) fn add_request(
     id: &str,
     producer: Producer,
     partitions: &[(&str, i32)],
@@ -228,8 +236,8 @@ pub(crate) fn add(
     }
 }
 
-pub(crate) fn verify(id: &str, producer: Producer, partitions: &[(&str, i32)]) -> TransactionRequest {
-    match add(id, producer, partitions, 5) {
+pub(crate) fn verify_request(id: &str, producer: Producer, partitions: &[(&str, i32)]) -> TransactionRequest {
+    match add_request(id, producer, partitions, 5) {
         TransactionRequest::AddPartitions { transaction, version } => TransactionRequest::AddPartitions {
             transaction: AddPartitionsToTxnTransaction { verify_only: true, ..transaction },
             version,
@@ -238,7 +246,7 @@ pub(crate) fn verify(id: &str, producer: Producer, partitions: &[(&str, i32)]) -
     }
 }
 
-pub(crate) fn add_offsets(id: &str, producer: Producer, version: i16) -> TransactionRequest {
+pub(crate) fn add_offsets_request(id: &str, producer: Producer, version: i16) -> TransactionRequest {
     TransactionRequest::AddOffsets {
         request: AddOffsetsToTxnRequest {
             transactional_id: id.to_owned(),
@@ -251,7 +259,7 @@ pub(crate) fn add_offsets(id: &str, producer: Producer, version: i16) -> Transac
     }
 }
 
-pub(crate) fn end(id: &str, producer: Producer, commit: bool, version: i16) -> TransactionRequest {
+pub(crate) fn end_request(id: &str, producer: Producer, commit: bool, version: i16) -> TransactionRequest {
     TransactionRequest::EndTxn {
         request: EndTxnRequest {
             transactional_id: id.to_owned(),
@@ -265,7 +273,7 @@ pub(crate) fn end(id: &str, producer: Producer, commit: bool, version: i16) -> T
 }
 
 /// The producer that an InitProducerId or an EndTxn of version 5 answers, or its error.
-pub(crate) fn initialised(reply: TransactionReply) -> Result<Producer, ErrorCode> {
+pub(crate) fn producer_from(reply: TransactionReply) -> Result<Producer, ErrorCode> {
     let (code, producer) = match reply {
         TransactionReply::InitProducerId(reply) => {
             (reply.error_code, (reply.producer_id, reply.producer_epoch))

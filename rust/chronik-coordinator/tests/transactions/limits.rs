@@ -6,7 +6,7 @@ use chronik_coordinator::transactions::limits::{
     TRANSACTIONAL_ID_BYTES_MAX, TRANSACTIONAL_IDS_MAX,
 };
 use chronik_coordinator::transactions::{
-    TransactionReply, TransactionRequest, Transactions, TransactionsState,
+    TransactionCoordinator, TransactionReply, TransactionRequest, TransactionsState,
 };
 use chronik_wire::error_code::ErrorCode;
 
@@ -16,23 +16,29 @@ use super::harness::*;
 fn a_transactional_id_has_a_bounded_length() {
     let mut broker = TestBroker::new();
     let longest = "x".repeat(TRANSACTIONAL_ID_BYTES_MAX);
-    assert_eq!(error_code(broker.call(init(&longest, None))), ErrorCode::NONE);
-    assert_eq!(error_code(broker.call(init(&format!("{longest}x"), None))), ErrorCode::INVALID_REQUEST);
+    assert_eq!(error_code(broker.call(init_request(&longest, None))), ErrorCode::NONE);
+    assert_eq!(
+        error_code(broker.call(init_request(&format!("{longest}x"), None))),
+        ErrorCode::INVALID_REQUEST
+    );
 }
 
 #[test]
 fn a_transaction_has_a_bounded_number_of_partitions() {
     let mut broker = TestBroker::new();
     let producer = broker.init();
-    let most: Vec<_> = (0..PARTITIONS_PER_TRANSACTION_MAX as i32).map(|id| ("t", id)).collect();
-    assert_eq!(error_code(broker.call(add(ID, producer, &most, 3))), ErrorCode::NONE);
-    assert_eq!(error_code(broker.call(add(ID, producer, &[("u", 0)], 3))), ErrorCode::POLICY_VIOLATION);
+    let at_limit: Vec<_> = (0..PARTITIONS_PER_TRANSACTION_MAX as i32).map(|id| ("t", id)).collect();
+    assert_eq!(error_code(broker.call(add_request(ID, producer, &at_limit, 3))), ErrorCode::NONE);
     assert_eq!(
-        error_code(broker.call(add(ID, producer, &[("t", 1)], 3))),
+        error_code(broker.call(add_request(ID, producer, &[("u", 0)], 3))),
+        ErrorCode::POLICY_VIOLATION
+    );
+    assert_eq!(
+        error_code(broker.call(add_request(ID, producer, &[("t", 1)], 3))),
         ErrorCode::NONE,
         "one it has already"
     );
-    assert_eq!(error_code(broker.end(producer, true, KEEPING)), ErrorCode::NONE);
+    assert_eq!(error_code(broker.end(producer, true, END_TXN_V4)), ErrorCode::NONE);
 }
 
 #[test]
@@ -41,22 +47,24 @@ fn the_partitions_of_a_transaction_fit_a_record() {
     let producer = broker.init();
     let names: Vec<String> = (0..PARTITIONS_BYTES_MAX / 265 + 1).map(|i| format!("{i:0>249}")).collect();
     let all: Vec<_> = names.iter().map(|name| (name.as_str(), 0)).collect();
-    assert_eq!(error_code(broker.call(add(ID, producer, &all, 3))), ErrorCode::POLICY_VIOLATION);
-    assert_eq!(error_code(broker.call(add(ID, producer, &all[1..], 3))), ErrorCode::NONE);
+    assert_eq!(error_code(broker.call(add_request(ID, producer, &all, 3))), ErrorCode::POLICY_VIOLATION);
+    assert_eq!(error_code(broker.call(add_request(ID, producer, &all[1..], 3))), ErrorCode::NONE);
 }
 
 /// A machine that knows this many transactional ids, without the cost of a follower.
-fn crowded(ids: usize) -> Transactions {
-    let mut machine = Transactions::lead(TransactionsState::default(), Default::default(), inputs(1_000_000));
+fn coordinator_with_ids(ids: usize) -> TransactionCoordinator {
+    let mut machine =
+        TransactionCoordinator::activate(TransactionsState::default(), Default::default(), inputs(1_000_000));
     for number in 0..ids {
-        let reply = begin(&mut machine, number);
+        let reply = init_producer(&mut machine, number);
         assert_eq!(error_code(reply), ErrorCode::NONE);
     }
     machine
 }
 
-fn begin(machine: &mut Transactions, number: usize) -> TransactionReply {
-    let TransactionRequest::InitProducerId { request, version, .. } = init(&format!("id-{number}"), None)
+fn init_producer(machine: &mut TransactionCoordinator, number: usize) -> TransactionReply {
+    let TransactionRequest::InitProducerId { request, version, .. } =
+        init_request(&format!("id-{number}"), None)
     else {
         unreachable!()
     };
@@ -67,34 +75,34 @@ fn begin(machine: &mut Transactions, number: usize) -> TransactionReply {
 }
 
 #[test]
-fn the_number_of_transactional_ids_is_bounded_and_expiry_makes_room() {
-    let mut machine = crowded(TRANSACTIONAL_IDS_MAX);
-    assert_eq!(error_code(begin(&mut machine, TRANSACTIONAL_IDS_MAX)), ErrorCode::POLICY_VIOLATION);
-    assert_eq!(error_code(begin(&mut machine, 0)), ErrorCode::NONE, "one that is known");
+fn transactional_id_count_is_limited_and_expiry_frees_capacity() {
+    let mut machine = coordinator_with_ids(TRANSACTIONAL_IDS_MAX);
+    assert_eq!(error_code(init_producer(&mut machine, TRANSACTIONAL_IDS_MAX)), ErrorCode::POLICY_VIOLATION);
+    assert_eq!(error_code(init_producer(&mut machine, 0)), ErrorCode::NONE, "one that is known");
     let later = inputs(machine.next_deadline_ms().expect("expiry"));
     let output = machine.on_time(later);
-    let forgotten: usize = output.batches.iter().map(|batch| batch.records.len()).sum();
-    assert_eq!(forgotten, DEADLINES_PER_CALL_MAX, "a bounded number at a time");
+    let expired: usize = output.batches.iter().map(|batch| batch.records.len()).sum();
+    assert_eq!(expired, DEADLINES_PER_CALL_MAX, "a bounded number at a time");
     for batch in &output.batches {
         let bytes: usize = batch.records.iter().map(|record| record.key.len()).sum();
         assert!(bytes <= EXPIRY_BATCH_BYTES_MAX);
     }
     assert_eq!(machine.next_deadline_ms(), Some(later.now_ms), "the rest is due");
-    assert_eq!(error_code(begin(&mut machine, TRANSACTIONAL_IDS_MAX)), ErrorCode::NONE);
+    assert_eq!(error_code(init_producer(&mut machine, TRANSACTIONAL_IDS_MAX)), ErrorCode::NONE);
 }
 
 #[test]
-fn long_names_expire_in_several_batches() {
+fn long_transactional_ids_expire_in_several_batches() {
     let mut broker = TestBroker::new();
     let count = EXPIRY_BATCH_BYTES_MAX / TRANSACTIONAL_ID_BYTES_MAX + 1;
     for number in 0..count {
         let id = format!("{number:0>width$}", width = TRANSACTIONAL_ID_BYTES_MAX);
-        assert_eq!(error_code(broker.call(init(&id, None))), ErrorCode::NONE);
+        assert_eq!(error_code(broker.call(init_request(&id, None))), ErrorCode::NONE);
     }
     broker.now_ms += broker.config.id_expiration_ms;
     let output = broker.machine.on_time(inputs(broker.now_ms));
     assert!(output.batches.len() > 1);
-    broker.take(output);
+    broker.apply_output(output);
     assert!(broker.follower.is_empty());
 }
 
@@ -104,10 +112,10 @@ fn at_the_size_limit_new_ids_are_rejected_and_known_ones_continue() {
     let producer = broker.init();
     broker.config.state_bytes_max = 100;
     broker.machine.configure(broker.config);
-    assert_eq!(error_code(broker.call(init("another", None))), ErrorCode::POLICY_VIOLATION);
+    assert_eq!(error_code(broker.call(init_request("another", None))), ErrorCode::POLICY_VIOLATION);
     assert!(broker.machine.take_rejection().is_some());
     let many: Vec<_> = (0..100).map(|id| ("t", id)).collect();
-    assert_eq!(error_code(broker.call(add(ID, producer, &many, 3))), ErrorCode::POLICY_VIOLATION);
-    assert_eq!(error_code(broker.call(add(ID, producer, &many[..10], 3))), ErrorCode::NONE);
-    assert_eq!(error_code(broker.end(producer, true, KEEPING)), ErrorCode::NONE);
+    assert_eq!(error_code(broker.call(add_request(ID, producer, &many, 3))), ErrorCode::POLICY_VIOLATION);
+    assert_eq!(error_code(broker.call(add_request(ID, producer, &many[..10], 3))), ErrorCode::NONE);
+    assert_eq!(error_code(broker.end(producer, true, END_TXN_V4)), ErrorCode::NONE);
 }

@@ -1,11 +1,11 @@
 //! The coordinator of transactions from outside: codes, time, failovers, and a model with zombies.
 
-mod codes;
-mod ends;
+mod end_txn;
 mod epochs;
+mod error_codes;
 mod failover;
 mod harness;
 mod limits;
 mod model;
 mod queries;
-mod time;
+mod timeouts;

@@ -9,10 +9,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_coordinator::coordinator::{
-    Coordinator, CoordinatorBatch, CoordinatorState, MarkerOrder, Output, RequestId,
+    Coordinator, CoordinatorBatch, CoordinatorState, MarkerRequest, Output, RequestId,
 };
 use chronik_coordinator::transactions::{
-    TransactionReply, TransactionRequest, TransactionStatus, Transactions, TransactionsConfig,
+    TransactionCoordinator, TransactionReply, TransactionRequest, TransactionStatus, TransactionsConfig,
     TransactionsState,
 };
 use chronik_wire::error_code::ErrorCode;
@@ -28,63 +28,64 @@ const CLIENTS_MAX: usize = 6;
 
 /// How often the interesting things happened.
 #[derive(Debug, Default)]
-struct Marks {
+struct Coverage {
     commits: usize,
     aborts: usize,
     fenced: usize,
-    failovers_while_decided: usize,
-    orders_of_the_deposed: usize,
+    failovers_while_prepared: usize,
+    deposed_marker_writes: usize,
     timeouts: usize,
     new_ids: usize,
 }
 
 /// What one transaction of one producer wrote, under a number of its own.
-type Uid = usize;
+type TransactionUid = usize;
 
 #[derive(Debug)]
 enum Entry {
-    Data { producer: i64, uid: Uid },
+    Data { producer: i64, uid: TransactionUid },
     Marker { producer: i64, commit: bool },
 }
 
 /// What a partition knows of one producer id.
 #[derive(Debug, Default)]
-struct Known {
+struct ProducerState {
     epoch: i16,
     leader_epoch: u32,
-    open: bool,
+    in_transaction: bool,
 }
 
 #[derive(Debug, Default)]
 struct Partition {
-    known: BTreeMap<i64, Known>,
+    producers: BTreeMap<i64, ProducerState>,
     log: Vec<Entry>,
 }
 
 impl Partition {
     /// Ends the producer's transaction, unless someone newer has; says whether this counts as done.
-    fn mark(&mut self, order: &MarkerOrder, leader_epoch: u32) -> bool {
-        let known = self.known.entry(order.producer_id).or_default();
-        if leader_epoch < known.leader_epoch || order.producer_epoch < known.epoch {
+    fn write_marker(&mut self, marker_request: &MarkerRequest, leader_epoch: u32) -> bool {
+        let state = self.producers.entry(marker_request.producer_id).or_default();
+        if leader_epoch < state.leader_epoch || marker_request.producer_epoch < state.epoch {
             return false;
         }
-        (known.leader_epoch, known.epoch) = (leader_epoch, order.producer_epoch);
-        if known.open {
-            known.open = false;
-            self.log.push(Entry::Marker { producer: order.producer_id, commit: order.commit });
+        (state.leader_epoch, state.epoch) = (leader_epoch, marker_request.producer_epoch);
+        if state.in_transaction {
+            state.in_transaction = false;
+            self.log
+                .push(Entry::Marker { producer: marker_request.producer_id, commit: marker_request.commit });
         }
         true
     }
 
     /// How each transaction that wrote here ended, if it has.
-    fn outcomes(&self) -> Vec<(Uid, Option<bool>)> {
+    fn outcomes(&self) -> Vec<(TransactionUid, Option<bool>)> {
         let entries = self.log.iter().enumerate();
-        let data = entries.filter_map(|(at, entry)| match entry {
-            Entry::Data { producer, uid } => Some((at, *producer, *uid)),
+        let data = entries.filter_map(|(index, entry)| match entry {
+            Entry::Data { producer, uid } => Some((index, *producer, *uid)),
             Entry::Marker { .. } => None,
         });
-        data.map(|(at, producer, uid)| {
-            let end = self.log[at..].iter().find_map(|entry| match entry {
+        data.map(|(index, producer, uid)| {
+            let end = self.log[index..].iter().find_map(|entry| match entry {
                 Entry::Marker { producer: ended, commit } if *ended == producer => Some(*commit),
                 _ => None,
             });
@@ -96,18 +97,18 @@ impl Partition {
 
 #[derive(Debug, Clone, PartialEq)]
 enum Stage {
-    Fresh,
+    Uninitialized,
     Ready(Producer),
-    Adding { producer: Producer, uid: Uid, partition: i32, touched: BTreeSet<i32> },
-    Open { producer: Producer, uid: Uid, touched: BTreeSet<i32> },
-    Ending { producer: Producer, uid: Uid, commit: bool },
+    Adding { producer: Producer, uid: TransactionUid, partition: i32, added: BTreeSet<i32> },
+    Open { producer: Producer, uid: TransactionUid, added: BTreeSet<i32> },
+    Ending { producer: Producer, uid: TransactionUid, commit: bool },
     Fenced,
 }
 
 #[derive(Debug)]
 struct Client {
     id: &'static str,
-    raising: bool,
+    uses_epoch_bump: bool,
     stage: Stage,
     in_flight: Option<RequestId>,
     /// Another client of this transactional id was given its epoch before the request left.
@@ -116,50 +117,50 @@ struct Client {
 
 /// A marker to be written into one partition.
 #[derive(Debug, Clone)]
-struct Work {
+struct MarkerWrite {
     leader_epoch: u32,
-    order: MarkerOrder,
+    marker_request: MarkerRequest,
     partition: i32,
 }
 
-struct World {
-    machine: Transactions,
+struct Simulation {
+    machine: TransactionCoordinator,
     leader_epoch: u32,
     committed: TransactionsState,
     log: Vec<CoordinatorBatch>,
     /// What is said once so many batches are committed in this leader epoch.
-    held: Vec<(usize, RequestId, TransactionReply)>,
-    held_orders: Vec<(usize, MarkerOrder)>,
+    pending_replies: Vec<(usize, RequestId, TransactionReply)>,
+    pending_marker_requests: Vec<(usize, MarkerRequest)>,
     committed_batches: usize,
-    works: Vec<Work>,
-    reports: Vec<Work>,
+    marker_writes: Vec<MarkerWrite>,
+    reports: Vec<MarkerWrite>,
     partitions: Vec<Partition>,
     clients: Vec<Client>,
     requests: BTreeMap<RequestId, (usize, TransactionRequest)>,
     owners: BTreeMap<&'static str, usize>,
-    commit_requested: BTreeSet<Uid>,
-    acknowledged: BTreeMap<Uid, bool>,
+    commit_requested: BTreeSet<TransactionUid>,
+    acknowledged: BTreeMap<TransactionUid, bool>,
     replied: BTreeSet<RequestId>,
     last_request_id: u64,
     last_producer_id: i64,
-    last_uid: Uid,
+    last_uid: TransactionUid,
     now_ms: i64,
-    marks: Marks,
+    coverage: Coverage,
 }
 
-impl World {
-    fn new() -> World {
+impl Simulation {
+    fn new() -> Simulation {
         let now_ms = 1_000_000;
         let config = TransactionsConfig::default();
-        World {
-            machine: Transactions::lead(TransactionsState::default(), config, inputs(now_ms)),
+        Simulation {
+            machine: TransactionCoordinator::activate(TransactionsState::default(), config, inputs(now_ms)),
             leader_epoch: 1,
             committed: TransactionsState::default(),
             log: Vec::new(),
-            held: Vec::new(),
-            held_orders: Vec::new(),
+            pending_replies: Vec::new(),
+            pending_marker_requests: Vec::new(),
             committed_batches: 0,
-            works: Vec::new(),
+            marker_writes: Vec::new(),
             reports: Vec::new(),
             partitions: (0..PARTITIONS).map(|_| Partition::default()).collect(),
             clients: Vec::new(),
@@ -172,35 +173,35 @@ impl World {
             last_producer_id: 0,
             last_uid: 0,
             now_ms,
-            marks: Marks::default(),
+            coverage: Coverage::default(),
         }
     }
 
     fn step(&mut self, choice: u16) {
         let (kind, random) = (choice % 16, usize::from(choice / 16));
         match kind {
-            0..=6 if !self.clients.is_empty() => self.client_steps(random % self.clients.len(), random / 7),
+            0..=6 if !self.clients.is_empty() => self.step_client(random % self.clients.len(), random / 7),
             7..=9 => self.commit(random % (self.log.len() + 1)),
-            10 | 11 if !self.works.is_empty() => {
-                let work = self.works.remove(random % self.works.len());
-                self.carry_out(work);
+            10 | 11 if !self.marker_writes.is_empty() => {
+                let write = self.marker_writes.remove(random % self.marker_writes.len());
+                self.write_marker(write);
             }
             12 if !self.reports.is_empty() => {
                 let report = self.reports.remove(random % self.reports.len());
-                self.report(&report);
+                self.report_marker(&report);
             }
             13 => self.advance(random as i64 * 5),
             14 if random.is_multiple_of(3) => self.fail_over(random),
             15 if self.clients.len() < CLIENTS_MAX => self.clients.push(Client {
                 id: IDS[random % IDS.len()],
-                raising: random / 2 % 2 == 0,
-                stage: Stage::Fresh,
+                uses_epoch_bump: random / 2 % 2 == 0,
+                stage: Stage::Uninitialized,
                 in_flight: None,
                 replaced: false,
             }),
             15 => {
                 let count = self.clients.len();
-                self.give_up(random % count);
+                self.abandon_request(random % count);
             }
             _ => {}
         }
@@ -208,15 +209,16 @@ impl World {
 
     // The coordinator.
 
-    fn take(&mut self, output: Output<TransactionReply>) {
+    fn apply_output(&mut self, output: Output<TransactionReply>) {
         self.log.extend(output.batches);
-        let needs = self.committed_batches + self.log.len();
+        let required_batches = self.committed_batches + self.log.len();
         for (request_id, reply) in output.replies {
             assert!(self.replied.insert(request_id), "answered twice");
-            self.held.push((needs, request_id, reply));
+            self.pending_replies.push((required_batches, request_id, reply));
         }
-        let orders = self.machine.take_markers();
-        self.held_orders.extend(orders.into_iter().map(|order| (needs, order)));
+        let marker_requests = self.machine.take_markers();
+        self.pending_marker_requests
+            .extend(marker_requests.into_iter().map(|marker_request| (required_batches, marker_request)));
         self.release_committed();
     }
 
@@ -233,95 +235,99 @@ impl World {
     /// Says what is proved by now.
     fn release_committed(&mut self) {
         let committed = self.committed_batches;
-        let (proved, held) =
-            std::mem::take(&mut self.held_orders).into_iter().partition(|o| o.0 <= committed);
-        self.held_orders = held;
-        let proved: Vec<(usize, MarkerOrder)> = proved;
-        for (_, order) in proved {
-            for (_, partition) in &order.partitions {
-                let work =
-                    Work { leader_epoch: self.leader_epoch, order: order.clone(), partition: partition.0 };
-                self.works.push(work);
+        let (released, pending) =
+            std::mem::take(&mut self.pending_marker_requests).into_iter().partition(|o| o.0 <= committed);
+        self.pending_marker_requests = pending;
+        let released: Vec<(usize, MarkerRequest)> = released;
+        for (_, marker_request) in released {
+            for (_, partition) in &marker_request.partitions {
+                let write = MarkerWrite {
+                    leader_epoch: self.leader_epoch,
+                    marker_request: marker_request.clone(),
+                    partition: partition.0,
+                };
+                self.marker_writes.push(write);
             }
         }
-        while let Some(at) = self.held.iter().position(|held| held.0 <= committed) {
-            let (_, request_id, reply) = self.held.remove(at);
+        while let Some(index) = self.pending_replies.iter().position(|pending| pending.0 <= committed) {
+            let (_, request_id, reply) = self.pending_replies.remove(index);
             self.deliver(request_id, reply);
         }
     }
 
     fn fail_over(&mut self, random: usize) {
         let kept = random % (self.log.len() + 1);
-        self.held.clear();
+        self.pending_replies.clear();
         self.commit(kept);
         self.log.clear();
-        self.held_orders.clear();
+        self.pending_marker_requests.clear();
         // Markers already ordered may still be written; whoever would report them is gone.
         self.reports.clear();
         for (_, (client, _)) in std::mem::take(&mut self.requests) {
             self.clients[client].in_flight = None;
         }
         if self.committed.iter().any(|(_, transaction)| transaction.status().is_prepared()) {
-            self.marks.failovers_while_decided += 1;
+            self.coverage.failovers_while_prepared += 1;
         }
         self.leader_epoch += 1;
         let config = TransactionsConfig::default();
-        self.machine = Transactions::lead(self.committed.clone(), config, inputs(self.now_ms));
-        self.take(Output::default());
+        self.machine = TransactionCoordinator::activate(self.committed.clone(), config, inputs(self.now_ms));
+        self.apply_output(Output::default());
     }
 
     fn advance(&mut self, ms: i64) {
         self.now_ms += ms;
         if self.machine.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= self.now_ms) {
             let output = self.machine.on_time(inputs(self.now_ms));
-            self.marks.timeouts += output.batches.len();
-            self.take(output);
+            self.coverage.timeouts += output.batches.len();
+            self.apply_output(output);
         }
     }
 
     // The partitions.
 
-    fn carry_out(&mut self, work: Work) {
-        if work.leader_epoch < self.leader_epoch {
-            self.marks.orders_of_the_deposed += 1;
+    fn write_marker(&mut self, write: MarkerWrite) {
+        if write.leader_epoch < self.leader_epoch {
+            self.coverage.deposed_marker_writes += 1;
         }
-        let done = self.partitions[work.partition as usize].mark(&work.order, work.leader_epoch);
-        if work.leader_epoch == self.leader_epoch {
-            assert!(done, "nobody is newer than the active coordinator");
-            self.reports.push(work);
+        let written =
+            self.partitions[write.partition as usize].write_marker(&write.marker_request, write.leader_epoch);
+        if write.leader_epoch == self.leader_epoch {
+            assert!(written, "nobody is newer than the active coordinator");
+            self.reports.push(write);
         }
     }
 
-    fn report(&mut self, work: &Work) {
+    fn report_marker(&mut self, write: &MarkerWrite) {
         self.last_request_id += 1;
         let request_id = RequestId(self.last_request_id);
         let request = TransactionRequest::MarkersWritten {
-            transactional_id: work.order.transactional_id.to_string(),
-            producer_id: work.order.producer_id,
-            producer_epoch: work.order.producer_epoch,
-            partitions: vec![("t".to_owned(), chronik_wire::types::PartitionIndex(work.partition))],
+            transactional_id: write.marker_request.transactional_id.to_string(),
+            producer_id: write.marker_request.producer_id,
+            producer_epoch: write.marker_request.producer_epoch,
+            partitions: vec![("t".to_owned(), chronik_wire::types::PartitionIndex(write.partition))],
         };
         let output = self.machine.handle(request_id, request, inputs(self.now_ms));
-        self.take(output);
+        self.apply_output(output);
     }
 
     /// A producer writes; the partition asks the coordinator about a transaction it does not know.
-    fn write(&mut self, id: &str, producer: Producer, uid: Uid, partition: i32) -> bool {
-        let reaches = |state: &TransactionsState| {
+    fn produce(&mut self, id: &str, producer: Producer, uid: TransactionUid, partition: i32) -> bool {
+        let includes_partition = |state: &TransactionsState| {
             state.get(id).is_some_and(|transaction| {
                 transaction.status() == TransactionStatus::Ongoing
                     && transaction.producer() == producer
-                    && transaction.partitions().any(|(_, known)| known.0 == partition)
+                    && transaction.partitions().any(|(_, index)| index.0 == partition)
             })
         };
-        let verified = reaches(&self.committed) && reaches(self.machine.state());
+        let verified = includes_partition(&self.committed) && includes_partition(self.machine.state());
         let partition = &mut self.partitions[partition as usize];
-        let known = partition.known.entry(producer.0).or_default();
-        if producer.1 < known.epoch || !(known.open || verified) {
+        let state = partition.producers.entry(producer.0).or_default();
+        if producer.1 < state.epoch || !(state.in_transaction || verified) {
             return false;
         }
-        known.epoch = producer.1;
-        known.open = true;
+        state.epoch = producer.1;
+        state.in_transaction = true;
         partition.log.push(Entry::Data { producer: producer.0, uid });
         true
     }
@@ -336,38 +342,40 @@ impl World {
         self.clients[client].in_flight = Some(request_id);
         self.requests.insert(request_id, (client, request.clone()));
         let output = self.machine.handle(request_id, request, inputs(self.now_ms));
-        self.take(output);
+        self.apply_output(output);
     }
 
-    fn give_up(&mut self, client: usize) {
+    fn abandon_request(&mut self, client: usize) {
         let Some(request_id) = self.clients[client].in_flight.take() else { return };
         self.requests.remove(&request_id);
     }
 
-    fn client_steps(&mut self, client: usize, random: usize) {
-        let Client { id, raising, ref stage, in_flight: None, .. } = self.clients[client] else { return };
-        let (stage, end_version) = (stage.clone(), if raising { RAISING } else { KEEPING });
+    fn step_client(&mut self, client: usize, random: usize) {
+        let Client { id, uses_epoch_bump, ref stage, in_flight: None, .. } = self.clients[client] else {
+            return;
+        };
+        let (stage, end_version) = (stage.clone(), if uses_epoch_bump { END_TXN_V5 } else { END_TXN_V4 });
         let partition = random as i32 % PARTITIONS;
         match stage {
             Stage::Fenced => {}
-            Stage::Fresh => self.send(client, init(id, None)),
+            Stage::Uninitialized => self.send(client, init_request(id, None)),
             Stage::Ready(producer) => {
                 self.last_uid += 1;
-                let (uid, touched) = (self.last_uid, BTreeSet::new());
-                self.clients[client].stage = Stage::Adding { producer, uid, partition, touched };
+                let (uid, added) = (self.last_uid, BTreeSet::new());
+                self.clients[client].stage = Stage::Adding { producer, uid, partition, added };
             }
             Stage::Adding { producer, partition, .. } => {
-                let version = if raising { 5 } else { 3 };
-                self.send(client, add(id, producer, &[("t", partition)], version));
+                let version = if uses_epoch_bump { 5 } else { 3 };
+                self.send(client, add_request(id, producer, &[("t", partition)], version));
             }
-            Stage::Open { producer, uid, touched } => match random % 5 {
+            Stage::Open { producer, uid, added } => match random % 5 {
                 0 => {
-                    self.clients[client].stage = Stage::Adding { producer, uid, partition, touched };
+                    self.clients[client].stage = Stage::Adding { producer, uid, partition, added };
                 }
                 1 | 2 => {
-                    let partitions: Vec<i32> = touched.iter().copied().collect();
+                    let partitions: Vec<i32> = added.iter().copied().collect();
                     let partition = partitions[random / 5 % partitions.len()];
-                    if !self.write(id, producer, uid, partition) {
+                    if !self.produce(id, producer, uid, partition) {
                         self.clients[client].stage = Stage::Ending { producer, uid, commit: false };
                     }
                 }
@@ -380,7 +388,7 @@ impl World {
                 }
             },
             Stage::Ending { producer, commit, .. } => {
-                self.send(client, end(id, producer, commit, end_version))
+                self.send(client, end_request(id, producer, commit, end_version))
             }
         }
     }
@@ -390,7 +398,7 @@ impl World {
         self.clients[client].in_flight = None;
         if reply == TransactionReply::ProducerIdNeeded {
             self.last_producer_id += 1;
-            self.marks.new_ids += 1;
+            self.coverage.new_ids += 1;
             let fresh = Some(self.last_producer_id);
             let request = match request {
                 TransactionRequest::InitProducerId { request, version, .. } => {
@@ -405,27 +413,28 @@ impl World {
         }
         let stage = self.clients[client].stage.clone();
         let error = error_code(reply.clone());
-        let zombie = self.clients[client].replaced && stage != Stage::Fresh;
+        let zombie = self.clients[client].replaced && stage != Stage::Uninitialized;
         assert!(!(zombie && error == ErrorCode::NONE), "{stage:?} of a fenced producer succeeded");
         self.clients[client].stage = match (stage, error) {
             (stage, ErrorCode::CONCURRENT_TRANSACTIONS) => stage,
             // Producers of the newer kind abort when they are in doubt, whatever has become of them.
             (Stage::Adding { producer, uid, .. }, ErrorCode::PRODUCER_FENCED)
-                if self.clients[client].raising =>
+                if self.clients[client].uses_epoch_bump =>
             {
                 Stage::Ending { producer, uid, commit: false }
             }
-            (Stage::Fresh, ErrorCode::NONE) => {
+            (Stage::Uninitialized, ErrorCode::NONE) => {
                 self.owners.insert(self.clients[client].id, client);
-                Stage::Ready(initialised(reply).expect("no error"))
+                Stage::Ready(producer_from(reply).expect("no error"))
             }
-            (Stage::Adding { producer, uid, partition, mut touched }, ErrorCode::NONE) => {
-                touched.insert(partition);
-                Stage::Open { producer, uid, touched }
+            (Stage::Adding { producer, uid, partition, mut added }, ErrorCode::NONE) => {
+                added.insert(partition);
+                Stage::Open { producer, uid, added }
             }
             (Stage::Ending { producer, uid, commit }, ErrorCode::NONE) => {
                 self.acknowledge(uid, commit);
-                let next = if self.clients[client].raising { initialised(reply) } else { Ok(producer) };
+                let next =
+                    if self.clients[client].uses_epoch_bump { producer_from(reply) } else { Ok(producer) };
                 Stage::Ready(next.expect("no error"))
             }
             (
@@ -434,7 +443,7 @@ impl World {
                 | ErrorCode::INVALID_PRODUCER_ID_MAPPING
                 | ErrorCode::INVALID_TXN_STATE,
             ) => {
-                self.marks.fenced += 1;
+                self.coverage.fenced += 1;
                 Stage::Fenced
             }
             (stage, code) => panic!("{code} to a producer at {stage:?}"),
@@ -442,11 +451,11 @@ impl World {
     }
 
     /// An end is acknowledged: whoever reads now, anywhere, must see it.
-    fn acknowledge(&mut self, uid: Uid, commit: bool) {
+    fn acknowledge(&mut self, uid: TransactionUid, commit: bool) {
         if commit {
-            self.marks.commits += 1;
+            self.coverage.commits += 1;
         } else {
-            self.marks.aborts += 1;
+            self.coverage.aborts += 1;
         }
         self.acknowledged.insert(uid, commit);
         for partition in &self.partitions {
@@ -457,14 +466,14 @@ impl World {
     }
 
     /// Lets everything come to rest: whatever was left open times out.
-    fn settle(&mut self) {
+    fn drain(&mut self) {
         for _ in 0..8 {
             self.commit(self.log.len());
-            while let Some(work) = self.works.pop() {
-                self.carry_out(work);
+            while let Some(write) = self.marker_writes.pop() {
+                self.write_marker(write);
             }
             while let Some(report) = self.reports.pop() {
-                self.report(&report);
+                self.report_marker(&report);
             }
             self.advance(i64::from(TIMEOUT_MS));
         }
@@ -475,8 +484,8 @@ impl World {
         assert!(self.requests.is_empty(), "everybody has an answer");
     }
 
-    fn check(&self) {
-        let mut outcomes: BTreeMap<Uid, bool> = BTreeMap::new();
+    fn check_outcomes(&self) {
+        let mut outcomes: BTreeMap<TransactionUid, bool> = BTreeMap::new();
         for partition in &self.partitions {
             for (uid, outcome) in partition.outcomes() {
                 let commit = outcome.unwrap_or_else(|| panic!("transaction {uid} hangs"));
@@ -491,28 +500,28 @@ impl World {
     }
 }
 
-fn run(choices: impl IntoIterator<Item = u16>) -> Marks {
-    let mut world = World::new();
+fn run(choices: impl IntoIterator<Item = u16>) -> Coverage {
+    let mut simulation = Simulation::new();
     for choice in choices {
-        world.step(choice);
+        simulation.step(choice);
     }
-    world.settle();
-    world.check();
-    world.marks
+    simulation.drain();
+    simulation.check_outcomes();
+    simulation.coverage
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn no_transaction_is_torn_and_nobody_fenced_succeeds(choices in vec(any::<u16>(), 0..600)) {
+    fn transactions_are_atomic_and_fenced_producers_never_succeed(choices in vec(any::<u16>(), 0..600)) {
         run(choices);
     }
 }
 
 #[test]
-fn the_model_reaches_what_it_is_there_for() {
-    let mut all = Marks::default();
+fn model_covers_all_events_of_interest() {
+    let mut total = Coverage::default();
     let mut random = 0x9e37_79b9_7f4a_7c15_u64;
     for _ in 0..200 {
         let choices: Vec<u16> = (0..2_000)
@@ -523,26 +532,33 @@ fn the_model_reaches_what_it_is_there_for() {
                 (random >> 24) as u16
             })
             .collect();
-        let marks = run(choices);
-        all.commits += marks.commits;
-        all.aborts += marks.aborts;
-        all.fenced += marks.fenced;
-        all.failovers_while_decided += marks.failovers_while_decided;
-        all.orders_of_the_deposed += marks.orders_of_the_deposed;
-        all.timeouts += marks.timeouts;
-        all.new_ids += marks.new_ids;
+        let coverage = run(choices);
+        total.commits += coverage.commits;
+        total.aborts += coverage.aborts;
+        total.fenced += coverage.fenced;
+        total.failovers_while_prepared += coverage.failovers_while_prepared;
+        total.deposed_marker_writes += coverage.deposed_marker_writes;
+        total.timeouts += coverage.timeouts;
+        total.new_ids += coverage.new_ids;
     }
-    let Marks { commits, aborts, fenced, failovers_while_decided, orders_of_the_deposed, timeouts, new_ids } =
-        all;
-    for (what, count) in [
+    let Coverage {
+        commits,
+        aborts,
+        fenced,
+        failovers_while_prepared,
+        deposed_marker_writes,
+        timeouts,
+        new_ids,
+    } = total;
+    for (event, count) in [
         ("commits", commits),
         ("aborts", aborts),
         ("fenced producers", fenced),
-        ("failovers while decided", failovers_while_decided),
-        ("orders of a deposed coordinator", orders_of_the_deposed),
+        ("failovers while decided", failovers_while_prepared),
+        ("orders of a deposed coordinator", deposed_marker_writes),
         ("time-outs", timeouts),
         ("new producer ids", new_ids),
     ] {
-        assert!(count >= 100, "{what}: {count}");
+        assert!(count >= 100, "{event}: {count}");
     }
 }

@@ -21,7 +21,7 @@ fn a_transaction_is_described() {
     let empty = describe(&mut broker, ID);
     assert_eq!((empty.transaction_state.as_str(), empty.transaction_start_time_ms), ("Empty", -1));
     broker.advance(1_000);
-    broker.call(add(ID, producer, &[("u", 2), ("t", 1), ("t", 0)], 3));
+    broker.call(add_request(ID, producer, &[("u", 2), ("t", 1), ("t", 0)], 3));
     let described = describe(&mut broker, ID);
     let expected = Described {
         error_code: ErrorCode::NONE,
@@ -41,7 +41,10 @@ fn a_transaction_is_described() {
     assert_eq!(describe(&mut broker, "").error_code, ErrorCode::INVALID_REQUEST);
 }
 
-fn listed(broker: &mut TestBroker, request: ListTransactionsRequest) -> (Vec<String>, Vec<String>) {
+fn list_transactions(
+    broker: &mut TestBroker,
+    request: ListTransactionsRequest,
+) -> (Vec<String>, Vec<String>) {
     match broker.call(TransactionRequest::List(request)) {
         TransactionReply::List(list) => {
             assert_eq!(list.error_code, ErrorCode::NONE);
@@ -55,16 +58,16 @@ fn listed(broker: &mut TestBroker, request: ListTransactionsRequest) -> (Vec<Str
 #[test]
 fn transactions_are_listed_by_state_producer_duration_and_pattern() {
     let mut broker = TestBroker::new();
-    let idle = initialised(broker.call(init("idle", None))).expect("idle");
-    let old = initialised(broker.call(init("old", None))).expect("old");
-    broker.call(add("old", old, &[("t", 0)], 3));
+    let idle = producer_from(broker.call(init_request("idle", None))).expect("idle");
+    let old = producer_from(broker.call(init_request("old", None))).expect("old");
+    broker.call(add_request("old", old, &[("t", 0)], 3));
     broker.advance(5_000);
-    let young = initialised(broker.call(init("young", None))).expect("young");
-    broker.call(add("young", young, &[("t", 0)], 3));
+    let young = producer_from(broker.call(init_request("young", None))).expect("young");
+    broker.call(add_request("young", young, &[("t", 0)], 3));
 
     let all = ListTransactionsRequest { duration_filter: -1, ..Default::default() };
     let mut check = |request: &ListTransactionsRequest, expected: &[&str]| {
-        assert_eq!(listed(&mut broker, request.clone()).0, expected, "{request:?}");
+        assert_eq!(list_transactions(&mut broker, request.clone()).0, expected, "{request:?}");
     };
     let strings = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
     check(&all, &["idle", "old", "young"]);
@@ -92,5 +95,5 @@ fn transactions_are_listed_by_state_producer_duration_and_pattern() {
         ErrorCode::INVALID_REGULAR_EXPRESSION
     );
     let request = ListTransactionsRequest { state_filters: strings(&["Ongoing", "Lost", "Dead"]), ..all };
-    assert_eq!(listed(&mut broker, request), (strings(&["old", "young"]), strings(&["Lost"])));
+    assert_eq!(list_transactions(&mut broker, request), (strings(&["old", "young"]), strings(&["Lost"])));
 }

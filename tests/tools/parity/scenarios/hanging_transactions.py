@@ -50,18 +50,18 @@ def markers(broker: Broker) -> Any:
     topic, one = broker.topic(), Transaction(broker)
     one.write(topic)
 
-    def mark(name: str = topic, partition: int = 0, **fields: Any) -> Any:
+    def write_marker(name: str = topic, partition: int = 0, **fields: Any) -> Any:
         marker = {"producer_id": one.id, "producer_epoch": one.epoch, "transaction_result": False}
         marker |= {"coordinator_epoch": 0, "topics": [{"name": name, "partition_indexes": [partition]}]}
         return reply(broker, WriteTxnMarkersRequest, 1, markers=[marker | fields])
 
     answers = {
-        "unknown_topic": mark(broker.name()),
-        "partition_9": mark(partition=9),
-        "old_epoch": mark(producer_epoch=-1),
-        "unknown_producer": mark(producer_id=one.id + 5000),
-        "good": mark(),
-        "again": mark(),
+        "unknown_topic": write_marker(broker.name()),
+        "partition_9": write_marker(partition=9),
+        "old_epoch": write_marker(producer_epoch=-1),
+        "unknown_producer": write_marker(producer_id=one.id + 5000),
+        "good": write_marker(),
+        "again": write_marker(),
     }
     one.wait_for_the_end(topic)
     return answers | {

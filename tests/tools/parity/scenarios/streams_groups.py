@@ -56,7 +56,7 @@ def wrong_beats(broker: Broker) -> Any:
 def wrong_topologies(broker: Broker) -> Any:
     """What can never run, and what does not run with the topics there are."""
     one, two = broker.topic(partitions=1), broker.topic(partitions=2)
-    joined = {"copartition_groups": [{"source_topics": [0, 1]}]}
+    copartitioned = {"copartition_groups": [{"source_topics": [0, 1]}]}
     topologies = {
         "pattern": [_part("0", source_topics=[one], source_topic_regex=["x.*"])],
         "changelog_with_a_size": [_part("0", source_topics=[one], state_changelog_topics=[_topic("c", 3)])],
@@ -67,15 +67,15 @@ def wrong_topologies(broker: Broker) -> Any:
             _part("0", repartition_source_topics=[_topic("a")], repartition_sink_topics=["b"]),
             _part("1", repartition_source_topics=[_topic("b")], repartition_sink_topics=["a"]),
         ],
-        "joined_topics_of_other_sizes": [_part("0", source_topics=[one, two], **joined)],
-        "joined_topics_of_one_size": [_part("0", source_topics=[one, broker.topic()], **joined)],
+        "joined_topics_of_other_sizes": [_part("0", source_topics=[one, two], **copartitioned)],
+        "joined_topics_of_one_size": [_part("0", source_topics=[one, broker.topic()], **copartitioned)],
         "changelog_that_is_there_in_another_size": [
             _part("0", source_topics=[two], state_changelog_topics=[_topic(one)])
         ],
     }
     return {
-        name: _beat(broker, broker.name(), "m", 0, **_joins(one) | {"topology": _topology(*parts)})
-        for name, parts in topologies.items()
+        name: _beat(broker, broker.name(), "m", 0, **_joins(one) | {"topology": _topology(*subtopologies)})
+        for name, subtopologies in topologies.items()
     }
 
 
@@ -83,11 +83,11 @@ def an_application(broker: Broker) -> Any:
     """Two threads of one process count orders: its topics are made, and what others may do with its group."""
     orders, group = broker.topic(partitions=4), _group_at_once(broker)
     counts, again = broker.name("counts"), broker.name("again")
-    parts = (
+    subtopologies = (
         _part("0", source_topics=[orders], repartition_sink_topics=[again]),
         _part("1", repartition_source_topics=[_topic(again)], state_changelog_topics=[_topic(counts)]),
     )
-    threads = [_Thread(broker, group, name, _topology(*parts)) for name in ("a", "b")]
+    threads = [_Thread(broker, group, name, _topology(*subtopologies)) for name in ("a", "b")]
 
     def is_settled() -> bool:
         for thread in threads:
@@ -120,7 +120,7 @@ def an_application(broker: Broker) -> Any:
             broker, group, "a", thread.epoch, **NOTHING | {"active_tasks": [{"subtopology_id": "1", "partitions": [4]}]}
         ),
         "another_topology": _beat(broker, group, "c", 0, **_joins(orders)),
-        "topology_later": _beat(broker, group, "a", thread.epoch, topology=_topology(*parts)),
+        "topology_later": _beat(broker, group, "a", thread.epoch, topology=_topology(*subtopologies)),
         "leaves": _beat(broker, group, "a", LEAVES),
         "leaves_again": _beat(broker, group, "a", LEAVES),
     }
@@ -157,7 +157,7 @@ class _Thread:
         self.epoch, self.active = 0, list[tuple[str, int]]()
 
     def beat(self) -> None:
-        tasks = [{"subtopology_id": part, "partitions": [number]} for part, number in self.active]
+        tasks = [{"subtopology_id": subtopology, "partitions": [number]} for subtopology, number in self.active]
         fields = NOTHING | {"active_tasks": tasks} | (self._topology if self.epoch == 0 else {})
         response = self._broker.ask(
             StreamsGroupHeartbeatRequest,
@@ -172,7 +172,9 @@ class _Thread:
         self.epoch = response.member_epoch
         if response.active_tasks is not None:
             self.active = [
-                (part.subtopology_id, number) for part in response.active_tasks for number in part.partitions
+                (subtopology.subtopology_id, number)
+                for subtopology in response.active_tasks
+                for number in subtopology.partitions
             ]
 
 
@@ -215,8 +217,8 @@ def _joins(topic: str) -> dict[str, Any]:
     return NOTHING | {"rebalance_timeout_ms": 30_000, "process_id": "process", "topology": topology}
 
 
-def _topology(*parts: dict[str, Any]) -> dict[str, Any]:
-    return {"epoch": 0, "subtopologies": list(parts)}
+def _topology(*subtopologies: dict[str, Any]) -> dict[str, Any]:
+    return {"epoch": 0, "subtopologies": list(subtopologies)}
 
 
 def _part(name: str, **fields: Any) -> dict[str, Any]:

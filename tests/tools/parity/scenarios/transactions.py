@@ -180,17 +180,17 @@ def descriptions(broker: Broker) -> Any:
         for name, one in transactional_ids.items()
     }
 
-    def listed(**fields: Any) -> Any:
+    def list_transactions(**fields: Any) -> Any:
         fields = {"state_filters": [], "producer_id_filters": [begun.id, empty.id]} | fields
         return reply(broker, ListTransactionsRequest, **fields)
 
     return {name: normalize(one, "transaction_start_time_ms") for name, one in described.items()} | {
         "begins_now": described["begun"].transaction_start_time_ms > 0,
-        "listed": listed(),
-        "ongoing": listed(state_filters=["Ongoing", "nonsense"]),
-        "for_long": listed(duration_filter=3_600_000),
-        "by_pattern": listed(transactional_id_pattern="begun.*"),
-        "broken_pattern": listed(transactional_id_pattern="(begun"),
+        "listed": list_transactions(),
+        "ongoing": list_transactions(state_filters=["Ongoing", "nonsense"]),
+        "for_long": list_transactions(duration_filter=3_600_000),
+        "by_pattern": list_transactions(transactional_id_pattern="begun.*"),
+        "broken_pattern": list_transactions(transactional_id_pattern="(begun"),
     }
 
 

@@ -48,7 +48,7 @@ pub(crate) fn join_error(member_id: &str, error_code: ErrorCode) -> GroupReply {
 
 impl JoinRequest {
     /// Whether a client without an id has to come again with the one it is given.
-    pub(crate) fn must_return(&self) -> bool {
+    pub(crate) fn requires_member_id(&self) -> bool {
         self.version >= MEMBER_ID_REQUIRED_FROM && self.instance_id.is_none()
     }
 
@@ -134,10 +134,10 @@ impl ClassicGroup {
 
     fn join_new(&mut self, ctx: &mut Context<'_>, request: JoinRequest) {
         let id = request.new_member_id(ctx);
-        let present = request.instance_id.as_ref().and_then(|instance| self.members.static_member(instance));
-        if let Some(present) = present.cloned() {
-            self.replace_static_member(ctx, &present, id.into(), request);
-        } else if request.must_return() {
+        let old_id = request.instance_id.as_ref().and_then(|instance| self.members.static_member(instance));
+        if let Some(old_id) = old_id.cloned() {
+            self.replace_static_member(ctx, &old_id, id.into(), request);
+        } else if request.requires_member_id() {
             let timeout_ms = i64::from(request.session_timeout_ms);
             ctx.reply(request.request_id, join_error(&id, ErrorCode::MEMBER_ID_REQUIRED));
             let id: Arc<str> = id.into();
@@ -154,7 +154,7 @@ impl ClassicGroup {
             self.add_member(ctx, id, request);
             return;
         }
-        if let Err(error) = self.members.check(&request.member_id, request.instance_id.as_deref()) {
+        if let Err(error) = self.members.check_identity(&request.member_id, request.instance_id.as_deref()) {
             ctx.reply(request.request_id, join_error(&request.member_id, error));
             return;
         }
@@ -185,26 +185,26 @@ impl ClassicGroup {
             self.protocol_type = Some(request.protocol_type.clone());
         }
         self.members.add(id.clone(), request.into_member());
-        self.more_members = true;
+        self.new_member_added = true;
         ctx.set_timer(&self.name, Timer::Session(id), limits::NEW_MEMBER_JOIN_TIMEOUT_MS);
         self.rebalance_or_complete(ctx);
     }
 
     fn update_member(&mut self, ctx: &mut Context<'_>, id: &Arc<str>, request: JoinRequest) {
-        self.take_over(ctx, id, request);
+        self.apply_join_request(ctx, id, request);
         self.rebalance_or_complete(ctx);
     }
 
     /// Puts what a request says in the place of what was known of its member, and lets it wait.
-    fn take_over(&mut self, ctx: &mut Context<'_>, id: &Arc<str>, request: JoinRequest) {
+    fn apply_join_request(&mut self, ctx: &mut Context<'_>, id: &Arc<str>, request: JoinRequest) {
         let Some(member) = self.members.get_mut(id) else { return };
         member.protocols = request.protocols;
         member.rebalance_timeout_ms = request.rebalance_timeout_ms;
         member.session_timeout_ms = request.session_timeout_ms;
         member.client_id = request.client_id;
         member.client_host = request.client_host;
-        let former = member.join.replace(request.request_id);
-        if let Some(request_id) = former {
+        let superseded = member.join.replace(request.request_id);
+        if let Some(request_id) = superseded {
             // Its client has given up on that request, or it would not have sent another.
             ctx.reply(request_id, join_error(id, ErrorCode::REBALANCE_IN_PROGRESS));
         }
@@ -217,26 +217,26 @@ impl ClassicGroup {
     fn replace_static_member(
         &mut self,
         ctx: &mut Context<'_>,
-        present: &Arc<str>,
+        old_id: &Arc<str>,
         id: Arc<str>,
         request: JoinRequest,
     ) {
-        let Some(member) = self.members.get_mut(present) else { return };
+        let Some(member) = self.members.get_mut(old_id) else { return };
         member.is_new = false;
         let error = ErrorCode::FENCED_INSTANCE_ID;
-        let join = member.join.take().map(|request_id| (request_id, join_error(present, error)));
+        let join = member.join.take().map(|request_id| (request_id, join_error(old_id, error)));
         let sync = member.sync.take().map(|request_id| (request_id, super::sync_error(error)));
         for (request_id, reply) in join.into_iter().chain(sync) {
             ctx.reply(request_id, reply);
         }
-        ctx.timers.cancel(&self.name, Timer::Session(present.clone()));
-        if self.unsynced.remove(present) {
+        ctx.timers.cancel(&self.name, Timer::Session(old_id.clone()));
+        if self.unsynced.remove(old_id) {
             self.unsynced.insert(id.clone());
         }
-        let led = self.members.is_leader(present);
-        self.members.rename(present, &id);
+        let was_leader = self.members.is_leader(old_id);
+        self.members.rename(old_id, &id);
         let (request_id, version) = (request.request_id, request.version);
-        self.take_over(ctx, &id, request);
+        self.apply_join_request(ctx, &id, request);
         match self.state {
             ClassicState::Stable if self.members.select_protocol() == self.protocol => {
                 if let Some(member) = self.members.get_mut(&id) {
@@ -244,7 +244,7 @@ impl ClassicGroup {
                 }
                 ctx.write(self.to_record());
                 self.restart_session(ctx, &id);
-                self.respond_to_static_join(ctx, &id, present, led, request_id, version);
+                self.respond_to_static_join(ctx, &id, old_id, was_leader, request_id, version);
             }
             _ => self.rebalance_or_complete(ctx),
         }
@@ -256,18 +256,18 @@ impl ClassicGroup {
         &self,
         ctx: &mut Context<'_>,
         id: &Arc<str>,
-        former: &Arc<str>,
-        led: bool,
+        old_id: &Arc<str>,
+        was_leader: bool,
         request_id: RequestId,
         version: i16,
     ) {
         let mut response = self.join_response(id);
         if version >= SKIP_ASSIGNMENT_FROM {
-            response.skip_assignment = led;
+            response.skip_assignment = was_leader;
         } else {
             response.members.clear();
-            if led {
-                response.leader = former.to_string();
+            if was_leader {
+                response.leader = old_id.to_string();
             }
         }
         ctx.reply(request_id, GroupReply::Join(response));

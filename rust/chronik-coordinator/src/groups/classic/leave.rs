@@ -12,9 +12,9 @@ use crate::groups::timers::Timer;
 impl ClassicGroup {
     /// Members leave, or are put out by an administrator. One error each, in order.
     pub(crate) fn leave(&mut self, ctx: &mut Context<'_>, leaving: &[MemberIdentity]) -> Vec<ErrorCode> {
-        let before = self.members.all().len();
-        let results = leaving.iter().map(|one| self.leave_one(ctx, one)).collect();
-        if self.members.all().len() < before {
+        let count_before = self.members.all().len();
+        let results = leaving.iter().map(|member| self.leave_member(ctx, member)).collect();
+        if self.members.all().len() < count_before {
             self.after_removal(ctx);
         } else {
             self.complete_if_all_joined(ctx);
@@ -22,24 +22,24 @@ impl ClassicGroup {
         results
     }
 
-    fn leave_one(&mut self, ctx: &mut Context<'_>, leaving: &MemberIdentity) -> ErrorCode {
+    fn leave_member(&mut self, ctx: &mut Context<'_>, leaving: &MemberIdentity) -> ErrorCode {
         let id = leaving.member_id.as_str();
         if leaving.group_instance_id.is_none() && self.pending.remove(id) {
             ctx.timers.cancel(&self.name, Timer::PendingMember(Arc::from(id)));
             return ErrorCode::NONE;
         }
-        let present = match &leaving.group_instance_id {
+        let member_id = match &leaving.group_instance_id {
             // An administrator names the static id alone.
             Some(instance_id) if id.is_empty() => match self.members.static_member(instance_id) {
-                Some(present) => present.clone(),
+                Some(member_id) => member_id.clone(),
                 None => return ErrorCode::UNKNOWN_MEMBER_ID,
             },
-            instance_id => match self.members.check(id, instance_id.as_deref()) {
+            instance_id => match self.members.check_identity(id, instance_id.as_deref()) {
                 Ok(()) => Arc::from(id),
                 Err(error) => return error,
             },
         };
-        self.remove_member(ctx, &present, ErrorCode::UNKNOWN_MEMBER_ID);
+        self.remove_member(ctx, &member_id, ErrorCode::UNKNOWN_MEMBER_ID);
         ErrorCode::NONE
     }
 }

@@ -42,7 +42,7 @@ impl ClassicMember {
     }
 
     /// Whether it waits for an answer of ours, and need not heartbeat.
-    pub(crate) fn waits(&self) -> bool {
+    pub(crate) fn has_parked_request(&self) -> bool {
         self.join.is_some() || self.sync.is_some()
     }
 

@@ -67,13 +67,13 @@ impl Members {
     }
 
     /// Whether a member is who it says it is.
-    pub(crate) fn check(&self, member_id: &str, instance_id: Option<&str>) -> Result<(), ErrorCode> {
+    pub(crate) fn check_identity(&self, member_id: &str, instance_id: Option<&str>) -> Result<(), ErrorCode> {
         match instance_id {
             None if self.by_id.contains_key(member_id) => Ok(()),
             None => Err(ErrorCode::UNKNOWN_MEMBER_ID),
             Some(instance_id) => match self.instances.get(instance_id) {
                 None => Err(ErrorCode::UNKNOWN_MEMBER_ID),
-                Some(present) if **present != *member_id => Err(ErrorCode::FENCED_INSTANCE_ID),
+                Some(current_id) if **current_id != *member_id => Err(ErrorCode::FENCED_INSTANCE_ID),
                 Some(_) => Ok(()),
             },
         }
@@ -100,9 +100,9 @@ impl Members {
     }
 
     /// A static member goes on under another id, with all it has.
-    pub(crate) fn rename(&mut self, former: &Arc<str>, id: &Arc<str>) {
-        let Some(member) = self.by_id.remove(former) else { return };
-        if self.is_leader(former) {
+    pub(crate) fn rename(&mut self, old_id: &Arc<str>, id: &Arc<str>) {
+        let Some(member) = self.by_id.remove(old_id) else { return };
+        if self.is_leader(old_id) {
             self.leader = Some(id.clone());
         }
         self.insert(id.clone(), member);
@@ -158,7 +158,7 @@ impl Members {
         let mut best: Option<(usize, &str)> = None;
         for candidate in &candidates {
             let count = votes(candidate);
-            if best.is_none_or(|(most, _)| count > most) {
+            if best.is_none_or(|(best_count, _)| count > best_count) {
                 best = Some((count, candidate));
             }
         }

@@ -74,7 +74,7 @@ pub(crate) struct ClassicGroup {
     /// In the first rebalance of an empty group: how much longer it may be put off for the sake of more members.
     initial_delay_left_ms: Option<i64>,
     /// Whether somebody joined since that rebalance was last put off.
-    more_members: bool,
+    new_member_added: bool,
 }
 
 impl ClassicGroup {
@@ -91,7 +91,7 @@ impl ClassicGroup {
             pending: BTreeSet::new(),
             unsynced: BTreeSet::new(),
             initial_delay_left_ms: None,
-            more_members: false,
+            new_member_added: false,
         }
     }
 
@@ -189,7 +189,7 @@ impl ClassicGroup {
     }
 
     /// Whether its members are consumers.
-    pub(crate) fn is_of_consumers(&self) -> bool {
+    pub(crate) fn uses_consumer_protocol(&self) -> bool {
         self.protocol_type.as_deref() == Some(consumer_protocol::PROTOCOL_TYPE)
     }
 
@@ -200,7 +200,7 @@ impl ClassicGroup {
 
     /// The topics its consumers are subscribed to; none if that cannot be known.
     pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<String>> {
-        if !self.is_of_consumers() {
+        if !self.uses_consumer_protocol() {
             return None;
         }
         if self.members.is_empty() {
@@ -209,7 +209,7 @@ impl ClassicGroup {
         let protocol = self.protocol.as_deref()?;
         let mut topics = BTreeSet::new();
         for member in self.members.all().values() {
-            let subscription = consumer_protocol::subscription(&member.metadata(protocol))?;
+            let subscription = consumer_protocol::decode_subscription(&member.metadata(protocol))?;
             topics.extend(subscription.topics);
         }
         Some(topics)
@@ -219,7 +219,7 @@ impl ClassicGroup {
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         match self.subscribed_topics() {
             Some(topics) => topics.contains(topic),
-            None => self.is_of_consumers(),
+            None => self.uses_consumer_protocol(),
         }
     }
 
@@ -236,7 +236,7 @@ impl ClassicGroup {
             return Ok(());
         }
         if generation >= 0 || !member_id.is_empty() || instance_id.is_some() {
-            self.members.check(member_id, instance_id)?;
+            self.members.check_identity(member_id, instance_id)?;
             if generation != self.generation && !is_injected(Mutant::OldGenerationCommits) {
                 return Err(ErrorCode::ILLEGAL_GENERATION);
             }
@@ -253,8 +253,8 @@ impl ClassicGroup {
 
     /// A commit shows that its member lives.
     pub(crate) fn on_commit(&self, ctx: &mut Context<'_>, member_id: &str) {
-        let settled = matches!(self.state, ClassicState::Stable | ClassicState::PreparingRebalance);
-        if settled && let Some((id, _)) = self.members.all().get_key_value(member_id) {
+        let extends_session = matches!(self.state, ClassicState::Stable | ClassicState::PreparingRebalance);
+        if extends_session && let Some((id, _)) = self.members.all().get_key_value(member_id) {
             self.restart_session(ctx, id);
         }
     }
@@ -262,7 +262,7 @@ impl ClassicGroup {
     /// Gives a member a full session from now on, unless it waits for us: then it may be silent.
     fn restart_session(&self, ctx: &mut Context<'_>, id: &Arc<str>) {
         let Some(member) = self.members.all().get(id) else { return };
-        if member.waits() {
+        if member.has_parked_request() {
             ctx.timers.cancel(&self.name, Timer::Session(id.clone()));
         } else {
             let timeout_ms = i64::from(member.session_timeout_ms);
@@ -277,7 +277,7 @@ impl ClassicGroup {
         }
     }
 
-    fn enter(&mut self, ctx: &Context<'_>, state: ClassicState) {
+    fn transition_to(&mut self, ctx: &Context<'_>, state: ClassicState) {
         self.state = state;
         self.state_since_ms = ctx.inputs.wall_ms;
     }

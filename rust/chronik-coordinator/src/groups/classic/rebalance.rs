@@ -29,15 +29,15 @@ impl ClassicGroup {
         self.reject_parked_syncs(ctx, ErrorCode::REBALANCE_IN_PROGRESS);
         self.unsynced.clear();
         ctx.timers.cancel(&self.name, Timer::Sync);
-        let first = self.state == ClassicState::Empty;
-        self.enter(ctx, ClassicState::PreparingRebalance);
-        if first {
+        let is_initial = self.state == ClassicState::Empty;
+        self.transition_to(ctx, ClassicState::PreparingRebalance);
+        if is_initial {
             let delay_ms = ctx.config.classic.initial_rebalance_delay_ms;
             if delay_ms == 0 {
                 self.complete_join(ctx);
                 return;
             }
-            self.more_members = false;
+            self.new_member_added = false;
             self.initial_delay_left_ms = Some((self.members.rebalance_timeout_ms() - delay_ms).max(0));
             ctx.set_timer(&self.name, Timer::Rebalance, delay_ms);
             return;
@@ -64,9 +64,9 @@ impl ClassicGroup {
             return;
         }
         match self.initial_delay_left_ms {
-            Some(left_ms) if left_ms > 0 && self.more_members => {
+            Some(left_ms) if left_ms > 0 && self.new_member_added => {
                 let delay_ms = ctx.config.classic.initial_rebalance_delay_ms.min(left_ms);
-                self.more_members = false;
+                self.new_member_added = false;
                 self.initial_delay_left_ms = Some(left_ms - delay_ms);
                 ctx.set_timer(&self.name, Timer::Rebalance, delay_ms);
             }
@@ -99,10 +99,10 @@ impl ClassicGroup {
         self.generation = self.generation.checked_add(1).unwrap_or(1);
         self.protocol = self.members.select_protocol();
         if self.members.is_empty() {
-            self.enter(ctx, ClassicState::Empty);
+            self.transition_to(ctx, ClassicState::Empty);
             ctx.write(self.to_record());
         } else {
-            self.enter(ctx, ClassicState::CompletingRebalance);
+            self.transition_to(ctx, ClassicState::CompletingRebalance);
             self.announce_generation(ctx);
         }
     }

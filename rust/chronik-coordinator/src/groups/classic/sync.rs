@@ -37,24 +37,24 @@ impl ClassicGroup {
             return;
         }
         let Some(member) = self.members.get_mut(&id) else { return };
-        let former = member.sync.replace(request_id);
-        if let Some(former) = former {
-            ctx.reply(former, sync_error(ErrorCode::REBALANCE_IN_PROGRESS));
+        let superseded = member.sync.replace(request_id);
+        if let Some(superseded) = superseded {
+            ctx.reply(superseded, sync_error(ErrorCode::REBALANCE_IN_PROGRESS));
         }
         self.restart_session(ctx, &id);
         self.on_assignment_fetched(ctx, &id);
         if self.members.is_leader(&id) {
-            self.assign(ctx, request);
+            self.store_assignments(ctx, request);
         }
     }
 
     fn check_sync(&self, request: &SyncGroupRequest) -> Result<(), ErrorCode> {
-        self.members.check(&request.member_id, request.group_instance_id.as_deref())?;
+        self.members.check_identity(&request.member_id, request.group_instance_id.as_deref())?;
         if request.generation_id != self.generation {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
         let differs =
-            |requested: &Option<String>, is: &Option<String>| requested.is_some() && requested != is;
+            |requested: &Option<String>, actual: &Option<String>| requested.is_some() && requested != actual;
         if differs(&request.protocol_type, &self.protocol_type)
             || differs(&request.protocol_name, &self.protocol)
         {
@@ -67,18 +67,18 @@ impl ClassicGroup {
         }
     }
 
-    fn assign(&mut self, ctx: &mut Context<'_>, request: SyncGroupRequest) {
+    fn store_assignments(&mut self, ctx: &mut Context<'_>, request: SyncGroupRequest) {
         let mut assignments: BTreeMap<String, Bytes> =
-            request.assignments.into_iter().map(|one| (one.member_id, one.assignment)).collect();
+            request.assignments.into_iter().map(|entry| (entry.member_id, entry.assignment)).collect();
         for (id, member) in self.members.all_mut() {
             member.assignment = assignments.remove(&**id).unwrap_or_default();
         }
-        let before = (self.state, self.state_since_ms);
-        self.enter(ctx, ClassicState::Stable);
+        let previous = (self.state, self.state_since_ms);
+        self.transition_to(ctx, ClassicState::Stable);
         let record = self.to_record();
-        if too_large(&record) {
+        if is_too_large(&record) {
             // Kafka fails such an append, and the members try anew with the same result: so they learn why.
-            (self.state, self.state_since_ms) = before;
+            (self.state, self.state_since_ms) = previous;
             self.reject_parked_syncs(ctx, ErrorCode::UNKNOWN_SERVER_ERROR);
             self.prepare_rebalance(ctx);
             return;
@@ -118,7 +118,7 @@ impl ClassicGroup {
         ctx: &mut Context<'_>,
         request: &HeartbeatRequest,
     ) -> Result<(), ErrorCode> {
-        self.members.check(&request.member_id, request.group_instance_id.as_deref())?;
+        self.members.check_identity(&request.member_id, request.group_instance_id.as_deref())?;
         if request.generation_id != self.generation {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
@@ -133,7 +133,7 @@ impl ClassicGroup {
     }
 }
 
-fn too_large(record: &GroupRecord) -> bool {
+fn is_too_large(record: &GroupRecord) -> bool {
     let encoded = record.encode();
     encoded.key.len() + encoded.value.map_or(0, |value| value.len()) > limits::RECORD_BYTES_MAX
 }

@@ -12,12 +12,12 @@ use chronik_wire::messages::group_records::ConsumerGroupMemberMetadataValue;
 use chronik_wire::messages::leave_group::MemberIdentity;
 use chronik_wire::messages::{HeartbeatRequest, JoinGroupResponse, SyncGroupRequest, SyncGroupResponse};
 
-use super::heartbeat::move_in;
+use super::heartbeat::replace_static_member;
 use super::leave::remove_members;
 use super::{restart_session, subscribe, update};
 use crate::groups::admin::CONSUMER;
 use crate::groups::classic::{JoinRequest, join_error};
-use crate::groups::classics::Classics;
+use crate::groups::classic_groups::ClassicGroups;
 use crate::groups::config::MigrationPolicy;
 use crate::groups::consumer_protocol;
 use crate::groups::context::Context;
@@ -28,13 +28,18 @@ use crate::groups::timers::Timer;
 use crate::groups::topic_filter::TopicFilter;
 
 /// A classic client joins a group of the newer protocol.
-pub(crate) fn join(ctx: &mut Context<'_>, classics: &mut Classics, group: &Arc<str>, request: JoinRequest) {
-    if becomes_classic(ctx, classics, group, &request) {
-        classics.step(ctx, group, |group, ctx| group.join(ctx, request));
+pub(crate) fn join(
+    ctx: &mut Context<'_>,
+    classics: &mut ClassicGroups,
+    group: &Arc<str>,
+    request: JoinRequest,
+) {
+    if try_convert_to_classic(ctx, classics, group, &request) {
+        classics.update(ctx, group, |group, ctx| group.join(ctx, request));
         return;
     }
     let request_id = request.request_id;
-    let reply = match join_consumers(ctx, group, request) {
+    let reply = match join_consumer_group(ctx, group, request) {
         Ok(response) => GroupReply::Join(response),
         Err((member_id, error)) => join_error(&member_id, error),
     };
@@ -43,9 +48,9 @@ pub(crate) fn join(ctx: &mut Context<'_>, classics: &mut Classics, group: &Arc<s
 
 /// Whether the group is, or now becomes, a classic one before the client joins: it has no members, or the client is the
 /// next process of the last static member that spoke the newer protocol.
-fn becomes_classic(
+fn try_convert_to_classic(
     ctx: &mut Context<'_>,
-    classics: &mut Classics,
+    classics: &mut ClassicGroups,
     group: &Arc<str>,
     request: &JoinRequest,
 ) -> bool {
@@ -54,49 +59,49 @@ fn becomes_classic(
         migrate::delete_empty_consumer_group(ctx, group);
         return true;
     }
-    let former = request.instance_id.as_deref().and_then(|instance_id| consumer.static_member(instance_id));
-    let Some(former) = former.filter(|(_, member)| !member.is_classic()).map(|(id, _)| id.clone()) else {
+    let old_id = request.instance_id.as_deref().and_then(|instance_id| consumer.static_member(instance_id));
+    let Some(old_id) = old_id.filter(|(_, member)| !member.is_classic()).map(|(id, _)| id.clone()) else {
         return false;
     };
-    let leaving = [former];
-    if migrate::downgrades_without(ctx, group, &leaving) {
-        migrate::to_classic(ctx, classics, group, &leaving);
+    let leaving = [old_id];
+    if migrate::should_downgrade_without(ctx, group, &leaving) {
+        migrate::downgrade_to_classic(ctx, classics, group, &leaving);
         return true;
     }
     false
 }
 
-fn join_consumers(
+fn join_consumer_group(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
     request: JoinRequest,
 ) -> Result<JoinGroupResponse, (String, ErrorCode)> {
     let Some(consumer) = ctx.state.consumer(group) else { return Ok(JoinGroupResponse::default()) };
     let reject = |error: ErrorCode| (request.member_id.clone(), error);
-    let of_consumers = request.protocol_type == CONSUMER;
-    if !of_consumers || ctx.config.consumer.migration == MigrationPolicy::Disabled {
+    let is_consumer = request.protocol_type == CONSUMER;
+    if !is_consumer || ctx.config.consumer.migration == MigrationPolicy::Disabled {
         return Err(reject(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
     }
     let known = consumer.members.contains_key(request.member_id.as_str());
     if !known && consumer.members.len() >= ctx.config.consumer.members_max {
         return Err((String::new(), ErrorCode::GROUP_MAX_SIZE_REACHED));
     }
-    let subscribed = subscription(consumer, &request);
-    let former = request.instance_id.as_deref().and_then(|instance_id| consumer.static_member(instance_id));
-    let former = former.map(|(id, _)| id.clone());
-    let new = request.member_id.is_empty();
-    match &former {
-        Some(present) if !new && **present != *request.member_id => {
+    let subscribed = parse_subscription(consumer, &request);
+    let old_id = request.instance_id.as_deref().and_then(|instance_id| consumer.static_member(instance_id));
+    let old_id = old_id.map(|(id, _)| id.clone());
+    let is_new = request.member_id.is_empty();
+    match &old_id {
+        Some(current_id) if !is_new && **current_id != *request.member_id => {
             return Err(reject(ErrorCode::FENCED_INSTANCE_ID));
         }
-        None if !new && request.instance_id.is_some() => {
+        None if !is_new && request.instance_id.is_some() => {
             return Err(reject(ErrorCode::UNKNOWN_MEMBER_ID));
         }
         _ => {}
     }
-    let id: Arc<str> = if new {
+    let id: Arc<str> = if is_new {
         let id = ctx.new_uuid();
-        if request.must_return() {
+        if request.requires_member_id() {
             return Err((id, ErrorCode::MEMBER_ID_REQUIRED));
         }
         id.into()
@@ -105,10 +110,10 @@ fn join_consumers(
     };
     let inconsistent = (request.member_id.clone(), ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     let subscription = subscribed.ok_or(inconsistent)?;
-    if let Some(former) = former.filter(|former| *former != id) {
-        move_in(ctx, group, &former, &id);
+    if let Some(old_id) = old_id.filter(|old_id| *old_id != id) {
+        replace_static_member(ctx, group, &old_id, &id);
     }
-    let owned = migrate::ids_of(&ctx.config.topics, &subscription.owned_partitions);
+    let owned = migrate::resolve_topic_ids(&ctx.config.topics, &subscription.owned_partitions);
     let protocol_name = request.protocols.first().map(|(name, _)| name.clone());
     let (session_timeout_ms, rebalance_timeout_ms) =
         (request.session_timeout_ms, request.rebalance_timeout_ms);
@@ -118,12 +123,12 @@ fn join_consumers(
         rack_id: subscription.rack_id,
         client_id: request.client_id,
         client_host: request.client_host,
-        subscribed_topic_names: migrate::sorted(subscription.topics),
+        subscribed_topic_names: migrate::sort_and_dedup(subscription.topics),
         subscribed_topic_regex: None,
         rebalance_timeout_ms,
         server_assignor: None,
     };
-    update::update(ctx, group, &id, metadata, Some(&owned), &TopicFilter::default())
+    update::update_member(ctx, group, &id, metadata, Some(&owned), &TopicFilter::default())
         .map_err(|error| (id.to_string(), error))?;
     restart_session(ctx, group, &id);
     ctx.timers.cancel(group, Timer::ClassicJoin(id.clone()));
@@ -139,31 +144,36 @@ fn join_consumers(
 }
 
 /// What a classic client wants; `None` if it is no consumer, or shares no protocol with the other classic members.
-fn subscription(consumer: &ConsumerGroup, request: &JoinRequest) -> Option<ConsumerProtocolSubscription> {
+fn parse_subscription(
+    consumer: &ConsumerGroup,
+    request: &JoinRequest,
+) -> Option<ConsumerProtocolSubscription> {
     if request.protocol_type != consumer_protocol::PROTOCOL_TYPE {
         return None;
     }
     let others = consumer.members.iter().filter(|(id, _)| ***id != *request.member_id);
-    let offers: Vec<_> =
+    let other_members: Vec<_> =
         others.filter_map(|(_, member)| member.metadata.classic_member_metadata.as_ref()).collect();
-    let shared = |name: &str| {
-        offers.iter().all(|offer| offer.supported_protocols.iter().any(|protocol| protocol.name == name))
+    let is_shared = |name: &str| {
+        other_members
+            .iter()
+            .all(|other| other.supported_protocols.iter().any(|protocol| protocol.name == name))
     };
-    if !request.protocols.iter().any(|(name, _)| shared(name)) {
+    if !request.protocols.iter().any(|(name, _)| is_shared(name)) {
         return None;
     }
-    request.protocols.first().and_then(|(_, metadata)| consumer_protocol::subscription(metadata))
+    request.protocols.first().and_then(|(_, metadata)| consumer_protocol::decode_subscription(metadata))
 }
 
 /// The classic member that a request names.
-fn classic_member<'a>(
+fn find_classic_member<'a>(
     consumer: &'a ConsumerGroup,
     member_id: &str,
     instance_id: Option<&str>,
 ) -> Result<(&'a Arc<str>, &'a Member), ErrorCode> {
     if let Some(instance_id) = instance_id {
-        let (present, _) = consumer.static_member(instance_id).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
-        if **present != *member_id {
+        let (current_id, _) = consumer.static_member(instance_id).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
+        if **current_id != *member_id {
             return Err(ErrorCode::FENCED_INSTANCE_ID);
         }
     }
@@ -178,7 +188,8 @@ pub(crate) fn sync(
     request: &SyncGroupRequest,
 ) -> Result<SyncGroupResponse, ErrorCode> {
     let consumer = ctx.state.consumer(group).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
-    let (id, member) = classic_member(consumer, &request.member_id, request.group_instance_id.as_deref())?;
+    let (id, member) =
+        find_classic_member(consumer, &request.member_id, request.group_instance_id.as_deref())?;
     if request.generation_id != member.epoch {
         return Err(ErrorCode::ILLEGAL_GENERATION);
     }
@@ -186,14 +197,15 @@ pub(crate) fn sync(
     let protocol = classic.and_then(|classic| classic.supported_protocols.first());
     let protocol_name = protocol.map(|protocol| protocol.name.clone());
     let protocol_type = Some(consumer_protocol::PROTOCOL_TYPE.to_owned());
-    let differs = |requested: &Option<String>, is: &Option<String>| requested.is_some() && requested != is;
+    let differs =
+        |requested: &Option<String>, actual: &Option<String>| requested.is_some() && requested != actual;
     if differs(&request.protocol_type, &protocol_type) || differs(&request.protocol_name, &protocol_name) {
         return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     }
     let id = id.clone();
     // Who has to give up partitions first learns which; everybody else joins the newer epoch at once.
     if consumer.epoch > member.epoch && member.state != MemberState::UnrevokedPartitions {
-        expect_join(ctx, group, &id);
+        start_rejoin_timer(ctx, group, &id);
         return Err(ErrorCode::REBALANCE_IN_PROGRESS);
     }
     let assignment = migrate::assignment_bytes(&ctx.config.topics, member);
@@ -209,31 +221,37 @@ pub(crate) fn heartbeat(
     request: &HeartbeatRequest,
 ) -> Result<(), ErrorCode> {
     let consumer = ctx.state.consumer(group).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
-    let (id, member) = classic_member(consumer, &request.member_id, request.group_instance_id.as_deref())?;
+    let (id, member) =
+        find_classic_member(consumer, &request.member_id, request.group_instance_id.as_deref())?;
     if request.generation_id != member.epoch {
         return Err(ErrorCode::ILLEGAL_GENERATION);
     }
     let id = id.clone();
     restart_session(ctx, group, &id);
     // A classic member alone would never notice that its topics have grown.
-    update::raise_epoch_if_changed(ctx, group, false);
+    update::bump_epoch_if_changed(ctx, group, false);
     let Some(consumer) = ctx.state.consumer(group) else { return Ok(()) };
     let Some(member) = consumer.members.get(&id) else { return Ok(()) };
-    let has_step = match member.state {
+    let needs_reconciliation = match member.state {
         MemberState::UnrevokedPartitions => true,
-        MemberState::UnreleasedPartitions => !waits_for_others(ctx, consumer, &id, member),
+        MemberState::UnreleasedPartitions => !is_waiting_for_release(ctx, consumer, &id, member),
         MemberState::Stable | MemberState::Unknown => false,
     };
-    if has_step || consumer.epoch > member.epoch {
-        expect_join(ctx, group, &id);
+    if needs_reconciliation || consumer.epoch > member.epoch {
+        start_rejoin_timer(ctx, group, &id);
         return Err(ErrorCode::REBALANCE_IN_PROGRESS);
     }
     Ok(())
 }
 
 /// Whether everything a member is missing is still with others.
-fn waits_for_others(ctx: &Context<'_>, consumer: &ConsumerGroup, id: &Arc<str>, member: &Member) -> bool {
-    let subscribed = subscribe::subscribed_ids(&ctx.config.topics, consumer, member);
+fn is_waiting_for_release(
+    ctx: &Context<'_>,
+    consumer: &ConsumerGroup,
+    id: &Arc<str>,
+    member: &Member,
+) -> bool {
+    let subscribed = subscribe::subscribed_topic_ids(&ctx.config.topics, consumer, member);
     let Some(target) = consumer.targets.get(id) else { return false };
     let missing = target.filtered(|topic, partition| {
         subscribed.contains(topic) && !member.assigned.contains(topic, partition)
@@ -241,7 +259,7 @@ fn waits_for_others(ctx: &Context<'_>, consumer: &ConsumerGroup, id: &Arc<str>, 
     missing.iter().all(|(topic, partition)| consumer.owner(topic, partition).is_some_and(|owner| owner != id))
 }
 
-fn expect_join(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
+fn start_rejoin_timer(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     let timer = Timer::ClassicJoin(id.clone());
     if ctx.timers.is_set(group, timer.clone()) {
         return;
@@ -254,18 +272,18 @@ fn expect_join(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
 /// Classic members leave, or are put out by an administrator. One error each, in order.
 pub(crate) fn leave(
     ctx: &mut Context<'_>,
-    classics: &mut Classics,
+    classics: &mut ClassicGroups,
     group: &Arc<str>,
     leaving: &[MemberIdentity],
 ) -> Vec<ErrorCode> {
     let Some(consumer) = ctx.state.consumer(group) else { return Vec::new() };
-    let mut gone: Vec<Arc<str>> = Vec::new();
-    for one in leaving {
-        gone.extend(leaving_member(consumer, one).filter(|id| !gone.contains(id)));
+    let mut removed: Vec<Arc<str>> = Vec::new();
+    for identity in leaving {
+        removed.extend(leaving_member_id(consumer, identity).filter(|id| !removed.contains(id)));
     }
-    let results = leaving.iter().map(|one| leave_result(consumer, one)).collect();
-    if !gone.is_empty() {
-        remove_members(ctx, classics, group, &gone);
+    let results = leaving.iter().map(|identity| leave_result(consumer, identity)).collect();
+    if !removed.is_empty() {
+        remove_members(ctx, classics, group, &removed);
     }
     results
 }
@@ -274,7 +292,7 @@ fn leave_result(consumer: &ConsumerGroup, leaving: &MemberIdentity) -> ErrorCode
     match &leaving.group_instance_id {
         Some(instance_id) => match consumer.static_member(instance_id) {
             None => ErrorCode::UNKNOWN_MEMBER_ID,
-            Some((present, _)) if !leaving.member_id.is_empty() && **present != *leaving.member_id => {
+            Some((current_id, _)) if !leaving.member_id.is_empty() && **current_id != *leaving.member_id => {
                 ErrorCode::FENCED_INSTANCE_ID
             }
             Some(_) => ErrorCode::NONE,
@@ -284,13 +302,13 @@ fn leave_result(consumer: &ConsumerGroup, leaving: &MemberIdentity) -> ErrorCode
     }
 }
 
-fn leaving_member(consumer: &ConsumerGroup, leaving: &MemberIdentity) -> Option<Arc<str>> {
+fn leaving_member_id(consumer: &ConsumerGroup, leaving: &MemberIdentity) -> Option<Arc<str>> {
     if leave_result(consumer, leaving) != ErrorCode::NONE {
         return None;
     }
-    let present = match &leaving.group_instance_id {
+    let current_id = match &leaving.group_instance_id {
         Some(instance_id) => consumer.static_member(instance_id).map(|(id, _)| id),
         None => consumer.members.get_key_value(leaving.member_id.as_str()).map(|(id, _)| id),
     };
-    present.cloned()
+    current_id.cloned()
 }

@@ -11,7 +11,7 @@ use chronik_wire::messages::consumer_group_describe::{
 use chronik_wire::types::TopicId;
 
 use super::update;
-use crate::groups::classics::{Classics, group_exists};
+use crate::groups::classic_groups::{ClassicGroups, group_exists};
 use crate::groups::context::Context;
 use crate::groups::partitions::Partitions;
 use crate::groups::state::{ConsumerGroup, Member};
@@ -21,7 +21,7 @@ const CLASSIC_MEMBER: i8 = 0;
 const CONSUMER_MEMBER: i8 = 1;
 
 /// Describes a group of the newer protocol.
-pub(crate) fn describe(ctx: &Context<'_>, classics: &Classics, group_id: String) -> DescribedGroup {
+pub(crate) fn describe(ctx: &Context<'_>, classics: &ClassicGroups, group_id: String) -> DescribedGroup {
     let Some(consumer) = ctx.state.consumer(&group_id) else {
         // Clients ask this first, whatever the group is.
         let message = if group_exists(ctx.state, classics, &group_id) {
@@ -37,7 +37,7 @@ pub(crate) fn describe(ctx: &Context<'_>, classics: &Classics, group_id: String)
         };
     };
     let config = ctx.config;
-    let member = |(id, member): (&Arc<str>, &Member)| described(&config.topics, consumer, id, member);
+    let member = |(id, member): (&Arc<str>, &Member)| describe_member(&config.topics, consumer, id, member);
     DescribedGroup {
         group_state: consumer.state_name().to_owned(),
         group_epoch: consumer.epoch,
@@ -49,9 +49,14 @@ pub(crate) fn describe(ctx: &Context<'_>, classics: &Classics, group_id: String)
     }
 }
 
-fn described(image: &MetaImage, consumer: &ConsumerGroup, id: &Arc<str>, member: &Member) -> DescribedMember {
+fn describe_member(
+    image: &MetaImage,
+    consumer: &ConsumerGroup,
+    id: &Arc<str>,
+    member: &Member,
+) -> DescribedMember {
     let metadata = &member.metadata;
-    let target = consumer.targets.get(id).map(|target| assignment(image, target));
+    let target = consumer.targets.get(id).map(|target| describe_assignment(image, target));
     DescribedMember {
         member_id: id.to_string(),
         instance_id: metadata.instance_id.clone(),
@@ -62,14 +67,14 @@ fn described(image: &MetaImage, consumer: &ConsumerGroup, id: &Arc<str>, member:
         subscribed_topic_names: metadata.subscribed_topic_names.clone(),
         // Kafka says "no pattern" with an empty one.
         subscribed_topic_regex: Some(metadata.subscribed_topic_regex.clone().unwrap_or_default()),
-        assignment: assignment(image, &member.assigned),
+        assignment: describe_assignment(image, &member.assigned),
         target_assignment: target.unwrap_or_default(),
         member_type: if member.is_classic() { CLASSIC_MEMBER } else { CONSUMER_MEMBER },
     }
 }
 
 /// Partitions with the names of their topics; those of deleted topics have none and are left out.
-fn assignment(image: &MetaImage, partitions: &Partitions) -> Assignment {
+fn describe_assignment(image: &MetaImage, partitions: &Partitions) -> Assignment {
     let list = |(topic_id, partitions): (TopicId, &BTreeSet<i32>)| {
         image.topic_by_id(topic_id).map(|topic| TopicPartitions {
             topic_id,

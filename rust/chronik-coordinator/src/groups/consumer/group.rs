@@ -31,7 +31,7 @@ impl ConsumerGroup {
     pub(crate) fn subscription<'a>(&'a self, member: &'a Member) -> BTreeSet<&'a str> {
         let metadata = &member.metadata;
         let named = metadata.subscribed_topic_names.iter().map(String::as_str);
-        let pattern = metadata.subscribed_topic_regex.as_deref().and_then(|one| self.patterns.get(one));
+        let pattern = metadata.subscribed_topic_regex.as_deref().and_then(|regex| self.patterns.get(regex));
         let matched = pattern.into_iter().flat_map(|resolved| resolved.topics.iter().map(String::as_str));
         named.chain(matched).collect()
     }
@@ -65,11 +65,11 @@ impl ConsumerGroup {
             return Err(ErrorCode::UNSUPPORTED_VERSION);
         }
         // Who has yet to hear of a newer epoch may commit what it has had since its own (KIP-1251).
-        let had = |(topic, partition)| {
+        let owned_at_epoch = |(topic, partition)| {
             member.assignment_epoch(topic, partition).is_some_and(|assigned_at| epoch >= assigned_at)
         };
         match member.epoch == epoch
-            || (epoch < member.epoch && partitions.all(had))
+            || (epoch < member.epoch && partitions.all(owned_at_epoch))
             || is_injected(Mutant::OldGenerationCommits)
         {
             true => Ok(()),

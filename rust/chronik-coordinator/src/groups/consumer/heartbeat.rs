@@ -14,7 +14,7 @@ use chronik_wire::messages::group_records::ConsumerGroupMemberMetadataValue;
 use chronik_wire::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
 use super::{restart_session, update};
-use crate::groups::classics::Classics;
+use crate::groups::classic_groups::ClassicGroups;
 use crate::groups::context::Context;
 use crate::groups::limits;
 use crate::groups::messages;
@@ -26,11 +26,11 @@ use crate::groups::state::{Member, MemberState};
 use crate::pattern::Pattern;
 
 /// Joins.
-const JOIN: i32 = 0;
+const JOIN_EPOCH: i32 = 0;
 /// Leaves for good.
-const LEAVE: i32 = -1;
+const LEAVE_EPOCH: i32 = -1;
 /// Leaves, and will be back under the same static id.
-pub(super) const LEAVE_STATIC: i32 = -2;
+pub(super) const LEAVE_STATIC_EPOCH: i32 = -2;
 /// The first version whose clients make their ids themselves.
 const MEMBER_ID_FROM: i16 = 1;
 
@@ -44,16 +44,16 @@ pub(super) fn heartbeat_error(error: ErrorCode, message: impl Into<String>) -> C
 /// A member of the newer protocol speaks.
 pub(crate) fn heartbeat(
     ctx: &mut Context<'_>,
-    classics: &mut Classics,
+    classics: &mut ClassicGroups,
     mut request: ConsumerGroupHeartbeatRequest,
     caller: &Caller,
 ) -> ConsumerGroupHeartbeatResponse {
-    if request.member_id.is_empty() && request.member_epoch == JOIN && caller.version < MEMBER_ID_FROM {
+    if request.member_id.is_empty() && request.member_epoch == JOIN_EPOCH && caller.version < MEMBER_ID_FROM {
         request.member_id = ctx.new_uuid();
     }
-    let result = check(ctx, &request).and_then(|()| match request.member_epoch {
-        LEAVE | LEAVE_STATIC => super::leave::leave(ctx, classics, &request),
-        _ => join_or_stay(ctx, classics, &request, caller),
+    let result = validate_request(ctx, &request).and_then(|()| match request.member_epoch {
+        LEAVE_EPOCH | LEAVE_STATIC_EPOCH => super::leave::leave(ctx, classics, &request),
+        _ => join_or_update(ctx, classics, &request, caller),
     });
     result.unwrap_or_else(|(error_code, message)| ConsumerGroupHeartbeatResponse {
         error_code,
@@ -62,7 +62,10 @@ pub(crate) fn heartbeat(
     })
 }
 
-fn check(ctx: &Context<'_>, request: &ConsumerGroupHeartbeatRequest) -> Result<(), ConsumerHeartbeatError> {
+fn validate_request(
+    ctx: &Context<'_>,
+    request: &ConsumerGroupHeartbeatRequest,
+) -> Result<(), ConsumerHeartbeatError> {
     let invalid = |message: &str| Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message));
     if !ctx.config.consumer.enabled {
         let message =
@@ -83,18 +86,18 @@ fn check(ctx: &Context<'_>, request: &ConsumerGroupHeartbeatRequest) -> Result<(
         return invalid("RackId can't be empty.");
     }
     let too_long =
-        |one: &Option<String>| one.as_ref().is_some_and(|one| one.len() > limits::CLIENT_BYTES_MAX);
+        |value: &Option<String>| value.as_ref().is_some_and(|value| value.len() > limits::CLIENT_BYTES_MAX);
     if optional.into_iter().any(too_long) || request.member_id.len() > limits::NAME_BYTES_MAX {
         return invalid(
             "MemberId must not exceed 4096 bytes, and InstanceId and RackId must not exceed 2048 bytes.",
         );
     }
     match request.member_epoch {
-        ..LEAVE_STATIC => return invalid("MemberEpoch is invalid. It must be at least -2."),
-        LEAVE_STATIC if request.instance_id.is_none() => {
+        ..LEAVE_STATIC_EPOCH => return invalid("MemberEpoch is invalid. It must be at least -2."),
+        LEAVE_STATIC_EPOCH if request.instance_id.is_none() => {
             return invalid("InstanceId can't be null. Only a static member can leave with epoch -2.");
         }
-        JOIN => check_join(request)?,
+        JOIN_EPOCH => validate_join(request)?,
         _ => {}
     }
     if let Some(name) = &request.server_assignor
@@ -111,7 +114,7 @@ fn check(ctx: &Context<'_>, request: &ConsumerGroupHeartbeatRequest) -> Result<(
     Ok(())
 }
 
-fn check_join(request: &ConsumerGroupHeartbeatRequest) -> Result<(), ConsumerHeartbeatError> {
+fn validate_join(request: &ConsumerGroupHeartbeatRequest) -> Result<(), ConsumerHeartbeatError> {
     let invalid = |message: &str| Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message));
     if request.rebalance_timeout_ms == -1 {
         return invalid("RebalanceTimeoutMs must be provided in first request.");
@@ -128,9 +131,9 @@ fn check_join(request: &ConsumerGroupHeartbeatRequest) -> Result<(), ConsumerHea
     Ok(())
 }
 
-fn join_or_stay(
+fn join_or_update(
     ctx: &mut Context<'_>,
-    classics: &mut Classics,
+    classics: &mut ClassicGroups,
     request: &ConsumerGroupHeartbeatRequest,
     caller: &Caller,
 ) -> Result<ConsumerGroupHeartbeatResponse, ConsumerHeartbeatError> {
@@ -147,31 +150,31 @@ fn join_or_stay(
         );
         return Err(heartbeat_error(ErrorCode::INVALID_REGULAR_EXPRESSION, message));
     }
-    let joins = request.member_epoch == JOIN;
-    migrate::to_consumer(ctx, classics, &group, joins)?;
+    let joins = request.member_epoch == JOIN_EPOCH;
+    migrate::ensure_consumer_group(ctx, classics, &group, joins)?;
     let slot = find_member_slot(ctx, &group, &id, request, owned.as_ref())?;
-    if let MemberSlot::Of(former) = &slot {
-        move_in(ctx, &group, former, &id);
+    if let MemberSlot::Replaces(old_id) = &slot {
+        replace_static_member(ctx, &group, old_id, &id);
     }
     let before = ctx.state.consumer(&group).and_then(|consumer| consumer.members.get(&id));
     let before_assigned = before.map(|member| member.assigned.clone());
     let metadata = updated_metadata(before, request, caller);
-    update::update(ctx, &group, &id, metadata, owned.as_ref(), &caller.topics)
+    update::update_member(ctx, &group, &id, metadata, owned.as_ref(), &caller.topics)
         .map_err(|error| heartbeat_error(error, "The member must abandon all its partitions and rejoin."))?;
     restart_session(ctx, &group, &id);
     let member = ctx.state.consumer(&group).and_then(|consumer| consumer.members.get(&id));
     let Some(member) = member else {
         return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(&id, &group)));
     };
-    let is_full = request.rebalance_timeout_ms != -1
+    let is_full_request = request.rebalance_timeout_ms != -1
         && (request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some())
         && request.topic_partitions.is_some();
-    let sends_assignment = joins || is_full || before_assigned.as_ref() != Some(&member.assigned);
+    let sends_assignment = joins || is_full_request || before_assigned.as_ref() != Some(&member.assigned);
     Ok(ConsumerGroupHeartbeatResponse {
         member_id: Some(id.to_string()),
         member_epoch: member.epoch,
         heartbeat_interval_ms: ctx.config.consumer_heartbeat_interval_ms(&group),
-        assignment: sends_assignment.then(|| assignment(member)),
+        assignment: sends_assignment.then(|| response_assignment(member)),
         ..Default::default()
     })
 }
@@ -179,11 +182,11 @@ fn join_or_stay(
 /// Where a member stands in its group when it speaks.
 enum MemberSlot {
     /// It is there.
-    Own,
+    Existing,
     /// There is room for it.
     New,
     /// It takes the place of its static former self.
-    Of(Arc<str>),
+    Replaces(Arc<str>),
 }
 
 fn find_member_slot(
@@ -193,7 +196,7 @@ fn find_member_slot(
     request: &ConsumerGroupHeartbeatRequest,
     owned: Option<&Partitions>,
 ) -> Result<MemberSlot, ConsumerHeartbeatError> {
-    let joins = request.member_epoch == JOIN;
+    let joins = request.member_epoch == JOIN_EPOCH;
     let consumer = ctx.state.consumer(group);
     let unknown = || heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(id, group));
     let known = consumer.and_then(|consumer| consumer.members.get(id));
@@ -202,23 +205,24 @@ fn find_member_slot(
         .as_deref()
         .and_then(|instance_id| consumer.and_then(|consumer| consumer.static_member(instance_id)));
     let slot = match (&request.instance_id, holder, known) {
-        (Some(instance_id), Some((present, holder)), _) if joins => {
-            if holder.epoch != LEAVE_STATIC && !holder.is_classic() {
+        (Some(instance_id), Some((current_id, holder)), _) if joins => {
+            if holder.epoch != LEAVE_STATIC_EPOCH && !holder.is_classic() {
                 let message = format!(
                     "Static member {id} with instance id {instance_id} cannot join the group because the instance id \
-                     is owned by {present} member."
+                     is owned by {current_id} member."
                 );
                 return Err(heartbeat_error(ErrorCode::UNRELEASED_INSTANCE_ID, message));
             }
-            if present == id { MemberSlot::Own } else { MemberSlot::Of(present.clone()) }
+            if current_id == id { MemberSlot::Existing } else { MemberSlot::Replaces(current_id.clone()) }
         }
-        (Some(instance_id), Some((present, _)), _) if present != id => {
-            let message =
-                format!("Static member {id} with instance id {instance_id} was fenced by member {present}.");
+        (Some(instance_id), Some((current_id, _)), _) if current_id != id => {
+            let message = format!(
+                "Static member {id} with instance id {instance_id} was fenced by member {current_id}."
+            );
             return Err(heartbeat_error(ErrorCode::FENCED_INSTANCE_ID, message));
         }
         (Some(_), None, _) if !joins => return Err(unknown()),
-        (_, _, Some(_)) => MemberSlot::Own,
+        (_, _, Some(_)) => MemberSlot::Existing,
         (_, _, None) if joins => MemberSlot::New,
         (_, _, None) => return Err(unknown()),
     };
@@ -243,10 +247,10 @@ fn check_epoch(
     if epoch == member.epoch {
         return Ok(());
     }
-    let retries = epoch == member.previous_epoch
+    let is_retry = epoch == member.previous_epoch
         && epoch < member.epoch
         && owned.is_some_and(|owned| owned.is_subset(&member.assigned));
-    if retries {
+    if is_retry {
         return Ok(());
     }
     let message = messages::fenced_epoch("consumer", epoch, member.epoch);
@@ -254,16 +258,21 @@ fn check_epoch(
 }
 
 /// A static member's next process gets what the former one had, under its new id.
-pub(super) fn move_in(ctx: &mut Context<'_>, group: &Arc<str>, former: &Arc<str>, id: &Arc<str>) {
+pub(super) fn replace_static_member(
+    ctx: &mut Context<'_>,
+    group: &Arc<str>,
+    old_id: &Arc<str>,
+    id: &Arc<str>,
+) {
     let Some(consumer) = ctx.state.consumer(group) else { return };
-    let Some(member) = consumer.members.get(former) else { return };
-    let mut moved = Member { epoch: JOIN, previous_epoch: JOIN, ..member.clone() };
+    let Some(member) = consumer.members.get(old_id) else { return };
+    let mut moved = Member { epoch: JOIN_EPOCH, previous_epoch: JOIN_EPOCH, ..member.clone() };
     // Whoever had to give partitions up is gone, and so has given them up.
     moved.revoking = Partitions::default();
     moved.state = MemberState::Stable;
-    let target = consumer.targets.get(former).cloned();
-    super::leave::write_tombstones(ctx, group, former);
-    super::cancel_timers(ctx, group, former);
+    let target = consumer.targets.get(old_id).cloned();
+    super::leave::write_tombstones(ctx, group, old_id);
+    super::cancel_timers(ctx, group, old_id);
     let (group, member) = (group.clone(), id.clone());
     let value = Some(moved.metadata.clone());
     ctx.write(GroupRecord::Member { group: group.clone(), member: member.clone(), value });
@@ -307,7 +316,7 @@ fn updated_metadata(
     metadata
 }
 
-fn assignment(member: &Member) -> Assignment {
+fn response_assignment(member: &Member) -> Assignment {
     let list = |(topic_id, partitions): (_, &BTreeSet<i32>)| TopicPartitions {
         topic_id,
         partitions: partitions.iter().copied().collect(),

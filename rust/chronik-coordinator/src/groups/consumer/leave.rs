@@ -10,9 +10,9 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
-use super::heartbeat::{ConsumerHeartbeatError, LEAVE_STATIC, heartbeat_error};
+use super::heartbeat::{ConsumerHeartbeatError, LEAVE_STATIC_EPOCH, heartbeat_error};
 use super::{cancel_timers, update};
-use crate::groups::classics::Classics;
+use crate::groups::classic_groups::ClassicGroups;
 use crate::groups::context::Context;
 use crate::groups::messages;
 use crate::groups::migrate;
@@ -24,7 +24,7 @@ use crate::groups::timers::Timer;
 /// A member leaves.
 pub(super) fn leave(
     ctx: &mut Context<'_>,
-    classics: &mut Classics,
+    classics: &mut ClassicGroups,
     request: &ConsumerGroupHeartbeatRequest,
 ) -> Result<ConsumerGroupHeartbeatResponse, ConsumerHeartbeatError> {
     let group: Arc<str> = Arc::from(request.group_id.as_str());
@@ -35,9 +35,9 @@ pub(super) fn leave(
     };
     let holder = request.instance_id.as_deref().map(|instance_id| consumer.static_member(instance_id));
     let known = match holder {
-        Some(Some((present, _))) if *present != id => {
+        Some(Some((current_id, _))) if *current_id != id => {
             let message = format!(
-                "Static member {id} with instance id {} was fenced by member {present}.",
+                "Static member {id} with instance id {} was fenced by member {current_id}.",
                 request.instance_id.as_deref().unwrap_or_default()
             );
             return Err(heartbeat_error(ErrorCode::FENCED_INSTANCE_ID, message));
@@ -48,14 +48,14 @@ pub(super) fn leave(
     let Some(member) = known else {
         return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(&id, &group)));
     };
-    if request.member_epoch == LEAVE_STATIC {
-        let away = Member {
-            epoch: LEAVE_STATIC,
+    if request.member_epoch == LEAVE_STATIC_EPOCH {
+        let departed = Member {
+            epoch: LEAVE_STATIC_EPOCH,
             state: MemberState::Stable,
             revoking: Partitions::default(),
             ..member.clone()
         };
-        let value = Some(away.to_record());
+        let value = Some(departed.to_record());
         ctx.timers.cancel(&group, Timer::Revocation(id.clone()));
         ctx.write(GroupRecord::Current { group, member: id, value });
     } else {
@@ -71,19 +71,19 @@ pub(super) fn leave(
 /// Takes members out of their group.
 pub(super) fn remove_members(
     ctx: &mut Context<'_>,
-    classics: &mut Classics,
+    classics: &mut ClassicGroups,
     group: &Arc<str>,
     ids: &[Arc<str>],
 ) {
-    if migrate::downgrades_without(ctx, group, ids) {
-        migrate::to_classic(ctx, classics, group, ids);
+    if migrate::should_downgrade_without(ctx, group, ids) {
+        migrate::downgrade_to_classic(ctx, classics, group, ids);
         return;
     }
     for id in ids {
         write_tombstones(ctx, group, id);
         cancel_timers(ctx, group, id);
     }
-    update::raise_epoch(ctx, group);
+    update::bump_epoch(ctx, group);
 }
 
 /// Writes that a member is no more.
@@ -95,7 +95,7 @@ pub(super) fn write_tombstones(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc
 }
 
 /// A deadline of a member has come: it is out.
-pub(crate) fn on_timer(ctx: &mut Context<'_>, classics: &mut Classics, group: &Arc<str>, timer: &Timer) {
+pub(crate) fn on_timer(ctx: &mut Context<'_>, classics: &mut ClassicGroups, group: &Arc<str>, timer: &Timer) {
     let id = match timer {
         Timer::Session(_) if is_injected(Mutant::SessionsNeverEnd) => return,
         Timer::Session(id) | Timer::Revocation(id) | Timer::ClassicJoin(id) | Timer::ClassicSync(id) => id,

@@ -35,14 +35,14 @@ pub(crate) fn restart_timers(ctx: &mut Context<'_>) {
         if let Membership::Consumer(consumer) = &group.membership {
             members.extend(consumer.members.iter().map(|(id, member)| {
                 let timeout_ms = i64::from(member.metadata.rebalance_timeout_ms);
-                let revokes = revokes_by_timer(member).then_some(timeout_ms);
-                (name.clone(), id.clone(), revokes)
+                let revocation_timeout_ms = needs_revocation_timer(member).then_some(timeout_ms);
+                (name.clone(), id.clone(), revocation_timeout_ms)
             }));
         }
     }
-    for (group, id, revokes) in members {
+    for (group, id, revocation_timeout_ms) in members {
         restart_session(ctx, &group, &id);
-        if let Some(timeout_ms) = revokes {
+        if let Some(timeout_ms) = revocation_timeout_ms {
             ctx.set_timer(&group, Timer::Revocation(id), timeout_ms);
         }
     }
@@ -69,6 +69,6 @@ fn cancel_timers(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
 }
 
 /// Whether a member has a deadline for giving up partitions. A classic member has one for joining again instead.
-fn revokes_by_timer(member: &Member) -> bool {
+fn needs_revocation_timer(member: &Member) -> bool {
     member.state == MemberState::UnrevokedPartitions && !member.is_classic()
 }

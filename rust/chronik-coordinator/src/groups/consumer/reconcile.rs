@@ -14,7 +14,11 @@ use crate::groups::partitions::Partitions;
 use crate::groups::state::{ConsumerGroup, Member, MemberState};
 
 /// Whether a member has a step to take. `owned` is what it reports to have, if it does.
-pub(super) fn has_step(group: &ConsumerGroup, member: &Member, owned: Option<&Partitions>) -> bool {
+pub(super) fn needs_reconciliation(
+    group: &ConsumerGroup,
+    member: &Member,
+    owned: Option<&Partitions>,
+) -> bool {
     match member.state {
         MemberState::Stable => member.epoch != group.target_epoch,
         MemberState::UnrevokedPartitions => !still_owns(owned, &member.revoking),
@@ -26,18 +30,20 @@ pub(super) fn has_step(group: &ConsumerGroup, member: &Member, owned: Option<&Pa
 ///
 /// # Errors
 /// [`ErrorCode::FENCED_MEMBER_EPOCH`] if its state was written by something newer: it has to give up everything.
-pub(super) fn step(
+pub(super) fn reconcile_member(
     group: &ConsumerGroup,
     id: &Arc<str>,
     member: &Member,
     subscribed: &BTreeSet<TopicId>,
     owned: Option<&Partitions>,
 ) -> Result<Member, ErrorCode> {
-    let step = Step { group, id, member, subscribed, owned };
+    let reconciler = Reconciler { group, id, member, subscribed, owned };
     match member.state {
-        MemberState::Unknown if owned.is_some_and(Partitions::is_empty) => Ok(step.take(group.target_epoch)),
+        MemberState::Unknown if owned.is_some_and(Partitions::is_empty) => {
+            Ok(reconciler.next_state(group.target_epoch))
+        }
         MemberState::Unknown => Err(ErrorCode::FENCED_MEMBER_EPOCH),
-        _ => Ok(step.take(member.epoch)),
+        _ => Ok(reconciler.next_state(member.epoch)),
     }
 }
 
@@ -47,7 +53,12 @@ pub(super) fn revoke_all(member: &Member, owned: Option<&Partitions>) -> Option<
         return None;
     }
     let revoking = member.assigned.union(&member.revoking);
-    Some(member.moved(member.epoch, MemberState::UnrevokedPartitions, Partitions::default(), revoking))
+    Some(member.with_assignment(
+        member.epoch,
+        MemberState::UnrevokedPartitions,
+        Partitions::default(),
+        revoking,
+    ))
 }
 
 /// Whether a member has any of these, as far as it says. Who says nothing has them.
@@ -55,7 +66,7 @@ fn still_owns(owned: Option<&Partitions>, partitions: &Partitions) -> bool {
     owned.is_none_or(|owned| owned.intersects(partitions))
 }
 
-struct Step<'a> {
+struct Reconciler<'a> {
     group: &'a ConsumerGroup,
     id: &'a Arc<str>,
     member: &'a Member,
@@ -63,21 +74,21 @@ struct Step<'a> {
     owned: Option<&'a Partitions>,
 }
 
-impl Step<'_> {
-    fn take(&self, epoch: i32) -> Member {
-        let nothing = Partitions::default();
-        let target = self.group.targets.get(self.id).unwrap_or(&nothing);
+impl Reconciler<'_> {
+    fn next_state(&self, epoch: i32) -> Member {
+        let empty = Partitions::default();
+        let target = self.group.targets.get(self.id).unwrap_or(&empty);
         let target = target.filtered(|topic, _| self.subscribed.contains(topic));
-        let keeps = self.member.assigned.filtered(|topic, partition| target.contains(topic, partition));
+        let retained = self.member.assigned.filtered(|topic, partition| target.contains(topic, partition));
         let revoking = self.member.assigned.filtered(|topic, partition| !target.contains(topic, partition));
         if !revoking.is_empty() && still_owns(self.owned, &revoking) {
-            return self.moved(epoch, MemberState::UnrevokedPartitions, keeps, revoking);
+            return self.with_assignment(epoch, MemberState::UnrevokedPartitions, retained, revoking);
         }
-        let missing = target.filtered(|topic, partition| !keeps.contains(topic, partition));
+        let missing = target.filtered(|topic, partition| !retained.contains(topic, partition));
         let free = missing.filtered(|topic, partition| self.is_free(*topic, partition));
         let state =
             if free.len() == missing.len() { MemberState::Stable } else { MemberState::UnreleasedPartitions };
-        self.moved(self.group.target_epoch, state, keeps.union(&free), nothing)
+        self.with_assignment(self.group.target_epoch, state, retained.union(&free), empty)
     }
 
     /// Whether nobody else has a partition. One that this member is about to give up is its own.
@@ -85,7 +96,13 @@ impl Step<'_> {
         self.group.owner(topic, partition).is_none_or(|owner| owner == self.id)
     }
 
-    fn moved(&self, epoch: i32, state: MemberState, assigned: Partitions, revoking: Partitions) -> Member {
-        self.member.moved(epoch, state, assigned, revoking)
+    fn with_assignment(
+        &self,
+        epoch: i32,
+        state: MemberState,
+        assigned: Partitions,
+        revoking: Partitions,
+    ) -> Member {
+        self.member.with_assignment(epoch, state, assigned, revoking)
     }
 }

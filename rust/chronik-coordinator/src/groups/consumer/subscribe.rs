@@ -18,23 +18,28 @@ pub(crate) fn topics_hash<'a>(image: &MetaImage, names: impl IntoIterator<Item =
     const BASIS: u64 = 0xcbf2_9ce4_8422_2325;
     const PRIME: u64 = 0x0000_0100_0000_01b3;
     let mut hash = BASIS;
-    let mut any = false;
-    let mut eat = |bytes: &[u8]| {
+    let mut has_topics = false;
+    let mut update = |bytes: &[u8]| {
         for byte in bytes {
             hash = (hash ^ u64::from(*byte)).wrapping_mul(PRIME);
         }
     };
     for topic in names.into_iter().filter_map(|name| image.topic(name)) {
-        any = true;
-        eat(topic.name.as_bytes());
-        eat(&topic.id.0.to_be_bytes());
-        eat(&topic.partitions.len().to_be_bytes());
+        has_topics = true;
+        update(topic.name.as_bytes());
+        update(&topic.id.0.to_be_bytes());
+        update(&topic.partitions.len().to_be_bytes());
     }
-    if any { hash.cast_signed() } else { 0 }
+    if has_topics { hash.cast_signed() } else { 0 }
 }
 
 /// A member that uses a pattern has spoken: from now on the pattern matches what that member may know of.
-pub(super) fn filter_pattern(ctx: &mut Context<'_>, group: &Arc<str>, pattern: &str, filter: &TopicFilter) {
+pub(super) fn set_pattern_filter(
+    ctx: &mut Context<'_>,
+    group: &Arc<str>,
+    pattern: &str,
+    filter: &TopicFilter,
+) {
     let filters = ctx.pattern_filters.entry(group.clone()).or_default();
     if filters.insert(pattern.to_owned(), filter.clone()).is_none() {
         ctx.checked_image_offsets.remove(group);
@@ -57,7 +62,7 @@ pub(super) fn resolve_patterns(ctx: &mut Context<'_>, group: &Arc<str>) -> bool 
     }
     // A new coordinator leaves a pattern as it is until it has heard a member that uses it.
     for (text, filter) in ctx.pattern_filters.get(group).into_iter().flatten() {
-        let resolved = resolved(ctx, text, filter);
+        let resolved = resolve_pattern(ctx, text, filter);
         let known = consumer.patterns.get(text.as_str());
         if known.is_none_or(|known| known.topics != resolved.topics) {
             changes.insert(Arc::from(text.as_str()), Some(resolved));
@@ -66,21 +71,21 @@ pub(super) fn resolve_patterns(ctx: &mut Context<'_>, group: &Arc<str>) -> bool 
     for text in consumer.patterns.keys().filter(|text| !used.contains(&***text)) {
         changes.insert(text.clone(), None);
     }
-    let mut others = false;
+    let mut matches_changed = false;
     for (pattern, resolved) in changes {
-        others |= resolved.is_some();
+        matches_changed |= resolved.is_some();
         let value = resolved.map(|resolved| resolved.to_record());
         ctx.write(GroupRecord::Pattern { group: group.clone(), pattern, value });
     }
-    others
+    matches_changed
 }
 
 /// What a pattern matches now. Internal topics are nobody's to subscribe to by accident.
-fn resolved(ctx: &Context<'_>, text: &str, filter: &TopicFilter) -> ResolvedPattern {
+fn resolve_pattern(ctx: &Context<'_>, text: &str, filter: &TopicFilter) -> ResolvedPattern {
     let image = &ctx.config.topics;
     let pattern = Pattern::new(text);
     let matches =
-        |name: &str| pattern.as_ref().is_some_and(|pattern| pattern.matches(name)) && filter.admits(name);
+        |name: &str| pattern.as_ref().is_some_and(|pattern| pattern.matches(name)) && filter.allows(name);
     let topics = image
         .topics()
         .filter(|topic| !INTERNAL_TOPICS.contains(&&*topic.name) && matches(&topic.name))
@@ -90,7 +95,11 @@ fn resolved(ctx: &Context<'_>, text: &str, filter: &TopicFilter) -> ResolvedPatt
 }
 
 /// The ids of the topics a member wants, as far as they exist.
-pub(super) fn subscribed_ids(image: &MetaImage, group: &ConsumerGroup, member: &Member) -> BTreeSet<TopicId> {
+pub(super) fn subscribed_topic_ids(
+    image: &MetaImage,
+    group: &ConsumerGroup,
+    member: &Member,
+) -> BTreeSet<TopicId> {
     group
         .subscription(member)
         .into_iter()

@@ -11,7 +11,7 @@ use chronik_wire::messages::group_records::{
 };
 
 use super::assignor::{self, AssignorInput, MemberSubscription};
-use super::{reconcile, revokes_by_timer, subscribe};
+use super::{needs_revocation_timer, reconcile, subscribe};
 use crate::groups::context::Context;
 use crate::groups::partitions::Partitions;
 use crate::groups::record::GroupRecord;
@@ -24,7 +24,7 @@ use crate::groups::topic_filter::TopicFilter;
 /// # Errors
 /// [`ErrorCode::INVALID_REQUEST`] if no record can hold what it wants, [`ErrorCode::FENCED_MEMBER_EPOCH`] if it has to
 /// join anew. Nothing has been written.
-pub(super) fn update(
+pub(super) fn update_member(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
     id: &Arc<str>,
@@ -49,11 +49,11 @@ pub(super) fn update(
         write_member(ctx, group, id, metadata)?;
     }
     if let Some(pattern) = pattern {
-        subscribe::filter_pattern(ctx, group, &pattern, filter);
+        subscribe::set_pattern_filter(ctx, group, &pattern, filter);
     }
-    raise_epoch_if_changed(ctx, group, resubscribed);
-    assign_if_behind(ctx, group);
-    take_step(ctx, group, id, owned)
+    bump_epoch_if_changed(ctx, group, resubscribed);
+    update_target_assignment(ctx, group);
+    advance_member(ctx, group, id, owned)
 }
 
 fn write_member(
@@ -71,7 +71,7 @@ fn write_member(
 }
 
 /// Raises the group's epoch if a member subscribes differently, or the topics subscribed to are others than before.
-pub(super) fn raise_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, resubscribed: bool) {
+pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, resubscribed: bool) {
     let version = ctx.config.topics.offset;
     if !resubscribed && ctx.checked_image_offsets.get(group) == Some(&version) {
         return;
@@ -87,10 +87,10 @@ pub(super) fn raise_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, re
 }
 
 /// Raises the group's epoch because members are gone.
-pub(super) fn raise_epoch(ctx: &mut Context<'_>, group: &Arc<str>) {
+pub(super) fn bump_epoch(ctx: &mut Context<'_>, group: &Arc<str>) {
     // Patterns go by the rights of those who stay, as soon as one of them speaks.
     ctx.pattern_filters.remove(group);
-    raise_epoch_if_changed(ctx, group, true);
+    bump_epoch_if_changed(ctx, group, true);
 }
 
 /// Starts a rebalance that the members notice. A new epoch alone would be invisible to the application, because the
@@ -99,7 +99,7 @@ pub(crate) fn force_rebalance(ctx: &mut Context<'_>, group: &Arc<str>) {
     let Some(consumer) = ctx.state.consumer(group) else { return };
     let members = consumer.members.iter().filter(|(_, member)| !member.is_classic());
     ctx.forced_revocations.extend(members.map(|(id, _)| (group.clone(), id.clone())));
-    raise_epoch_if_changed(ctx, group, true);
+    bump_epoch_if_changed(ctx, group, true);
 }
 
 fn write_epoch(ctx: &mut Context<'_>, group: &Arc<str>, epoch: i32, metadata_hash: i64) {
@@ -108,7 +108,7 @@ fn write_epoch(ctx: &mut Context<'_>, group: &Arc<str>, epoch: i32, metadata_has
 }
 
 /// Computes the targets if the group's epoch has risen since.
-fn assign_if_behind(ctx: &mut Context<'_>, group: &Arc<str>) {
+fn update_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>) {
     let Some(consumer) = ctx.state.consumer(group) else { return };
     if consumer.epoch == consumer.target_epoch {
         return;
@@ -142,8 +142,9 @@ pub(super) fn preferred_assignor(consumer: &ConsumerGroup, assignors: &[String])
             *votes.entry(name).or_default() += 1;
         }
     }
-    let most = votes.values().max();
-    let preferred = votes.iter().find(|(_, count)| Some(*count) == most).map(|(name, _)| (*name).to_owned());
+    let max_votes = votes.values().max();
+    let preferred =
+        votes.iter().find(|(_, count)| Some(*count) == max_votes).map(|(name, _)| (*name).to_owned());
     preferred.or_else(|| assignors.first().cloned()).unwrap_or_default()
 }
 
@@ -151,19 +152,19 @@ fn assignor_input(ctx: &Context<'_>, consumer: &ConsumerGroup) -> AssignorInput 
     let image = &ctx.config.topics;
     let mut input = AssignorInput::default();
     for (id, member) in &consumer.members {
-        let topics = subscribe::subscribed_ids(image, consumer, member);
+        let topics = subscribe::subscribed_topic_ids(image, consumer, member);
         for topic in topics.iter().filter_map(|topic| image.topic_by_id(*topic)) {
             let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
             input.partition_counts.insert(topic.id, count);
         }
         let instance_id = member.metadata.instance_id.clone();
-        let former = consumer.targets.get(id).cloned().unwrap_or_default();
-        input.members.insert(id.clone(), MemberSubscription { instance_id, topics, former });
+        let previous_target = consumer.targets.get(id).cloned().unwrap_or_default();
+        input.members.insert(id.clone(), MemberSubscription { instance_id, topics, previous_target });
     }
     input
 }
 
-fn take_step(
+fn advance_member(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
     id: &Arc<str>,
@@ -174,16 +175,16 @@ fn take_step(
     let is_forced = ctx.forced_revocations.remove(&(group.clone(), id.clone()));
     let next = match is_forced.then(|| reconcile::revoke_all(member, owned)).flatten() {
         Some(revoking) => revoking,
-        None if reconcile::has_step(consumer, member, owned) => {
-            let subscribed = subscribe::subscribed_ids(&ctx.config.topics, consumer, member);
-            reconcile::step(consumer, id, member, &subscribed, owned)?
+        None if reconcile::needs_reconciliation(consumer, member, owned) => {
+            let subscribed = subscribe::subscribed_topic_ids(&ctx.config.topics, consumer, member);
+            reconcile::reconcile_member(consumer, id, member, &subscribed, owned)?
         }
         None => return Ok(()),
     };
     if is_unchanged(&next, member) {
         return Ok(());
     }
-    let timeout_ms = revokes_by_timer(&next).then_some(i64::from(next.metadata.rebalance_timeout_ms));
+    let timeout_ms = needs_revocation_timer(&next).then_some(i64::from(next.metadata.rebalance_timeout_ms));
     let value = Some(next.to_record());
     ctx.write(GroupRecord::Current { group: group.clone(), member: id.clone(), value });
     match timeout_ms {

@@ -20,7 +20,7 @@ use chronik_wire::messages::{
 use chronik_wire::types::TopicId;
 
 use crate::coordinator::OpenTransaction;
-use crate::groups::classics::Classics;
+use crate::groups::classic_groups::ClassicGroups;
 use crate::groups::config::GroupsConfig;
 use crate::groups::context::Context;
 use crate::groups::limits;
@@ -36,7 +36,7 @@ pub(crate) const MEMBER_EPOCH_FROM: i16 = 9;
 const DEFAULT_RETENTION: i64 = -1;
 
 /// One partition's commit, whatever the request.
-struct Commit<'a> {
+struct PartitionCommit<'a> {
     topic: &'a Arc<str>,
     topic_id: TopicId,
     partition: i32,
@@ -58,7 +58,7 @@ pub(crate) struct Committer<'a> {
 /// Commits offsets.
 pub(crate) fn commit(
     ctx: &mut Context<'_>,
-    classics: &Classics,
+    classics: &ClassicGroups,
     request: OffsetCommitRequest,
     caller: &Caller,
 ) -> OffsetCommitResponse {
@@ -72,14 +72,14 @@ pub(crate) fn commit(
     };
     let count = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     let partitions = request.topics.iter().flat_map(|topic| {
-        let id = topic_id(ctx.config, &topic.name, topic.topic_id);
+        let id = resolve_topic_id(ctx.config, &topic.name, topic.topic_id);
         topic.partitions.iter().map(move |partition| (id, partition.partition_index))
     });
     let checked = check_commit(ctx, classics, &group, &committer, partitions)
         .and_then(|()| check_offset_limit(ctx.state, &group, count))
         .or_else(|error| {
             let is_full = error == ErrorCode::INVALID_COMMIT_OFFSET_SIZE;
-            if is_full && only_replaces(ctx.state, &request) { Ok(()) } else { Err(error) }
+            if is_full && only_replaces_offsets(ctx.state, &request) { Ok(()) } else { Err(error) }
         });
     if let Err(error) = checked {
         return commit_error_response(&request, error);
@@ -94,10 +94,10 @@ pub(crate) fn commit(
     let mut response = OffsetCommitResponse::default();
     for topic in request.topics {
         let name: Arc<str> = topic.name.as_str().into();
-        let topic_id = topic_id(ctx.config, &name, topic.topic_id);
-        let one = |partition: OffsetCommitRequestPartition| {
+        let topic_id = resolve_topic_id(ctx.config, &name, topic.topic_id);
+        let commit_partition = |partition: OffsetCommitRequestPartition| {
             let partition_index = partition.partition_index;
-            let commit = Commit {
+            let commit = PartitionCommit {
                 topic: &name,
                 topic_id,
                 partition: partition_index,
@@ -105,10 +105,10 @@ pub(crate) fn commit(
                 leader_epoch: partition.committed_leader_epoch,
                 metadata: partition.committed_metadata,
             };
-            let error_code = write(ctx, &group, commit, expire_timestamp, None);
+            let error_code = write_offset(ctx, &group, commit, expire_timestamp, None);
             OffsetCommitResponsePartition { partition_index, error_code }
         };
-        let partitions = topic.partitions.into_iter().map(one).collect();
+        let partitions = topic.partitions.into_iter().map(commit_partition).collect();
         let (name, topic_id) = (topic.name, topic.topic_id);
         response.topics.push(OffsetCommitResponseTopic { name, topic_id, partitions });
     }
@@ -118,7 +118,7 @@ pub(crate) fn commit(
 /// Commits offsets as part of a transaction.
 pub(crate) fn commit_in_transaction(
     ctx: &mut Context<'_>,
-    classics: &Classics,
+    classics: &ClassicGroups,
     request: TxnOffsetCommitRequest,
     caller: &Caller,
 ) -> TxnOffsetCommitResponse {
@@ -133,7 +133,7 @@ pub(crate) fn commit_in_transaction(
     };
     let count = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     let partitions = request.topics.iter().flat_map(|topic| {
-        let id = topic_id(ctx.config, &topic.name, TopicId::ZERO);
+        let id = resolve_topic_id(ctx.config, &topic.name, TopicId::ZERO);
         topic.partitions.iter().map(move |partition| (id, partition.partition_index))
     });
     let checked = check_transaction(ctx.state, &group, transaction)
@@ -145,10 +145,10 @@ pub(crate) fn commit_in_transaction(
     let mut response = TxnOffsetCommitResponse::default();
     for topic in request.topics {
         let name: Arc<str> = topic.name.as_str().into();
-        let topic_id = topic_id(ctx.config, &name, TopicId::ZERO);
-        let one = |partition: TxnOffsetCommitRequestPartition| {
+        let topic_id = resolve_topic_id(ctx.config, &name, TopicId::ZERO);
+        let commit_partition = |partition: TxnOffsetCommitRequestPartition| {
             let partition_index = partition.partition_index;
-            let commit = Commit {
+            let commit = PartitionCommit {
                 topic: &name,
                 topic_id,
                 partition: partition_index,
@@ -156,10 +156,10 @@ pub(crate) fn commit_in_transaction(
                 leader_epoch: partition.committed_leader_epoch,
                 metadata: partition.committed_metadata,
             };
-            let error_code = write(ctx, &group, commit, -1, Some(transaction));
+            let error_code = write_offset(ctx, &group, commit, -1, Some(transaction));
             TxnOffsetCommitResponsePartition { partition_index, error_code }
         };
-        let partitions = topic.partitions.into_iter().map(one).collect();
+        let partitions = topic.partitions.into_iter().map(commit_partition).collect();
         response.topics.push(TxnOffsetCommitResponseTopic { name: topic.name, partitions });
     }
     response
@@ -167,7 +167,7 @@ pub(crate) fn commit_in_transaction(
 
 fn check_commit(
     ctx: &Context<'_>,
-    classics: &Classics,
+    classics: &ClassicGroups,
     group: &Arc<str>,
     committer: &Committer<'_>,
     partitions: impl Iterator<Item = (TopicId, i32)>,
@@ -205,14 +205,14 @@ fn check_offset_limit(state: &GroupsState, group: &Arc<str>, partitions: usize) 
 }
 
 /// Whether the group has an offset for every partition of the commit, so that their number stays the same.
-fn only_replaces(state: &GroupsState, request: &OffsetCommitRequest) -> bool {
+fn only_replaces_offsets(state: &GroupsState, request: &OffsetCommitRequest) -> bool {
     state.group(&request.group_id).is_some_and(|group| {
         request.topics.iter().all(|topic| {
             let name: Arc<str> = topic.name.as_str().into();
             topic
                 .partitions
                 .iter()
-                .all(|one| group.offsets.get(&(name.clone(), one.partition_index)).is_some())
+                .all(|partition| group.offsets.get(&(name.clone(), partition.partition_index)).is_some())
         })
     })
 }
@@ -229,7 +229,7 @@ fn check_transaction(
     if group.offsets.is_fenced(transaction) {
         return Err(ErrorCode::INVALID_PRODUCER_EPOCH);
     }
-    let is_full = group.offsets.open_transactions() >= limits::OPEN_TRANSACTIONS_PER_GROUP_MAX;
+    let is_full = group.offsets.open_transaction_count() >= limits::OPEN_TRANSACTIONS_PER_GROUP_MAX;
     if is_full && !group.offsets.is_open(transaction) {
         return Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
     }
@@ -237,17 +237,17 @@ fn check_transaction(
 }
 
 /// The id the client named, or the one we know the topic by.
-fn topic_id(config: &GroupsConfig, name: &str, named: TopicId) -> TopicId {
-    match named {
+fn resolve_topic_id(config: &GroupsConfig, name: &str, requested: TopicId) -> TopicId {
+    match requested {
         TopicId::ZERO => config.topics.topic(name).map_or(TopicId::ZERO, |topic| topic.id),
-        named => named,
+        requested => requested,
     }
 }
 
-fn write(
+fn write_offset(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
-    commit: Commit<'_>,
+    commit: PartitionCommit<'_>,
     expire_timestamp: i64,
     transaction: Option<OpenTransaction>,
 ) -> ErrorCode {
@@ -277,7 +277,7 @@ fn write(
         value: Some(value),
     };
     match transaction {
-        Some(transaction) => ctx.write_in(transaction, record),
+        Some(transaction) => ctx.write_in_transaction(transaction, record),
         None => ctx.write(record),
     }
     ErrorCode::NONE

@@ -12,7 +12,7 @@ use chronik_wire::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use chronik_wire::types::PartitionIndex;
 
 use crate::groups::classic::ClassicState;
-use crate::groups::classics::Classics;
+use crate::groups::classic_groups::ClassicGroups;
 use crate::groups::context::Context;
 use crate::groups::record::GroupRecord;
 use crate::groups::state::{GroupsState, Membership};
@@ -20,7 +20,7 @@ use crate::groups::state::{GroupsState, Membership};
 /// Forgets offsets.
 pub(crate) fn delete(
     ctx: &mut Context<'_>,
-    classics: &mut Classics,
+    classics: &mut ClassicGroups,
     request: OffsetDeleteRequest,
 ) -> OffsetDeleteResponse {
     let group: Arc<str> = Arc::from(request.group_id.as_str());
@@ -36,15 +36,15 @@ pub(crate) fn delete(
         let mut partitions = Vec::new();
         for partition in topic.partitions {
             let partition_index = partition.partition_index;
-            let at = (name.clone(), partition_index);
-            let known = ctx
+            let key = (name.clone(), partition_index);
+            let has_offset = ctx
                 .state
                 .group(&group)
-                .is_some_and(|group| group.offsets.get(&at).is_some() || group.offsets.is_unstable(&at));
+                .is_some_and(|group| group.offsets.get(&key).is_some() || group.offsets.is_unstable(&key));
             let exists = existing
                 .as_ref()
                 .is_some_and(|topic| topic.partition(PartitionIndex(partition_index)).is_some());
-            if known && exists && !subscribed {
+            if has_offset && exists && !subscribed {
                 records.push(GroupRecord::Offset {
                     group: group.clone(),
                     topic: name.clone(),
@@ -65,18 +65,18 @@ pub(crate) fn delete(
     let is_simple = classics.get(&group).is_none()
         && ctx.state.group(&group).is_some_and(|group| group.membership == Membership::None);
     if is_simple && !records.is_empty() {
-        classics.step(ctx, &group, |group, ctx| ctx.write(group.to_record()));
+        classics.update(ctx, &group, |group, ctx| ctx.write(group.to_record()));
     }
     records.into_iter().for_each(|record| ctx.write(record));
     response
 }
 
-fn check_delete(state: &GroupsState, classics: &Classics, group: &Arc<str>) -> Result<(), ErrorCode> {
+fn check_delete(state: &GroupsState, classics: &ClassicGroups, group: &Arc<str>) -> Result<(), ErrorCode> {
     if state.share(group).is_some() {
         return Err(ErrorCode::GROUP_ID_NOT_FOUND);
     }
     match classics.get(group) {
-        Some(classic) if classic.state() != ClassicState::Empty && !classic.is_of_consumers() => {
+        Some(classic) if classic.state() != ClassicState::Empty && !classic.uses_consumer_protocol() => {
             Err(ErrorCode::NON_EMPTY_GROUP)
         }
         Some(_) => Ok(()),
@@ -86,7 +86,7 @@ fn check_delete(state: &GroupsState, classics: &Classics, group: &Arc<str>) -> R
 }
 
 /// Whether a group reads a topic, as far as anybody can know.
-fn is_subscribed(state: &GroupsState, classics: &Classics, group: &str, topic: &str) -> bool {
+fn is_subscribed(state: &GroupsState, classics: &ClassicGroups, group: &str, topic: &str) -> bool {
     if let Some(streams) = state.streams(group) {
         return streams.subscribed_topics().contains(topic);
     }

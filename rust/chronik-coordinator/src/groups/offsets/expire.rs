@@ -16,75 +16,81 @@ use crate::groups::record::GroupRecord;
 use crate::groups::state::{CommittedOffset, Group, GroupsState, Membership, TopicPartition};
 
 /// What the retention of a group's offsets depends on.
-enum Readers {
+enum RetentionRule {
     /// Nobody is in it or ever was: every offset counts from its commit.
-    None,
+    FromCommit,
     /// Nobody is in it any more since then, on the wall clock: every offset counts from there.
-    Gone(i64),
+    EmptySince(i64),
     /// Its members read these topics; offsets of others count from the commit.
-    Of(BTreeSet<String>),
+    KeepSubscribed(BTreeSet<String>),
     /// Its members may read any topic.
-    Any,
+    KeepAll,
 }
 
-impl Readers {
-    fn of(group: &Group, classic: Option<&ClassicGroup>) -> Readers {
+impl RetentionRule {
+    fn for_group(group: &Group, classic: Option<&ClassicGroup>) -> RetentionRule {
         if let Membership::Consumer(consumer) = &group.membership {
-            return Readers::Of(consumer.subscribed_topics().into_iter().map(str::to_owned).collect());
+            return RetentionRule::KeepSubscribed(
+                consumer.subscribed_topics().into_iter().map(str::to_owned).collect(),
+            );
         }
         if let Membership::Streams(streams) = &group.membership {
-            return Readers::Of(streams.subscribed_topics().into_iter().map(str::to_owned).collect());
+            return RetentionRule::KeepSubscribed(
+                streams.subscribed_topics().into_iter().map(str::to_owned).collect(),
+            );
         }
         if let Membership::Share(_) = &group.membership {
-            return Readers::Any;
+            return RetentionRule::KeepAll;
         }
         match classic.filter(|classic| classic.protocol_type().is_some()) {
-            None => Readers::None,
+            None => RetentionRule::FromCommit,
             Some(classic) if classic.state() == ClassicState::Empty => {
-                Readers::Gone(classic.state_since_ms())
+                RetentionRule::EmptySince(classic.state_since_ms())
             }
             Some(classic) if classic.state() == ClassicState::Stable => {
-                classic.subscribed_topics().map_or(Readers::Any, Readers::Of)
+                classic.subscribed_topics().map_or(RetentionRule::KeepAll, RetentionRule::KeepSubscribed)
             }
-            Some(_) => Readers::Any,
+            Some(_) => RetentionRule::KeepAll,
         }
     }
 
     /// From when on the retention of an offset counts, if it does.
-    fn since_ms(&self, topic: &str, offset: &CommittedOffset) -> Option<i64> {
+    fn retention_start_ms(&self, topic: &str, offset: &CommittedOffset) -> Option<i64> {
         match self {
-            Readers::None => Some(offset.commit_timestamp_ms),
-            Readers::Gone(gone_ms) => Some(offset.commit_timestamp_ms.max(*gone_ms)),
-            Readers::Of(topics) if topics.contains(topic) => None,
-            Readers::Of(_) => Some(offset.commit_timestamp_ms),
-            Readers::Any => None,
+            RetentionRule::FromCommit => Some(offset.commit_timestamp_ms),
+            RetentionRule::EmptySince(empty_since_ms) => {
+                Some(offset.commit_timestamp_ms.max(*empty_since_ms))
+            }
+            RetentionRule::KeepSubscribed(topics) if topics.contains(topic) => None,
+            RetentionRule::KeepSubscribed(_) => Some(offset.commit_timestamp_ms),
+            RetentionRule::KeepAll => None,
         }
     }
 }
 
 /// The records that delete what has expired by `wall_ms` of one group. `classic` is what the leader knows of its
 /// members.
-pub(crate) fn forget_expired(
+pub(crate) fn expiry_tombstones(
     config: &GroupsConfig,
     name: &Arc<str>,
     group: &Group,
     classic: Option<&ClassicGroup>,
     wall_ms: i64,
 ) -> Vec<GroupRecord> {
-    let readers = Readers::of(group, classic);
-    let is_expired = |at: &TopicPartition, offset: &CommittedOffset| {
-        let Some(since_ms) = readers.since_ms(&at.0, offset) else { return false };
+    let rule = RetentionRule::for_group(group, classic);
+    let is_expired = |key: &TopicPartition, offset: &CommittedOffset| {
+        let Some(since_ms) = rule.retention_start_ms(&key.0, offset) else { return false };
         let retained_ms = since_ms.saturating_add(config.offsets_retention_ms);
         let until_ms = offset.expire_timestamp_ms.unwrap_or(retained_ms);
         let lifetime_ms = until_ms.saturating_sub(since_ms);
         let is_due = |from_ms: i64| from_ms.saturating_add(lifetime_ms) <= wall_ms;
-        until_ms <= wall_ms && config.ages_from_ms.is_none_or(is_due) && !group.offsets.is_unstable(at)
+        until_ms <= wall_ms && config.ages_from_ms.is_none_or(is_due) && !group.offsets.is_unstable(key)
     };
     let mut records: Vec<GroupRecord> = group
         .offsets
         .committed()
-        .filter(|(at, offset)| is_expired(at, offset))
-        .map(|(at, _)| tombstone(name, at))
+        .filter(|(key, offset)| is_expired(key, offset))
+        .map(|(key, _)| tombstone(name, key))
         .collect();
     // A share group stays until somebody deletes it.
     let is_share = matches!(group.membership, Membership::Share(_));
@@ -117,26 +123,26 @@ pub(crate) fn group_tombstones(name: &Arc<str>, group: &Group) -> Vec<GroupRecor
 }
 
 /// The record that deletes an offset.
-pub(crate) fn tombstone(group: &Arc<str>, at: &TopicPartition) -> GroupRecord {
-    let (topic, partition) = at;
+pub(crate) fn tombstone(group: &Arc<str>, key: &TopicPartition) -> GroupRecord {
+    let (topic, partition) = key;
     GroupRecord::Offset { group: group.clone(), topic: topic.clone(), partition: *partition, value: None }
 }
 
-/// The records that delete the offsets of topics that `before` had and `now` has not. A topic that is in neither says
+/// The records that delete the offsets of topics that `before` had and `current` has not. A topic that is in neither says
 /// nothing: this node may know less of the cluster than whoever committed.
-pub(crate) fn forget_deleted_topics(
+pub(crate) fn deleted_topic_tombstones(
     state: &GroupsState,
     before: &MetaImage,
-    now: &MetaImage,
+    current: &MetaImage,
 ) -> Vec<GroupRecord> {
     let is_deleted = |topic: TopicId| {
-        topic != TopicId::ZERO && before.topic_by_id(topic).is_some() && now.topic_by_id(topic).is_none()
+        topic != TopicId::ZERO && before.topic_by_id(topic).is_some() && current.topic_by_id(topic).is_none()
     };
     let mut records = Vec::new();
     for (name, group) in state.groups() {
-        for (at, offset) in group.offsets.committed() {
+        for (key, offset) in group.offsets.committed() {
             if is_deleted(offset.topic_id) {
-                records.push(tombstone(name, at));
+                records.push(tombstone(name, key));
             }
         }
     }

@@ -25,7 +25,7 @@ pub(crate) fn fetch(
     image: &MetaImage,
     request: OffsetFetchRequestGroup,
     require_stable: bool,
-    knows_topics: bool,
+    metadata_is_current: bool,
 ) -> GroupReply {
     let group_id = request.group_id;
     let (member_id, epoch) = (request.member_id.as_deref(), request.member_epoch);
@@ -35,46 +35,48 @@ pub(crate) fn fetch(
         _ => Ok(()),
     };
     if let Err(error_code) = checked {
-        let fetched = OffsetFetchResponseGroup { group_id, error_code, ..Default::default() };
-        return GroupReply::OffsetFetch { fetched, in_doubt: false };
+        let response = OffsetFetchResponseGroup { group_id, error_code, ..Default::default() };
+        return GroupReply::OffsetFetch { response, needs_current_metadata: false };
     }
-    let nothing = Group::default();
-    let offsets = &state.group(&group_id).unwrap_or(&nothing).offsets;
-    let mut reader = Reader { offsets, image, require_stable, knows_topics, in_doubt: false };
+    let empty_group = Group::default();
+    let offsets = &state.group(&group_id).unwrap_or(&empty_group).offsets;
+    let mut reader =
+        OffsetReader { offsets, image, require_stable, metadata_is_current, needs_current_metadata: false };
     let topics = match request.topics {
-        None => reader.all_topics(),
+        None => reader.fetch_all_topics(),
         Some(topics) => topics
             .into_iter()
             .map(|topic| {
                 let name: Arc<str> = topic.name.as_str().into();
-                let one = |partition: i32| reader.fetched(&name, topic.topic_id, partition);
-                let partitions = topic.partition_indexes.into_iter().map(one).collect();
+                let fetch_partition =
+                    |partition: i32| reader.fetch_partition(&name, topic.topic_id, partition);
+                let partitions = topic.partition_indexes.into_iter().map(fetch_partition).collect();
                 OffsetFetchResponseTopics { name: topic.name, topic_id: topic.topic_id, partitions }
             })
             .collect(),
     };
-    let in_doubt = reader.in_doubt;
+    let needs_current_metadata = reader.needs_current_metadata;
     GroupReply::OffsetFetch {
-        fetched: OffsetFetchResponseGroup { group_id, topics, ..Default::default() },
-        in_doubt,
+        response: OffsetFetchResponseGroup { group_id, topics, ..Default::default() },
+        needs_current_metadata,
     }
 }
 
 /// What one request asks of a group's offsets.
-struct Reader<'a> {
+struct OffsetReader<'a> {
     offsets: &'a Offsets,
     image: &'a MetaImage,
     require_stable: bool,
-    knows_topics: bool,
-    in_doubt: bool,
+    metadata_is_current: bool,
+    needs_current_metadata: bool,
 }
 
-impl Reader<'_> {
-    fn all_topics(&mut self) -> Vec<OffsetFetchResponseTopics> {
+impl OffsetReader<'_> {
+    fn fetch_all_topics(&mut self) -> Vec<OffsetFetchResponseTopics> {
         let mut by_topic: BTreeMap<&Arc<str>, BTreeSet<i32>> = BTreeMap::new();
         let offsets = self.offsets;
         for ((topic, partition), offset) in offsets.committed() {
-            if self.is_of_now(topic, TopicId::ZERO, offset) {
+            if self.matches_topic_id(topic, TopicId::ZERO, offset) {
                 by_topic.entry(topic).or_default().insert(*partition);
             }
         }
@@ -84,53 +86,53 @@ impl Reader<'_> {
                 by_topic.entry(topic).or_default().insert(*partition);
             }
         }
-        let one = |(name, partitions): (&Arc<str>, BTreeSet<i32>)| OffsetFetchResponseTopics {
+        let fetch_topic = |(name, partitions): (&Arc<str>, BTreeSet<i32>)| OffsetFetchResponseTopics {
             name: name.to_string(),
             topic_id: TopicId::ZERO,
             partitions: partitions
                 .into_iter()
-                .map(|partition| self.fetched(name, TopicId::ZERO, partition))
+                .map(|partition| self.fetch_partition(name, TopicId::ZERO, partition))
                 .collect(),
         };
-        by_topic.into_iter().map(one).collect()
+        by_topic.into_iter().map(fetch_topic).collect()
     }
 
-    fn fetched(
+    fn fetch_partition(
         &mut self,
         topic: &Arc<str>,
         topic_id: TopicId,
         partition_index: i32,
     ) -> OffsetFetchResponsePartitions {
-        let nothing = OffsetFetchResponsePartitions {
+        let no_offset = OffsetFetchResponsePartitions {
             partition_index,
             committed_offset: -1,
             committed_leader_epoch: -1,
             metadata: Some(String::new()),
             error_code: ErrorCode::NONE,
         };
-        let at = (topic.clone(), partition_index);
+        let key = (topic.clone(), partition_index);
         if self.require_stable
-            && self.offsets.is_unstable(&at)
+            && self.offsets.is_unstable(&key)
             && !is_injected(Mutant::UnstableOffsetsReturned)
         {
             return OffsetFetchResponsePartitions {
                 error_code: ErrorCode::UNSTABLE_OFFSET_COMMIT,
-                ..nothing
+                ..no_offset
             };
         }
-        match self.offsets.get(&at) {
-            Some(offset) if self.is_of_now(topic, topic_id, offset) => OffsetFetchResponsePartitions {
+        match self.offsets.get(&key) {
+            Some(offset) if self.matches_topic_id(topic, topic_id, offset) => OffsetFetchResponsePartitions {
                 committed_offset: offset.offset,
                 committed_leader_epoch: offset.leader_epoch,
                 metadata: Some(offset.metadata.to_string()),
-                ..nothing
+                ..no_offset
             },
-            _ => nothing,
+            _ => no_offset,
         }
     }
 
     /// Whether an offset belongs to the topic that is meant: the one of that id, or else the one that has the name now.
-    fn is_of_now(&mut self, name: &str, topic_id: TopicId, offset: &CommittedOffset) -> bool {
+    fn matches_topic_id(&mut self, name: &str, topic_id: TopicId, offset: &CommittedOffset) -> bool {
         if offset.topic_id == TopicId::ZERO || offset.topic_id == topic_id {
             return true;
         }
@@ -139,7 +141,7 @@ impl Reader<'_> {
         }
         let is_known = self.image.topic(name).is_some_and(|topic| topic.id == offset.topic_id);
         // Whoever committed may have known more of the cluster than this node does.
-        self.in_doubt |= !is_known && !self.knows_topics;
-        is_known || !self.knows_topics
+        self.needs_current_metadata |= !is_known && !self.metadata_is_current;
+        is_known || !self.metadata_is_current
     }
 }

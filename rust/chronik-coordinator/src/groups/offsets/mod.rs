@@ -7,5 +7,5 @@ mod fetch;
 
 pub(crate) use commit::{Committer, MEMBER_EPOCH_FROM, commit, commit_in_transaction};
 pub(crate) use delete::delete;
-pub(crate) use expire::{forget_deleted_topics, forget_expired, group_tombstones, tombstone};
+pub(crate) use expire::{deleted_topic_tombstones, expiry_tombstones, group_tombstones, tombstone};
 pub(crate) use fetch::fetch;

@@ -21,7 +21,7 @@ pub(crate) struct MemberSubscription {
     /// The topics it wants.
     pub(crate) topics: BTreeSet<TopicId>,
     /// Its former target.
-    pub(crate) former: Partitions,
+    pub(crate) previous_target: Partitions,
 }
 
 /// What each member shall have, out of the partitions there are.
@@ -33,25 +33,25 @@ pub(crate) fn assign(
         member_subscriptions.keys().map(|id| (id.clone(), Partitions::default())).collect();
     let subscriptions: BTreeSet<&BTreeSet<TopicId>> =
         member_subscriptions.values().map(|subscription| &subscription.topics).collect();
-    let lots: Vec<Partitions> = if subscriptions.len() <= 1 {
+    let partition_sets: Vec<Partitions> = if subscriptions.len() <= 1 {
         let is_subscribed = |topic: TopicId| subscriptions.iter().all(|topics| topics.contains(&topic));
         vec![assignable.filtered(|topic, _| is_subscribed(*topic))]
     } else {
-        let of_topic = |(topic, partitions): (TopicId, &BTreeSet<i32>)| {
+        let topic_partitions = |(topic, partitions): (TopicId, &BTreeSet<i32>)| {
             partitions.iter().map(|partition| (topic, *partition)).collect()
         };
-        assignable.topics().map(of_topic).collect()
+        assignable.topics().map(topic_partitions).collect()
     };
-    for lot in lots.iter().filter(|lot| !lot.is_empty()) {
+    for partition_set in partition_sets.iter().filter(|partition_set| !partition_set.is_empty()) {
         let subscribes_to_set = |subscription: &MemberSubscription| {
-            lot.topics().all(|(topic, _)| subscription.topics.contains(&topic))
+            partition_set.topics().all(|(topic, _)| subscription.topics.contains(&topic))
         };
         let members: Vec<_> = member_subscriptions
             .iter()
             .filter(|(_, subscription)| subscribes_to_set(subscription))
-            .map(|(id, subscription)| (id, &subscription.former))
+            .map(|(id, subscription)| (id, &subscription.previous_target))
             .collect();
-        for (id, share) in divide(&members, lot) {
+        for (id, share) in distribute_partitions(&members, partition_set) {
             let target = targets.entry(id).or_default();
             *target = target.union(&share);
         }
@@ -60,44 +60,49 @@ pub(crate) fn assign(
 }
 
 /// Divides partitions among members who want all of them.
-fn divide(members: &[(&Arc<str>, &Partitions)], partitions: &Partitions) -> BTreeMap<Arc<str>, Partitions> {
+fn distribute_partitions(
+    members: &[(&Arc<str>, &Partitions)],
+    partitions: &Partitions,
+) -> BTreeMap<Arc<str>, Partitions> {
     let (member_count, partition_count) = (members.len(), partitions.len());
     if member_count == 0 || partition_count == 0 {
         return BTreeMap::new();
     }
-    let sharing = member_count.div_ceil(partition_count);
-    let slot_count = sharing * partition_count;
-    let quota =
-        |at: usize| (slot_count * (at + 1)).div_ceil(member_count) - (slot_count * at).div_ceil(member_count);
+    let members_per_partition = member_count.div_ceil(partition_count);
+    let slot_count = members_per_partition * partition_count;
+    let quota = |index: usize| {
+        (slot_count * (index + 1)).div_ceil(member_count) - (slot_count * index).div_ceil(member_count)
+    };
     // How many have each partition, the least shared first.
-    let mut readers: BTreeMap<(TopicId, i32), usize> = partitions.iter().map(|at| (at, 0)).collect();
-    let mut kept: Vec<Partitions> = Vec::with_capacity(member_count);
-    for (at, (_, former)) in members.iter().enumerate() {
-        let mut keeps = Partitions::default();
-        for topic_partition in former.iter() {
-            if let Some(count) = readers.get_mut(&topic_partition).filter(|count| **count < sharing)
-                && keeps.len() < quota(at)
+    let mut reader_counts: BTreeMap<(TopicId, i32), usize> = partitions.iter().map(|key| (key, 0)).collect();
+    let mut retained_by_member: Vec<Partitions> = Vec::with_capacity(member_count);
+    for (index, (_, previous_target)) in members.iter().enumerate() {
+        let mut retained = Partitions::default();
+        for topic_partition in previous_target.iter() {
+            if let Some(count) =
+                reader_counts.get_mut(&topic_partition).filter(|count| **count < members_per_partition)
+                && retained.len() < quota(index)
             {
                 *count += 1;
-                keeps.insert(topic_partition.0, topic_partition.1);
+                retained.insert(topic_partition.0, topic_partition.1);
             }
         }
-        kept.push(keeps);
+        retained_by_member.push(retained);
     }
-    let mut least: BTreeSet<(usize, TopicId, i32)> = readers
+    let mut least_shared: BTreeSet<(usize, TopicId, i32)> = reader_counts
         .into_iter()
         .map(|((topic, partition), count)| (count, topic, partition))
-        .filter(|(count, _, _)| *count < sharing)
+        .filter(|(count, _, _)| *count < members_per_partition)
         .collect();
     let mut targets = BTreeMap::new();
-    for (at, ((id, _), mut target)) in members.iter().zip(kept).enumerate() {
-        while target.len() < quota(at) {
-            let next = least.iter().find(|(_, topic, partition)| !target.contains(topic, *partition));
+    for (index, ((id, _), mut target)) in members.iter().zip(retained_by_member).enumerate() {
+        while target.len() < quota(index) {
+            let next = least_shared.iter().find(|(_, topic, partition)| !target.contains(topic, *partition));
             // What is left over it has already.
             let Some(next @ (count, topic, partition)) = next.copied() else { break };
-            least.remove(&next);
-            if count + 1 < sharing {
-                least.insert((count + 1, topic, partition));
+            least_shared.remove(&next);
+            if count + 1 < members_per_partition {
+                least_shared.insert((count + 1, topic, partition));
             }
             target.insert(topic, partition);
         }
@@ -112,10 +117,13 @@ mod tests {
 
     use super::*;
 
-    fn subscription(topics: &[u128], former: &[(u128, i32)]) -> MemberSubscription {
+    fn subscription(topics: &[u128], previous_target: &[(u128, i32)]) -> MemberSubscription {
         MemberSubscription {
             topics: topics.iter().map(|topic| TopicId(*topic)).collect(),
-            former: former.iter().map(|&(topic, partition)| (TopicId(topic), partition)).collect(),
+            previous_target: previous_target
+                .iter()
+                .map(|&(topic, partition)| (TopicId(topic), partition))
+                .collect(),
         }
     }
 
@@ -123,13 +131,16 @@ mod tests {
         list.iter().map(|&(topic, partition)| (TopicId(topic), partition)).collect()
     }
 
-    fn lengths(member_subscriptions: &[(&str, MemberSubscription)], assignable: &Partitions) -> Vec<usize> {
+    fn assignment_sizes(
+        member_subscriptions: &[(&str, MemberSubscription)],
+        assignable: &Partitions,
+    ) -> Vec<usize> {
         let member_subscriptions: BTreeMap<Arc<str>, MemberSubscription> = member_subscriptions
             .iter()
             .map(|(id, subscription)| {
                 let subscription = MemberSubscription {
                     topics: subscription.topics.clone(),
-                    former: subscription.former.clone(),
+                    previous_target: subscription.previous_target.clone(),
                 };
                 (Arc::from(*id), subscription)
             })
@@ -138,29 +149,32 @@ mod tests {
     }
 
     #[test]
-    fn few_members_divide_and_many_share() {
+    fn partitions_are_shared_only_when_members_outnumber_them() {
         let three = partitions(&[(1, 0), (1, 1), (1, 2)]);
-        assert_eq!(lengths(&[("a", subscription(&[1], &[]))], &three), [3]);
+        assert_eq!(assignment_sizes(&[("a", subscription(&[1], &[]))], &three), [3]);
         assert_eq!(
-            lengths(&[("a", subscription(&[1], &[])), ("b", subscription(&[1], &[]))], &three),
+            assignment_sizes(&[("a", subscription(&[1], &[])), ("b", subscription(&[1], &[]))], &three),
             [2, 1]
         );
         let one = partitions(&[(1, 0)]);
-        assert_eq!(lengths(&[("a", subscription(&[1], &[])), ("b", subscription(&[1], &[]))], &one), [1, 1]);
         assert_eq!(
-            lengths(&[("a", subscription(&[2], &[])), ("b", subscription(&[1, 2], &[]))], &one),
+            assignment_sizes(&[("a", subscription(&[1], &[])), ("b", subscription(&[1], &[]))], &one),
+            [1, 1]
+        );
+        assert_eq!(
+            assignment_sizes(&[("a", subscription(&[2], &[])), ("b", subscription(&[1, 2], &[]))], &one),
             [0, 1]
         );
         let both = partitions(&[(1, 0), (1, 1), (2, 0), (2, 1)]);
         assert_eq!(
-            lengths(&[("a", subscription(&[1], &[])), ("b", subscription(&[1, 2], &[]))], &both),
+            assignment_sizes(&[("a", subscription(&[1], &[])), ("b", subscription(&[1, 2], &[]))], &both),
             [1, 3]
         );
     }
 
     proptest! {
         #[test]
-        fn everybody_has_something_everything_has_somebody_and_nothing_moves_without_a_reason(
+        fn assignment_covers_all_members_and_partitions_and_is_stable(
             members in proptest::collection::vec(
                 (proptest::collection::btree_set(0_u128..4, 0..4),
                  proptest::collection::vec((0_u128..5, 0_i32..6), 0..12)),
@@ -173,9 +187,9 @@ mod tests {
                 .flat_map(|(topic, count)| (0..*count).map(move |partition| (TopicId(topic), partition)))
                 .collect();
             let mut member_subscriptions: BTreeMap<Arc<str>, MemberSubscription> = BTreeMap::new();
-            for (at, (topics, former)) in members.iter().enumerate() {
+            for (index, (topics, previous_target)) in members.iter().enumerate() {
                 let topics: Vec<u128> = topics.iter().copied().collect();
-                member_subscriptions.insert(Arc::from(format!("m{at}")), subscription(&topics, former));
+                member_subscriptions.insert(Arc::from(format!("m{index}")), subscription(&topics, previous_target));
             }
             let targets = assign(&member_subscriptions, &assignable);
             prop_assert_eq!(targets.len(), member_subscriptions.len());
@@ -189,7 +203,7 @@ mod tests {
                 }
             }
             for (id, subscription) in &mut member_subscriptions {
-                subscription.former = targets[id].clone();
+                subscription.previous_target = targets[id].clone();
             }
             prop_assert_eq!(assign(&member_subscriptions, &assignable), targets);
         }

@@ -23,7 +23,7 @@ impl ShareGroup {
     }
 
     /// The partitions that can be given to members: their topics exist and their states are initialized.
-    pub(crate) fn assignable(&self, image: &MetaImage) -> Partitions {
+    pub(crate) fn assignable_partitions(&self, image: &MetaImage) -> Partitions {
         self.initialized
             .iter()
             .filter(|(topic, _)| image.topic_by_id(**topic).is_some())
@@ -32,8 +32,12 @@ impl ShareGroup {
     }
 
     /// The partitions that members want and that have no state yet, but for those in `in_progress`.
-    pub(crate) fn uninitialized(&self, image: &MetaImage, in_progress: &NamedPartitions) -> NamedPartitions {
-        let known = |all: &NamedPartitions, topic: TopicId, partition: i32| {
+    pub(crate) fn uninitialized_partitions(
+        &self,
+        image: &MetaImage,
+        in_progress: &NamedPartitions,
+    ) -> NamedPartitions {
+        let is_listed = |all: &NamedPartitions, topic: TopicId, partition: i32| {
             all.get(&topic).is_some_and(|(_, partitions)| partitions.contains(&partition))
         };
         let mut missing = NamedPartitions::new();
@@ -41,8 +45,8 @@ impl ShareGroup {
             let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
             let partitions: BTreeSet<i32> = (0..count)
                 .filter(|partition| {
-                    !known(&self.initialized, topic.id, *partition)
-                        && !known(in_progress, topic.id, *partition)
+                    !is_listed(&self.initialized, topic.id, *partition)
+                        && !is_listed(in_progress, topic.id, *partition)
                 })
                 .collect();
             if !partitions.is_empty() {
@@ -74,7 +78,7 @@ impl ShareGroup {
 
 impl ShareMember {
     /// The ids of the topics it wants, as far as they exist.
-    pub(crate) fn subscribed_ids(&self, image: &MetaImage) -> BTreeSet<TopicId> {
+    pub(crate) fn subscribed_topic_ids(&self, image: &MetaImage) -> BTreeSet<TopicId> {
         let names = self.metadata.subscribed_topic_names.iter();
         names.filter_map(|name| image.topic(name)).map(|topic| topic.id).collect()
     }

@@ -14,20 +14,20 @@ use chronik_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResp
 
 use super::record::ShareGroupRecord;
 use super::{restart_session, states, update};
-use crate::groups::classics::{Classics, group_exists};
+use crate::groups::classic_groups::{ClassicGroups, group_exists};
 use crate::groups::context::Context;
 use crate::groups::limits;
 use crate::groups::messages;
 use crate::groups::migrate;
 use crate::groups::record::GroupRecord;
-use crate::groups::request::{Caller, ShareBeginning};
+use crate::groups::request::{Caller, ShareInitRequest};
 use crate::groups::state::{ShareGroup, ShareMember};
 use crate::groups::timers::Timer;
 
 /// Joins.
-const JOIN: i32 = 0;
+const JOIN_EPOCH: i32 = 0;
 /// Leaves.
-const LEAVE: i32 = -1;
+const LEAVE_EPOCH: i32 = -1;
 
 /// A refusal with words for whoever reads the client's log.
 type ShareHeartbeatError = (ErrorCode, String);
@@ -39,13 +39,13 @@ fn heartbeat_error(error: ErrorCode, message: impl Into<String>) -> ShareHeartbe
 /// A member of a share group speaks. What the share coordinators are to do first comes with the answer.
 pub(crate) fn heartbeat(
     ctx: &mut Context<'_>,
-    classics: &Classics,
+    classics: &ClassicGroups,
     request: &ShareGroupHeartbeatRequest,
     caller: &Caller,
-) -> (ShareGroupHeartbeatResponse, Option<ShareBeginning>) {
-    let result = check(request).and_then(|()| match request.member_epoch {
-        LEAVE => leave(ctx, request).map(|response| (response, None)),
-        _ => join_or_stay(ctx, classics, request, caller),
+) -> (ShareGroupHeartbeatResponse, Option<ShareInitRequest>) {
+    let result = validate_request(request).and_then(|()| match request.member_epoch {
+        LEAVE_EPOCH => leave(ctx, request).map(|response| (response, None)),
+        _ => join_or_update_member(ctx, classics, request, caller),
     });
     result.unwrap_or_else(|error| (error_response(error), None))
 }
@@ -58,11 +58,11 @@ pub(super) fn error_response((error_code, message): ShareHeartbeatError) -> Shar
 /// A member of a share group was silent for too long.
 pub(crate) fn on_timer(ctx: &mut Context<'_>, group: &Arc<str>, timer: &Timer) {
     if let Timer::Session(id) = timer {
-        remove(ctx, group, id);
+        remove_member(ctx, group, id);
     }
 }
 
-fn check(request: &ShareGroupHeartbeatRequest) -> Result<(), ShareHeartbeatError> {
+fn validate_request(request: &ShareGroupHeartbeatRequest) -> Result<(), ShareHeartbeatError> {
     let invalid = |message: &str| Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message));
     if request.member_id.is_empty() {
         return invalid("MemberId can't be empty.");
@@ -78,10 +78,10 @@ fn check(request: &ShareGroupHeartbeatRequest) -> Result<(), ShareHeartbeatError
         return invalid("MemberId must not exceed 4096 bytes, and RackId must not exceed 2048 bytes.");
     }
     let names = request.subscribed_topic_names.as_deref().unwrap_or_default();
-    if request.member_epoch < LEAVE {
+    if request.member_epoch < LEAVE_EPOCH {
         return invalid("MemberEpoch is invalid. It must be at least -1.");
     }
-    if request.member_epoch == JOIN && names.is_empty() {
+    if request.member_epoch == JOIN_EPOCH && names.is_empty() {
         return invalid("SubscribedTopicNames must be set in first request.");
     }
     if names.iter().map(String::len).sum::<usize>() > limits::MEMBER_METADATA_BYTES_MAX {
@@ -90,50 +90,51 @@ fn check(request: &ShareGroupHeartbeatRequest) -> Result<(), ShareHeartbeatError
     Ok(())
 }
 
-fn join_or_stay(
+fn join_or_update_member(
     ctx: &mut Context<'_>,
-    classics: &Classics,
+    classics: &ClassicGroups,
     request: &ShareGroupHeartbeatRequest,
     caller: &Caller,
-) -> Result<(ShareGroupHeartbeatResponse, Option<ShareBeginning>), ShareHeartbeatError> {
+) -> Result<(ShareGroupHeartbeatResponse, Option<ShareInitRequest>), ShareHeartbeatError> {
     let group: Arc<str> = Arc::from(request.group_id.as_str());
     let id: Arc<str> = Arc::from(request.member_id.as_str());
     let empty_group = ShareGroup::default();
-    let share = find_group(ctx, classics, &group, request.member_epoch == JOIN)?.unwrap_or(&empty_group);
-    let known = share.members.get(&id);
-    if known.is_none() && share.members.len() >= ctx.config.share.members_max {
+    let share =
+        find_group(ctx, classics, &group, request.member_epoch == JOIN_EPOCH)?.unwrap_or(&empty_group);
+    let existing = share.members.get(&id);
+    if existing.is_none() && share.members.len() >= ctx.config.share.members_max {
         let message = messages::group_full("share", ctx.config.share.members_max);
         return Err(heartbeat_error(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
     }
-    check_epoch(&group, &id, known, request.member_epoch)?;
-    let before = known.map(|member| member.assigned.clone());
-    let metadata = updated_metadata(known, request, caller);
-    let known = known.map(|member| &member.metadata);
+    validate_member_epoch(&group, &id, existing, request.member_epoch)?;
+    let previous_assignment = existing.map(|member| member.assigned.clone());
+    let metadata = updated_metadata(existing, request, caller);
+    let existing = existing.map(|member| &member.metadata);
     let resubscribed =
-        known.is_none_or(|known| known.subscribed_topic_names != metadata.subscribed_topic_names);
-    if known != Some(&metadata) {
+        existing.is_none_or(|existing| existing.subscribed_topic_names != metadata.subscribed_topic_names);
+    if existing != Some(&metadata) {
         write_member(ctx, &group, &id, metadata)?;
     }
-    update::raise_epoch_if_changed(ctx, &group, resubscribed);
-    update::assign_if_behind(ctx, &group);
+    update::bump_epoch_if_changed(ctx, &group, resubscribed);
+    update::update_target_assignment(ctx, &group);
     update::reconcile(ctx, &group, &id);
-    let begin = states::begin(ctx, &group);
+    let initialization = states::prepare_state_initialization(ctx, &group);
     restart_session(ctx, &group, &id);
-    let mut response = response(ctx, &group, &id)?;
-    let now = ctx.state.share(&group).and_then(|share| share.members.get(&id));
-    let changed = before.as_ref() != now.map(|member| &member.assigned);
-    if !(changed || request.member_epoch == JOIN || request.subscribed_topic_names.is_some()) {
+    let mut response = build_response(ctx, &group, &id)?;
+    let updated_member = ctx.state.share(&group).and_then(|share| share.members.get(&id));
+    let changed = previous_assignment.as_ref() != updated_member.map(|member| &member.assigned);
+    if !(changed || request.member_epoch == JOIN_EPOCH || request.subscribed_topic_names.is_some()) {
         response.assignment = None;
     }
-    Ok((response, begin))
+    Ok((response, initialization))
 }
 
 /// The share group of a name; `None` if there is none and this member makes it.
 fn find_group<'a>(
     ctx: &'a Context<'_>,
-    classics: &Classics,
+    classics: &ClassicGroups,
     group: &Arc<str>,
-    joins: bool,
+    is_joining: bool,
 ) -> Result<Option<&'a ShareGroup>, ShareHeartbeatError> {
     if let Some(share) = ctx.state.share(group) {
         return Ok(Some(share));
@@ -142,47 +143,47 @@ fn find_group<'a>(
     if group_exists(ctx.state, classics, group) {
         return not_found(format!("Group {group} is not a share group."));
     }
-    if !joins {
+    if !is_joining {
         return not_found(format!("Share group {group} not found. Join it with epoch 0."));
     }
     migrate::check_group_limit(ctx, classics)?;
     Ok(None)
 }
 
-fn check_epoch(
+fn validate_member_epoch(
     group: &str,
     id: &Arc<str>,
-    known: Option<&ShareMember>,
+    existing: Option<&ShareMember>,
     epoch: i32,
 ) -> Result<(), ShareHeartbeatError> {
-    if epoch == JOIN {
+    if epoch == JOIN_EPOCH {
         return Ok(());
     }
-    let Some(known) = known else {
+    let Some(existing) = existing else {
         let message = messages::unknown_member(id, group);
         return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, message));
     };
     // An answer with the newer epoch may have been lost.
-    if epoch == known.epoch || epoch == known.previous_epoch {
+    if epoch == existing.epoch || epoch == existing.previous_epoch {
         return Ok(());
     }
-    let message = messages::fenced_epoch("share", epoch, known.epoch);
+    let message = messages::fenced_epoch("share", epoch, existing.epoch);
     Err(heartbeat_error(ErrorCode::FENCED_MEMBER_EPOCH, message))
 }
 
 /// What the member is from now on: what it does not say stays.
 fn updated_metadata(
-    known: Option<&ShareMember>,
+    existing: Option<&ShareMember>,
     request: &ShareGroupHeartbeatRequest,
     caller: &Caller,
 ) -> ShareGroupMemberMetadataValue {
-    let known = known.map(|member| member.metadata.clone()).unwrap_or_default();
-    let names = request.subscribed_topic_names.clone().map(migrate::sorted);
+    let existing = existing.map(|member| member.metadata.clone()).unwrap_or_default();
+    let names = request.subscribed_topic_names.clone().map(migrate::sort_and_dedup);
     ShareGroupMemberMetadataValue {
-        rack_id: request.rack_id.clone().or(known.rack_id),
+        rack_id: request.rack_id.clone().or(existing.rack_id),
         client_id: caller.client_id.clone(),
         client_host: caller.client_host.clone(),
-        subscribed_topic_names: names.unwrap_or(known.subscribed_topic_names),
+        subscribed_topic_names: names.unwrap_or(existing.subscribed_topic_names),
     }
 }
 
@@ -206,7 +207,7 @@ fn write_member(
 }
 
 /// What a member is told, assignment included.
-pub(super) fn response(
+pub(super) fn build_response(
     ctx: &Context<'_>,
     group: &Arc<str>,
     id: &Arc<str>,
@@ -243,7 +244,7 @@ fn leave(
     if !share.members.contains_key(&id) {
         return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(&id, &group)));
     }
-    remove(ctx, &group, &id);
+    remove_member(ctx, &group, &id);
     Ok(ShareGroupHeartbeatResponse {
         member_id: Some(request.member_id.clone()),
         member_epoch: request.member_epoch,
@@ -252,7 +253,7 @@ fn leave(
 }
 
 /// Takes a member out of its group.
-fn remove(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
+fn remove_member(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     let Some(share) = ctx.state.share(group).filter(|share| share.members.contains_key(id)) else { return };
     let has_target = share.targets.contains_key(id);
     let (name, member) = (|| group.clone(), || id.clone());
@@ -262,5 +263,5 @@ fn remove(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     }
     ctx.write(ShareGroupRecord::Member { group: name(), member: member(), value: None }.into());
     ctx.timers.cancel(group, Timer::Session(id.clone()));
-    update::raise_epoch_if_changed(ctx, group, true);
+    update::bump_epoch_if_changed(ctx, group, true);
 }

@@ -5,10 +5,10 @@
 //! member says what it wants (`heartbeat`); the group's epoch rises, states are initialized for partitions that have
 //! none, and targets are computed over those that have (`update`, `assignor`). The states belong to the share
 //! coordinators: what they are to do leaves with the answer, and the broker reports back when it is done (`states`).
-//! `admin` describes and moves.
+//! `describe` describes and moves.
 
-mod admin;
 mod assignor;
+mod describe;
 mod group;
 mod heartbeat;
 mod record;
@@ -17,10 +17,13 @@ mod update;
 
 use std::sync::Arc;
 
-pub(crate) use admin::describe;
+pub(crate) use describe::describe;
 pub(crate) use heartbeat::{heartbeat, on_timer};
 pub(crate) use record::ShareGroupRecord;
-pub(crate) use states::{forget_states, initialized, move_states, on_begun, on_forgotten, records_without};
+pub(crate) use states::{
+    initialized_partitions, on_states_deleted, on_states_initialized, prepare_offset_reset,
+    prepare_state_deletion, records_for_deleted_topics,
+};
 
 use super::context::Context;
 use super::state::Membership;

@@ -11,7 +11,7 @@ use chronik_wire::messages::group_records::{
 };
 
 use crate::coordinator::CoordinatorRecord;
-use crate::groups::record::{read, record, rest};
+use crate::groups::record::{decode_remaining, decode_value, encode_record};
 
 const MEMBER: i16 = 10;
 const EPOCH: i16 = 11;
@@ -51,7 +51,7 @@ impl ShareGroupRecord {
     }
 
     /// Whether it takes something away.
-    pub(crate) fn deletes(&self) -> bool {
+    pub(crate) fn is_tombstone(&self) -> bool {
         match self {
             ShareGroupRecord::Epoch { value, .. } => value.is_none(),
             ShareGroupRecord::Member { value, .. } => value.is_none(),
@@ -64,27 +64,29 @@ impl ShareGroupRecord {
 
     /// The record as it is appended.
     pub(crate) fn encode(&self) -> CoordinatorRecord {
-        let of = |group: &Arc<str>| ShareGroupKey { group_id: group.to_string() };
+        let group_key = |group: &Arc<str>| ShareGroupKey { group_id: group.to_string() };
         let member_key = |group: &Arc<str>, member: &Arc<str>| ShareGroupMemberKey {
             group_id: group.to_string(),
             member_id: member.to_string(),
         };
         match self {
-            ShareGroupRecord::Epoch { group, value } => record(EPOCH, &of(group), value.as_ref(), 0),
+            ShareGroupRecord::Epoch { group, value } => {
+                encode_record(EPOCH, &group_key(group), value.as_ref(), 0)
+            }
             ShareGroupRecord::TargetEpoch { group, value } => {
-                record(TARGET_EPOCH, &of(group), value.as_ref(), 0)
+                encode_record(TARGET_EPOCH, &group_key(group), value.as_ref(), 0)
             }
             ShareGroupRecord::Partitions { group, value } => {
-                record(SHARE_PARTITIONS, &of(group), value.as_ref(), 0)
+                encode_record(SHARE_PARTITIONS, &group_key(group), value.as_ref(), 0)
             }
             ShareGroupRecord::Member { group, member, value } => {
-                record(MEMBER, &member_key(group, member), value.as_ref(), 0)
+                encode_record(MEMBER, &member_key(group, member), value.as_ref(), 0)
             }
             ShareGroupRecord::Target { group, member, value } => {
-                record(TARGET_MEMBER, &member_key(group, member), value.as_ref(), 0)
+                encode_record(TARGET_MEMBER, &member_key(group, member), value.as_ref(), 0)
             }
             ShareGroupRecord::Current { group, member, value } => {
-                record(CURRENT_MEMBER, &member_key(group, member), value.as_ref(), 0)
+                encode_record(CURRENT_MEMBER, &member_key(group, member), value.as_ref(), 0)
             }
         }
     }
@@ -98,40 +100,40 @@ impl ShareGroupRecord {
         key: Reader,
         value: Option<&Bytes>,
     ) -> Result<Option<ShareGroupRecord>, DecodeError> {
-        let of_group = |key| -> Result<Arc<str>, DecodeError> {
-            let ShareGroupKey { group_id } = rest(key, 0)?;
+        let decode_group_key = |key| -> Result<Arc<str>, DecodeError> {
+            let ShareGroupKey { group_id } = decode_remaining(key, 0)?;
             Ok(group_id.into())
         };
-        let of_member = |key| -> Result<(Arc<str>, Arc<str>), DecodeError> {
-            let ShareGroupMemberKey { group_id, member_id } = rest(key, 0)?;
+        let decode_member_key = |key| -> Result<(Arc<str>, Arc<str>), DecodeError> {
+            let ShareGroupMemberKey { group_id, member_id } = decode_remaining(key, 0)?;
             Ok((group_id.into(), member_id.into()))
         };
         Ok(Some(match kind {
             EPOCH => ShareGroupRecord::Epoch {
-                group: of_group(key)?,
-                value: read(value, "share group value", 0..=0)?,
+                group: decode_group_key(key)?,
+                value: decode_value(value, "share group value", 0..=0)?,
             },
             TARGET_EPOCH => ShareGroupRecord::TargetEpoch {
-                group: of_group(key)?,
-                value: read(value, "share group target assignment epoch", 0..=0)?,
+                group: decode_group_key(key)?,
+                value: decode_value(value, "share group target assignment epoch", 0..=0)?,
             },
             SHARE_PARTITIONS => ShareGroupRecord::Partitions {
-                group: of_group(key)?,
-                value: read(value, "partitions of a share group", 0..=0)?,
+                group: decode_group_key(key)?,
+                value: decode_value(value, "partitions of a share group", 0..=0)?,
             },
             MEMBER => {
-                let (group, member) = of_member(key)?;
-                let value = read(value, "share group member value", 0..=0)?;
+                let (group, member) = decode_member_key(key)?;
+                let value = decode_value(value, "share group member value", 0..=0)?;
                 ShareGroupRecord::Member { group, member, value }
             }
             TARGET_MEMBER => {
-                let (group, member) = of_member(key)?;
-                let value = read(value, "share group target assignment", 0..=0)?;
+                let (group, member) = decode_member_key(key)?;
+                let value = decode_value(value, "share group target assignment", 0..=0)?;
                 ShareGroupRecord::Target { group, member, value }
             }
             CURRENT_MEMBER => {
-                let (group, member) = of_member(key)?;
-                let value = read(value, "share group current assignment", 0..=0)?;
+                let (group, member) = decode_member_key(key)?;
+                let value = decode_value(value, "share group current assignment", 0..=0)?;
                 ShareGroupRecord::Current { group, member, value }
             }
             _ => return Ok(None),

@@ -14,44 +14,50 @@ use chronik_wire::types::TopicId;
 
 use super::record::ShareGroupRecord;
 use super::{heartbeat, update};
-use crate::groups::classics::{Classics, group_exists};
+use crate::groups::classic_groups::{ClassicGroups, group_exists};
 use crate::groups::context::Context;
 use crate::groups::limits;
 use crate::groups::migrate;
 use crate::groups::record::GroupRecord;
-use crate::groups::request::{ShareBeginning, ShareReport};
-use crate::groups::state::{GroupsState, Membership, NamedPartitions, ShareGroup, lists, named};
+use crate::groups::request::{ShareInitReport, ShareInitRequest};
+use crate::groups::state::{
+    GroupsState, Membership, NamedPartitions, ShareGroup, named_partitions_from_lists,
+    named_partitions_to_lists,
+};
 
 /// Orders states for the partitions that members want and that have none.
-pub(super) fn begin(ctx: &mut Context<'_>, group: &Arc<str>) -> Option<ShareBeginning> {
+pub(super) fn prepare_state_initialization(
+    ctx: &mut Context<'_>,
+    group: &Arc<str>,
+) -> Option<ShareInitRequest> {
     let share = ctx.state.share(group)?;
     let retry_ms = ctx.config.share.initialize_retry_ms;
-    let is_fresh = |requested_ms: &i64| ctx.inputs.now_ms.saturating_sub(*requested_ms) < retry_ms;
-    let nothing = NamedPartitions::new();
+    let is_recent = |requested_ms: &i64| ctx.inputs.now_ms.saturating_sub(*requested_ms) < retry_ms;
+    let empty = NamedPartitions::new();
     let in_progress = match ctx.initializing_since_ms.get(group) {
-        Some(requested_ms) if is_fresh(requested_ms) => &share.initializing,
-        _ => &nothing,
+        Some(requested_ms) if is_recent(requested_ms) => &share.initializing,
+        _ => &empty,
     };
-    let missing = share.uninitialized(&ctx.config.topics, in_progress);
+    let missing = share.uninitialized_partitions(&ctx.config.topics, in_progress);
     if missing.is_empty() {
         return None;
     }
     let state_epoch = share.epoch;
     let mut next = share.clone();
-    next.initializing = joined(next.initializing, missing.clone());
+    next.initializing = merge_partitions(next.initializing, missing.clone());
     next.deleting.retain(|topic, _| !missing.contains_key(topic));
     if !write_partitions(ctx, group, &next) {
         return None;
     }
     ctx.initializing_since_ms.insert(group.clone(), ctx.inputs.now_ms);
-    Some(ShareBeginning { state_epoch, topics: lists(&missing) })
+    Some(ShareInitRequest { state_epoch, topics: named_partitions_to_lists(&missing) })
 }
 
 /// Writes which partitions have states, if that is different. Says whether a record can hold it.
 fn write_partitions(ctx: &mut Context<'_>, group: &Arc<str>, next: &ShareGroup) -> bool {
     let value = Some(next.partitions_record());
-    let present = ctx.state.share(group).map(ShareGroup::partitions_record);
-    if present == value {
+    let current = ctx.state.share(group).map(ShareGroup::partitions_record);
+    if current == value {
         return true;
     }
     let record: GroupRecord = ShareGroupRecord::Partitions { group: group.clone(), value }.into();
@@ -62,17 +68,17 @@ fn write_partitions(ctx: &mut Context<'_>, group: &Arc<str>, next: &ShareGroup) 
     fits
 }
 
-fn joined(mut all: NamedPartitions, more: NamedPartitions) -> NamedPartitions {
-    for (topic, (name, partitions)) in more {
+fn merge_partitions(mut all: NamedPartitions, added: NamedPartitions) -> NamedPartitions {
+    for (topic, (name, partitions)) in added {
         all.entry(topic).or_insert_with(|| (name, Default::default())).1.extend(partitions);
     }
     all
 }
 
-fn without(mut all: NamedPartitions, less: &NamedPartitions) -> NamedPartitions {
-    for (topic, (_, partitions)) in less {
-        if let Some((_, present)) = all.get_mut(topic) {
-            present.retain(|partition| !partitions.contains(partition));
+fn subtract_partitions(mut all: NamedPartitions, removed: &NamedPartitions) -> NamedPartitions {
+    for (topic, (_, partitions)) in removed {
+        if let Some((_, current)) = all.get_mut(topic) {
+            current.retain(|partition| !partitions.contains(partition));
         }
     }
     all.retain(|_, (_, partitions)| !partitions.is_empty());
@@ -81,27 +87,31 @@ fn without(mut all: NamedPartitions, less: &NamedPartitions) -> NamedPartitions 
 
 /// States have begun, or could not be begun. Answers the member in whose name that was, if there is one: with what it
 /// now has.
-pub(crate) fn on_begun(ctx: &mut Context<'_>, report: ShareReport) -> ShareGroupHeartbeatResponse {
+pub(crate) fn on_states_initialized(
+    ctx: &mut Context<'_>,
+    report: ShareInitReport,
+) -> ShareGroupHeartbeatResponse {
     let group: Arc<str> = Arc::from(report.group_id.as_str());
     if let Some(share) = ctx.state.share(&group) {
-        let (begun, failed) = (named(report.begun), named(report.failed));
+        let (succeeded, failed) =
+            (named_partitions_from_lists(report.initialized), named_partitions_from_lists(report.failed));
         let mut next = share.clone();
-        next.initializing = without(without(next.initializing, &begun), &failed);
-        next.initialized = joined(next.initialized, begun);
+        next.initializing = subtract_partitions(subtract_partitions(next.initializing, &succeeded), &failed);
+        next.initialized = merge_partitions(next.initialized, succeeded);
         write_partitions(ctx, &group, &next);
         if next.initializing.is_empty() {
             ctx.initializing_since_ms.remove(&group);
         }
     }
     let Some(id) = report.member_id.map(Arc::from) else { return ShareGroupHeartbeatResponse::default() };
-    update::raise_epoch_if_changed(ctx, &group, false);
-    update::assign_if_behind(ctx, &group);
+    update::bump_epoch_if_changed(ctx, &group, false);
+    update::update_target_assignment(ctx, &group);
     update::reconcile(ctx, &group, &id);
-    heartbeat::response(ctx, &group, &id).unwrap_or_else(heartbeat::error_response)
+    heartbeat::build_response(ctx, &group, &id).unwrap_or_else(heartbeat::error_response)
 }
 
 /// States are forgotten.
-pub(crate) fn on_forgotten(ctx: &mut Context<'_>, group: &Arc<str>, topics: &[TopicId]) {
+pub(crate) fn on_states_deleted(ctx: &mut Context<'_>, group: &Arc<str>, topics: &[TopicId]) {
     if let Some(share) = ctx.state.share(group) {
         let mut next = share.clone();
         next.deleting.retain(|topic, _| !topics.contains(topic));
@@ -110,20 +120,23 @@ pub(crate) fn on_forgotten(ctx: &mut Context<'_>, group: &Arc<str>, topics: &[To
 }
 
 /// The partitions that have states.
-pub(crate) fn initialized(
+pub(crate) fn initialized_partitions(
     state: &GroupsState,
-    classics: &Classics,
+    classics: &ClassicGroups,
     group: &str,
 ) -> Result<Vec<ShareTopicPartitions>, ErrorCode> {
     match state.share(group) {
-        Some(share) => Ok(lists(&share.initialized)),
+        Some(share) => Ok(named_partitions_to_lists(&share.initialized)),
         None if group_exists(state, classics, group) => Err(ErrorCode::GROUP_ID_NOT_FOUND),
         None => Ok(Vec::new()),
     }
 }
 
 /// The records that strike deleted topics from what share groups have.
-pub(crate) fn records_without(state: &GroupsState, is_deleted: impl Fn(TopicId) -> bool) -> Vec<GroupRecord> {
+pub(crate) fn records_for_deleted_topics(
+    state: &GroupsState,
+    is_deleted: impl Fn(TopicId) -> bool,
+) -> Vec<GroupRecord> {
     let mut records = Vec::new();
     for (name, group) in state.groups() {
         let Membership::Share(share) = &group.membership else { continue };
@@ -141,9 +154,9 @@ pub(crate) fn records_without(state: &GroupsState, is_deleted: impl Fn(TopicId) 
 }
 
 /// An empty share group; `None` if there is no group of that name.
-fn empty_group<'a>(
+fn find_empty_group<'a>(
     ctx: &'a Context<'_>,
-    classics: &Classics,
+    classics: &ClassicGroups,
     group: &Arc<str>,
 ) -> Result<Option<&'a ShareGroup>, ErrorCode> {
     match ctx.state.share(group) {
@@ -156,30 +169,30 @@ fn empty_group<'a>(
 
 /// Orders states that begin at given places, whatever they were before. The group must be empty; one that does not
 /// exist is made.
-pub(crate) fn move_states(
+pub(crate) fn prepare_offset_reset(
     ctx: &mut Context<'_>,
-    classics: &Classics,
+    classics: &ClassicGroups,
     group: &Arc<str>,
     topics: Vec<ShareTopicPartitions>,
 ) -> Result<i32, ErrorCode> {
-    let share = match empty_group(ctx, classics, group)? {
+    let share = match find_empty_group(ctx, classics, group)? {
         Some(share) => share.clone(),
         None => {
             migrate::check_group_limit(ctx, classics).map_err(|(error, _)| error)?;
             ShareGroup::default()
         }
     };
-    let moved = named(topics);
-    if moved.is_empty() {
+    let to_reset = named_partitions_from_lists(topics);
+    if to_reset.is_empty() {
         return Ok(share.epoch);
     }
     // A higher epoch fences whoever goes on with the state as it was.
     let epoch = share.epoch.checked_add(1).unwrap_or(1);
     let value = Some(ShareGroupMetadataValue { epoch, metadata_hash: share.metadata_hash });
     let mut next = share;
-    next.initialized = without(next.initialized, &moved);
-    next.deleting.retain(|topic, _| !moved.contains_key(topic));
-    next.initializing = joined(next.initializing, moved);
+    next.initialized = subtract_partitions(next.initialized, &to_reset);
+    next.deleting.retain(|topic, _| !to_reset.contains_key(topic));
+    next.initializing = merge_partitions(next.initializing, to_reset);
     ctx.write(ShareGroupRecord::Epoch { group: group.clone(), value }.into());
     if !write_partitions(ctx, group, &next) {
         return Err(ErrorCode::INVALID_REQUEST);
@@ -189,34 +202,34 @@ pub(crate) fn move_states(
 }
 
 /// Orders that states be deleted: those of some topics, or all. The group must be empty. Answers with the partitions.
-pub(crate) fn forget_states(
+pub(crate) fn prepare_state_deletion(
     ctx: &mut Context<'_>,
-    classics: &Classics,
+    classics: &ClassicGroups,
     group: &Arc<str>,
     topics: Option<&[TopicId]>,
 ) -> Result<Vec<ShareTopicPartitions>, ErrorCode> {
-    let share = empty_group(ctx, classics, group)?.ok_or(ErrorCode::GROUP_ID_NOT_FOUND)?;
-    let is_meant = |topic: &TopicId| topics.is_none_or(|topics| topics.contains(topic));
-    let mut going = joined(share.initialized.clone(), share.initializing.clone());
-    going.retain(|topic, _| is_meant(topic));
+    let share = find_empty_group(ctx, classics, group)?.ok_or(ErrorCode::GROUP_ID_NOT_FOUND)?;
+    let is_selected = |topic: &TopicId| topics.is_none_or(|topics| topics.contains(topic));
+    let mut to_delete = merge_partitions(share.initialized.clone(), share.initializing.clone());
+    to_delete.retain(|topic, _| is_selected(topic));
     // Those that were to go before and were not reported: which partitions they had is what the topic has.
-    let before: BTreeMap<TopicId, String> = share
+    let unconfirmed: BTreeMap<TopicId, String> = share
         .deleting
         .iter()
-        .filter(|(topic, _)| is_meant(topic))
+        .filter(|(topic, _)| is_selected(topic))
         .map(|(id, name)| (*id, name.clone()))
         .collect();
-    for (topic, name) in before {
+    for (topic, name) in unconfirmed {
         let count = ctx.config.topics.topic_by_id(topic).map_or(0, |topic| topic.partitions.len());
         let partitions = 0..i32::try_from(count).unwrap_or(i32::MAX);
-        going.entry(topic).or_insert_with(|| (name, Default::default())).1.extend(partitions);
+        to_delete.entry(topic).or_insert_with(|| (name, Default::default())).1.extend(partitions);
     }
     let mut next = share.clone();
-    next.initializing = without(next.initializing, &going);
-    next.initialized = without(next.initialized, &going);
-    next.deleting.extend(going.iter().map(|(topic, (name, _))| (*topic, name.clone())));
+    next.initializing = subtract_partitions(next.initializing, &to_delete);
+    next.initialized = subtract_partitions(next.initialized, &to_delete);
+    next.deleting.extend(to_delete.iter().map(|(topic, (name, _))| (*topic, name.clone())));
     if !write_partitions(ctx, group, &next) {
         return Err(ErrorCode::INVALID_REQUEST);
     }
-    Ok(lists(&going))
+    Ok(named_partitions_to_lists(&to_delete))
 }

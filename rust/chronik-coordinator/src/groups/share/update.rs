@@ -18,16 +18,16 @@ use crate::groups::state::{ShareGroup, ShareMember};
 
 /// Raises the group's epoch if the caller has a reason, if the topics subscribed to are others than before, or if there
 /// are partitions with states that nobody shall read.
-pub(super) fn raise_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, has_reason: bool) {
+pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, force: bool) {
     let Some(share) = ctx.state.share(group) else { return };
-    let pending = share.epoch == share.target_epoch && has_idle_partitions(ctx, share);
+    let has_unassigned = share.epoch == share.target_epoch && has_unassigned_partitions(ctx, share);
     let version = ctx.config.topics.offset;
-    if !has_reason && !pending && ctx.checked_image_offsets.get(group) == Some(&version) {
+    if !force && !has_unassigned && ctx.checked_image_offsets.get(group) == Some(&version) {
         return;
     }
     ctx.checked_image_offsets.insert(group.clone(), version);
     let metadata_hash = topics_hash(&ctx.config.topics, share.subscribed_topics());
-    if has_reason || pending || metadata_hash != share.metadata_hash {
+    if force || has_unassigned || metadata_hash != share.metadata_hash {
         let epoch = share.epoch.checked_add(1).unwrap_or(1);
         let value = Some(ShareGroupMetadataValue { epoch, metadata_hash });
         ctx.write(ShareGroupRecord::Epoch { group: group.clone(), value }.into());
@@ -35,28 +35,31 @@ pub(super) fn raise_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, ha
 }
 
 /// Whether somebody wants partitions that can be given and that no target has.
-fn has_idle_partitions(ctx: &Context<'_>, share: &ShareGroup) -> bool {
+fn has_unassigned_partitions(ctx: &Context<'_>, share: &ShareGroup) -> bool {
     let image = &ctx.config.topics;
     let subscribed = share.subscribed_topics().into_iter().filter_map(|name| image.topic(name));
     let subscribed_ids: BTreeSet<TopicId> = subscribed.map(|topic| topic.id).collect();
-    let read: Partitions = share.targets.values().flat_map(Partitions::iter).collect();
-    !share.assignable(image).filtered(|topic, _| subscribed_ids.contains(topic)).is_subset(&read)
+    let assigned: Partitions = share.targets.values().flat_map(Partitions::iter).collect();
+    !share
+        .assignable_partitions(image)
+        .filtered(|topic, _| subscribed_ids.contains(topic))
+        .is_subset(&assigned)
 }
 
 /// Computes the targets if the group's epoch has risen since.
-pub(super) fn assign_if_behind(ctx: &mut Context<'_>, group: &Arc<str>) {
+pub(super) fn update_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>) {
     let Some(share) = ctx.state.share(group) else { return };
     if share.epoch == share.target_epoch {
         return;
     }
     let image = &ctx.config.topics;
     let subscription = |(id, member): (&Arc<str>, &ShareMember)| {
-        let former = share.targets.get(id).cloned().unwrap_or_default();
-        (id.clone(), MemberSubscription { topics: member.subscribed_ids(image), former })
+        let previous_target = share.targets.get(id).cloned().unwrap_or_default();
+        (id.clone(), MemberSubscription { topics: member.subscribed_topic_ids(image), previous_target })
     };
     let subscriptions: BTreeMap<Arc<str>, MemberSubscription> =
         share.members.iter().map(subscription).collect();
-    let targets = assignor::assign(&subscriptions, &share.assignable(image));
+    let targets = assignor::assign(&subscriptions, &share.assignable_partitions(image));
     let assignment_epoch = share.epoch;
     let changed: Vec<(Arc<str>, Partitions)> =
         targets.into_iter().filter(|(id, target)| share.targets.get(id) != Some(target)).collect();

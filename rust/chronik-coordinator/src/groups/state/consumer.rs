@@ -67,7 +67,7 @@ pub(crate) enum MemberState {
 
 impl MemberState {
     /// The number in records.
-    fn number(self) -> i8 {
+    fn to_code(self) -> i8 {
         match self {
             MemberState::Stable => 0,
             MemberState::UnrevokedPartitions => 1,
@@ -76,8 +76,8 @@ impl MemberState {
         }
     }
 
-    fn from_number(number: i8) -> Self {
-        match number {
+    fn from_code(code: i8) -> Self {
+        match code {
             0 => MemberState::Stable,
             1 => MemberState::UnrevokedPartitions,
             2 => MemberState::UnreleasedPartitions,
@@ -103,15 +103,15 @@ impl Member {
         ConsumerGroupCurrentMemberAssignmentValue {
             member_epoch: self.epoch,
             previous_member_epoch: self.previous_epoch,
-            state: self.state.number(),
-            assigned_partitions: self.owned(&self.assigned),
-            partitions_pending_revocation: self.owned(&self.revoking),
+            state: self.state.to_code(),
+            assigned_partitions: self.with_assignment_epochs(&self.assigned),
+            partitions_pending_revocation: self.with_assignment_epochs(&self.revoking),
         }
     }
 
     /// Partitions of this member with the epochs of their assignment.
-    fn owned(&self, partitions: &Partitions) -> Vec<OwnedTopicPartitions> {
-        let of_topic = |(topic_id, partitions): (TopicId, &BTreeSet<i32>)| OwnedTopicPartitions {
+    fn with_assignment_epochs(&self, partitions: &Partitions) -> Vec<OwnedTopicPartitions> {
+        let to_list = |(topic_id, partitions): (TopicId, &BTreeSet<i32>)| OwnedTopicPartitions {
             topic_id,
             partitions: partitions.iter().copied().collect(),
             assignment_epochs: partitions
@@ -119,7 +119,7 @@ impl Member {
                 .map(|partition| self.assignment_epoch(topic_id, *partition).unwrap_or(self.epoch))
                 .collect(),
         };
-        partitions.topics().map(of_topic).collect()
+        partitions.topics().map(to_list).collect()
     }
 
     /// The epoch at which it was given a partition that it has or has yet to give up.
@@ -128,31 +128,33 @@ impl Member {
     }
 
     /// The same member with other partitions: what is new to it was assigned at `epoch`, its next one.
-    pub(crate) fn moved(
+    pub(crate) fn with_assignment(
         &self,
         epoch: i32,
         state: MemberState,
         assigned: Partitions,
         revoking: Partitions,
     ) -> Member {
-        let since = |at: (TopicId, i32)| (at, self.assignment_epoch(at.0, at.1).unwrap_or(epoch));
-        let assignment_epochs = assigned.iter().chain(revoking.iter()).map(since).collect();
+        let with_epoch = |partition: (TopicId, i32)| {
+            (partition, self.assignment_epoch(partition.0, partition.1).unwrap_or(epoch))
+        };
+        let assignment_epochs = assigned.iter().chain(revoking.iter()).map(with_epoch).collect();
         let (metadata, previous_epoch) = (self.metadata.clone(), self.epoch);
         Member { metadata, epoch, previous_epoch, state, assigned, revoking, assignment_epochs }
     }
 
     /// Takes over what a record says of the present assignment.
-    fn assign(&mut self, value: &ConsumerGroupCurrentMemberAssignmentValue) {
+    fn apply_assignment(&mut self, value: &ConsumerGroupCurrentMemberAssignmentValue) {
         self.epoch = value.member_epoch;
         self.previous_epoch = value.previous_member_epoch;
-        self.state = MemberState::from_number(value.state);
+        self.state = MemberState::from_code(value.state);
         let lists = [&value.assigned_partitions, &value.partitions_pending_revocation];
         let [assigned, revoking] = lists.map(|lists| {
             Partitions::from_lists(lists.iter().map(|list| (list.topic_id, list.partitions.as_slice())))
         });
         (self.assigned, self.revoking) = (assigned, revoking);
         self.assignment_epochs =
-            lists.into_iter().flatten().flat_map(|list| since(list, self.epoch)).collect();
+            lists.into_iter().flatten().flat_map(|list| assignment_epochs(list, self.epoch)).collect();
     }
 
     /// Whether it speaks the classic protocol.
@@ -162,10 +164,13 @@ impl Member {
 }
 
 /// When each partition of a list was assigned. Who wrote no epochs knew only the member's.
-fn since(list: &OwnedTopicPartitions, member_epoch: i32) -> impl Iterator<Item = ((TopicId, i32), i32)> {
+fn assignment_epochs(
+    list: &OwnedTopicPartitions,
+    member_epoch: i32,
+) -> impl Iterator<Item = ((TopicId, i32), i32)> {
     let epochs = list.assignment_epochs.iter().copied().chain(std::iter::repeat(member_epoch.max(0)));
-    let at = |partition: &i32| (list.topic_id, *partition);
-    list.partitions.iter().map(at).zip(epochs)
+    let key = |partition: &i32| (list.topic_id, *partition);
+    list.partitions.iter().map(key).zip(epochs)
 }
 
 impl ResolvedPattern {
@@ -190,21 +195,21 @@ impl ConsumerGroup {
         self.members.iter().find(|(_, member)| member.metadata.instance_id.as_deref() == Some(instance_id))
     }
 
-    fn assign(&mut self, id: Arc<str>, value: &ConsumerGroupCurrentMemberAssignmentValue) {
-        self.release(&id);
+    fn apply_assignment(&mut self, id: Arc<str>, value: &ConsumerGroupCurrentMemberAssignmentValue) {
+        self.release_partitions(&id);
         let member = self.members.entry(id.clone()).or_default();
-        member.assign(value);
-        for at in member.assigned.iter().chain(member.revoking.iter()) {
-            self.owners.insert(at, id.clone());
+        member.apply_assignment(value);
+        for partition in member.assigned.iter().chain(member.revoking.iter()) {
+            self.owners.insert(partition, id.clone());
         }
     }
 
     /// Makes a member owner of nothing.
-    fn release(&mut self, id: &Arc<str>) {
+    fn release_partitions(&mut self, id: &Arc<str>) {
         let Some(member) = self.members.get(id) else { return };
-        for at in member.assigned.iter().chain(member.revoking.iter()) {
-            if self.owners.get(&at) == Some(id) {
-                self.owners.remove(&at);
+        for partition in member.assigned.iter().chain(member.revoking.iter()) {
+            if self.owners.get(&partition) == Some(id) {
+                self.owners.remove(&partition);
             }
         }
     }
@@ -219,7 +224,7 @@ impl ConsumerGroup {
                 self.members.entry(member).or_default().metadata = value;
             }
             GroupRecord::Member { member, value: None, .. } => {
-                self.release(&member);
+                self.release_partitions(&member);
                 self.members.remove(&member);
             }
             GroupRecord::TargetEpoch { value, .. } => {
@@ -234,11 +239,11 @@ impl ConsumerGroup {
             GroupRecord::Target { member, value: None, .. } => {
                 self.targets.remove(&member);
             }
-            GroupRecord::Current { member, value: Some(value), .. } => self.assign(member, &value),
+            GroupRecord::Current { member, value: Some(value), .. } => self.apply_assignment(member, &value),
             GroupRecord::Current { member, value: None, .. } => {
                 // What is left of the member goes with its own record.
                 if self.members.contains_key(&member) {
-                    self.assign(member, &ConsumerGroupCurrentMemberAssignmentValue::default());
+                    self.apply_assignment(member, &ConsumerGroupCurrentMemberAssignmentValue::default());
                 }
             }
             GroupRecord::Pattern { pattern, value: Some(value), .. } => {
@@ -261,14 +266,14 @@ impl ConsumerGroup {
 impl Membership {
     /// Applies a record of a group of the newer protocol. Compaction may leave the others before the one with the
     /// epoch, so that any of them makes the group.
-    pub(super) fn apply(&mut self, record: GroupRecord) {
+    pub(super) fn apply_consumer(&mut self, record: GroupRecord) {
         if let GroupRecord::Epoch { value: None, .. } = record {
             if matches!(self, Membership::Consumer(_)) {
                 *self = Membership::None;
             }
             return;
         }
-        let deletes = matches!(
+        let is_tombstone = matches!(
             record,
             GroupRecord::Member { value: None, .. }
                 | GroupRecord::TargetEpoch { value: None, .. }
@@ -277,7 +282,7 @@ impl Membership {
                 | GroupRecord::Pattern { value: None, .. }
         );
         if !matches!(self, Membership::Consumer(_)) {
-            if deletes {
+            if is_tombstone {
                 return;
             }
             *self = Membership::Consumer(ConsumerGroup::default());

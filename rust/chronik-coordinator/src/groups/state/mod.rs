@@ -21,7 +21,9 @@ use chronik_wire::types::Offset;
 pub(crate) use consumer::{ConsumerGroup, Member, MemberState, ResolvedPattern};
 pub(crate) use offsets::{CommittedOffset, Offsets, TopicPartition};
 
-pub(crate) use share::{NamedPartitions, ShareGroup, ShareMember, lists, named};
+pub(crate) use share::{
+    NamedPartitions, ShareGroup, ShareMember, named_partitions_from_lists, named_partitions_to_lists,
+};
 pub(crate) use snapshot::{RECORD_OVERHEAD_BYTES, offset_bytes};
 pub(crate) use streams::{StreamsGroup, StreamsMember, target_record};
 
@@ -138,8 +140,8 @@ impl GroupsState {
                 group.offsets.commit((topic, partition), committed, transaction);
             }
             GroupRecord::Offset { topic, partition, value: None, .. } => {
-                for producer in group.offsets.forget(&(topic, partition)) {
-                    forget_producer(&mut self.producers, producer, &name);
+                for producer in group.offsets.delete(&(topic, partition)) {
+                    remove_producer_group(&mut self.producers, producer, &name);
                 }
             }
             GroupRecord::Classic { value: Some(value), .. } => {
@@ -152,14 +154,14 @@ impl GroupsState {
             }
             GroupRecord::Share(record) => group.membership.apply_share(record),
             GroupRecord::Streams(record) => group.membership.apply_streams(record),
-            of_consumers => group.membership.apply(of_consumers),
+            consumer_record => group.membership.apply_consumer(consumer_record),
         }
-        self.tidy(&name);
+        self.remove_if_empty(&name);
         Ok(())
     }
 
     /// Drops a group of which nothing is left.
-    fn tidy(&mut self, name: &Arc<str>) {
+    fn remove_if_empty(&mut self, name: &Arc<str>) {
         let Some(group) = self.groups.get(name) else { return };
         if group.membership == Membership::None && group.offsets.is_empty() {
             self.groups.remove(name);
@@ -168,7 +170,7 @@ impl GroupsState {
 }
 
 /// A producer has no transaction open in a group any more.
-fn forget_producer(producers: &mut BTreeMap<i64, BTreeSet<Arc<str>>>, producer: i64, group: &Arc<str>) {
+fn remove_producer_group(producers: &mut BTreeMap<i64, BTreeSet<Arc<str>>>, producer: i64, group: &Arc<str>) {
     if let Some(groups) = producers.get_mut(&producer) {
         groups.remove(group);
         if groups.is_empty() {
@@ -181,7 +183,7 @@ impl CoordinatorState for GroupsState {
     fn apply(
         &mut self,
         record: &CoordinatorRecord,
-        _at: Offset,
+        _offset: Offset,
         _timestamp_ms: i64,
         transaction: Option<OpenTransaction>,
     ) -> Result<(), DecodeError> {
@@ -201,7 +203,7 @@ impl CoordinatorState for GroupsState {
             if group.offsets.end_transaction(transaction, committed) {
                 still_open.insert(name.clone());
             }
-            self.tidy(&name);
+            self.remove_if_empty(&name);
         }
         if !still_open.is_empty() {
             self.producers.insert(transaction.producer, still_open);

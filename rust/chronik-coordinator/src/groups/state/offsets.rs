@@ -73,7 +73,7 @@ impl Offsets {
     }
 
     /// How many transactions with offsets of this group are open.
-    pub(crate) fn open_transactions(&self) -> usize {
+    pub(crate) fn open_transaction_count(&self) -> usize {
         self.open.len()
     }
 
@@ -90,8 +90,8 @@ impl Offsets {
     }
 
     /// The offset committed for a partition.
-    pub(crate) fn get(&self, at: &TopicPartition) -> Option<&CommittedOffset> {
-        self.committed.get(at)
+    pub(crate) fn get(&self, partition: &TopicPartition) -> Option<&CommittedOffset> {
+        self.committed.get(partition)
     }
 
     /// All committed offsets.
@@ -102,37 +102,39 @@ impl Offsets {
     /// All offsets of open transactions.
     pub(crate) fn open(&self) -> impl Iterator<Item = (OpenTransaction, &TopicPartition, &CommittedOffset)> {
         self.open.iter().flat_map(|(&(producer, epoch), offsets)| {
-            offsets.iter().map(move |(at, offset)| (OpenTransaction { producer, epoch }, at, offset))
+            offsets
+                .iter()
+                .map(move |(partition, offset)| (OpenTransaction { producer, epoch }, partition, offset))
         })
     }
 
     /// Whether an open transaction may yet change a partition's offset.
-    pub(crate) fn is_unstable(&self, at: &TopicPartition) -> bool {
-        self.open.values().any(|offsets| offsets.contains_key(at))
+    pub(crate) fn is_unstable(&self, partition: &TopicPartition) -> bool {
+        self.open.values().any(|offsets| offsets.contains_key(partition))
     }
 
     /// Applies a commit.
     pub(crate) fn commit(
         &mut self,
-        at: TopicPartition,
+        partition: TopicPartition,
         offset: CommittedOffset,
         transaction: Option<OpenTransaction>,
     ) {
         match transaction {
-            None => self.committed.insert(at, offset),
+            None => self.committed.insert(partition, offset),
             Some(OpenTransaction { producer, epoch }) => {
-                self.open.entry((producer, epoch)).or_default().insert(at, offset)
+                self.open.entry((producer, epoch)).or_default().insert(partition, offset)
             }
         };
     }
 
     /// Applies a deletion; says which producers have no transaction open here any more. What open transactions say of
     /// the partition goes too: the deletion is later.
-    pub(crate) fn forget(&mut self, at: &TopicPartition) -> Vec<i64> {
-        self.committed.remove(at);
+    pub(crate) fn delete(&mut self, partition: &TopicPartition) -> Vec<i64> {
+        self.committed.remove(partition);
         let mut emptied = Vec::new();
         self.open.retain(|(producer, _), offsets| {
-            offsets.remove(at);
+            offsets.remove(partition);
             if offsets.is_empty() {
                 emptied.push(*producer);
             }
@@ -152,17 +154,18 @@ impl Offsets {
     /// it in the log. Therefore an offset of the transaction never replaces one whose record is later: in whatever
     /// order marker and later commits are applied, the last record wins.
     pub(crate) fn end_transaction(&mut self, ended: OpenTransaction, committed: bool) -> bool {
-        let of_producer = (ended.producer, i16::MIN)..=(ended.producer, ended.epoch);
-        let keys: Vec<_> = self.open.range(of_producer).map(|(key, _)| *key).collect();
+        let producer_range = (ended.producer, i16::MIN)..=(ended.producer, ended.epoch);
+        let keys: Vec<_> = self.open.range(producer_range).map(|(key, _)| *key).collect();
         for key in keys {
             let offsets = self.open.remove(&key).unwrap_or_default();
             if !committed {
                 continue;
             }
-            for (at, offset) in offsets {
-                let newer = self.committed.get(&at).is_some_and(|known| known.position > offset.position);
-                if !newer {
-                    self.committed.insert(at, offset);
+            for (partition, offset) in offsets {
+                let is_superseded =
+                    self.committed.get(&partition).is_some_and(|known| known.position > offset.position);
+                if !is_superseded {
+                    self.committed.insert(partition, offset);
                 }
             }
         }
@@ -172,10 +175,10 @@ impl Offsets {
     /// Puts an offset back where a snapshot found it.
     pub(super) fn restore(
         &mut self,
-        at: TopicPartition,
+        partition: TopicPartition,
         offset: CommittedOffset,
         transaction: Option<OpenTransaction>,
     ) {
-        self.commit(at, offset, transaction);
+        self.commit(partition, offset, transaction);
     }
 }

@@ -66,7 +66,7 @@ impl ShareMember {
         }
     }
 
-    fn assign(&mut self, value: &ShareGroupCurrentMemberAssignmentValue) {
+    fn apply_assignment(&mut self, value: &ShareGroupCurrentMemberAssignmentValue) {
         self.epoch = value.member_epoch;
         self.previous_epoch = value.previous_member_epoch;
         self.state = value.state;
@@ -75,7 +75,7 @@ impl ShareMember {
 }
 
 /// The partitions that a record lists.
-pub(crate) fn named(lists: Vec<ShareTopicPartitions>) -> NamedPartitions {
+pub(crate) fn named_partitions_from_lists(lists: Vec<ShareTopicPartitions>) -> NamedPartitions {
     let mut named = NamedPartitions::new();
     for ShareTopicPartitions { topic_id, topic_name, partitions } in lists {
         if !partitions.is_empty() {
@@ -87,7 +87,7 @@ pub(crate) fn named(lists: Vec<ShareTopicPartitions>) -> NamedPartitions {
 }
 
 /// Partitions as a record lists them.
-pub(crate) fn lists(named: &NamedPartitions) -> Vec<ShareTopicPartitions> {
+pub(crate) fn named_partitions_to_lists(named: &NamedPartitions) -> Vec<ShareTopicPartitions> {
     let list = |(topic, (name, partitions)): (&TopicId, &(String, BTreeSet<i32>))| ShareTopicPartitions {
         topic_id: *topic,
         topic_name: name.clone(),
@@ -104,8 +104,8 @@ impl ShareGroup {
             topic_name: name.clone(),
         };
         ShareGroupStatePartitionMetadataValue {
-            initializing_topics: lists(&self.initializing),
-            initialized_topics: lists(&self.initialized),
+            initializing_topics: named_partitions_to_lists(&self.initializing),
+            initialized_topics: named_partitions_to_lists(&self.initialized),
             deleting_topics: self.deleting.iter().map(topic).collect(),
         }
     }
@@ -170,18 +170,18 @@ impl ShareGroup {
                 self.targets.remove(&member);
             }
             ShareGroupRecord::Current { member, value: Some(value), .. } => {
-                self.members.entry(member).or_default().assign(&value);
+                self.members.entry(member).or_default().apply_assignment(&value);
             }
             ShareGroupRecord::Current { member, value: None, .. } => {
                 // What is left of the member goes with its own record.
                 if let Some(member) = self.members.get_mut(&member) {
-                    member.assign(&ShareGroupCurrentMemberAssignmentValue::default());
+                    member.apply_assignment(&ShareGroupCurrentMemberAssignmentValue::default());
                 }
             }
             ShareGroupRecord::Partitions { value, .. } => {
                 let value = value.unwrap_or_default();
-                self.initializing = named(value.initializing_topics);
-                self.initialized = named(value.initialized_topics);
+                self.initializing = named_partitions_from_lists(value.initializing_topics);
+                self.initialized = named_partitions_from_lists(value.initialized_topics);
                 let deleting = value.deleting_topics.into_iter();
                 self.deleting = deleting.map(|topic| (topic.topic_id, topic.topic_name)).collect();
             }
@@ -200,7 +200,7 @@ impl Membership {
             return;
         }
         if !matches!(self, Membership::Share(_)) {
-            if record.deletes() {
+            if record.is_tombstone() {
                 return;
             }
             *self = Membership::Share(ShareGroup::default());

@@ -21,11 +21,11 @@ use chronik_wire::messages::group_records::{
 
 const VERSION: u8 = 1;
 
-struct Stored {
+struct StoredSnapshot {
     position: u64,
     records: Vec<StoredRecord>,
 }
-coded_struct!(Stored { position: u64, records: Vec<StoredRecord> });
+coded_struct!(StoredSnapshot { position: u64, records: Vec<StoredRecord> });
 
 struct StoredRecord {
     /// The position of an offset, else 0.
@@ -48,7 +48,7 @@ pub(super) fn write(state: &GroupsState) -> Bytes {
     for (name, group) in &state.groups {
         write_group(name, group, &mut records);
     }
-    let stored = Stored { position: state.position, records };
+    let stored = StoredSnapshot { position: state.position, records };
     let mut out = vec![VERSION];
     stored.put(&mut out);
     out.into()
@@ -69,7 +69,10 @@ pub(super) fn group_bytes(name: &Arc<str>, group: &Group) -> usize {
     write_membership(name, group, &mut records);
     let membership =
         records.iter().map(|record| record.key.len() + record.value.len() + RECORD_OVERHEAD_BYTES);
-    let offsets = group.offsets.committed().chain(group.offsets.open().map(|(_, at, offset)| (at, offset)));
+    let offsets = group
+        .offsets
+        .committed()
+        .chain(group.offsets.open().map(|(_, partition, offset)| (partition, offset)));
     membership.chain(offsets.map(|((topic, _), offset)| offset_bytes(name, topic, &offset.metadata))).sum()
 }
 
@@ -77,28 +80,31 @@ fn write_membership(name: &Arc<str>, group: &Group, out: &mut Vec<StoredRecord>)
     match &group.membership {
         Membership::None => {}
         Membership::Classic(value) => {
-            out.push(plain(&GroupRecord::Classic { group: name.clone(), value: Some(value.clone()) }));
+            out.push(stored_membership(&GroupRecord::Classic {
+                group: name.clone(),
+                value: Some(value.clone()),
+            }));
         }
         Membership::Consumer(consumer) => {
-            out.extend(consumer_records(name, consumer).iter().map(plain));
+            out.extend(consumer_records(name, consumer).iter().map(stored_membership));
         }
         Membership::Share(share) => {
-            out.extend(share.to_records(name).into_iter().map(|record| plain(&record.into())));
+            out.extend(share.to_records(name).into_iter().map(|record| stored_membership(&record.into())));
         }
         Membership::Streams(streams) => {
-            out.extend(streams.to_records(name).into_iter().map(|record| plain(&record.into())));
+            out.extend(streams.to_records(name).into_iter().map(|record| stored_membership(&record.into())));
         }
     }
 }
 
 fn write_group(name: &Arc<str>, group: &Group, out: &mut Vec<StoredRecord>) {
     write_membership(name, group, out);
-    let forgets = is_injected(Mutant::GroupSnapshotsForgetOffsets);
-    for ((topic, partition), offset) in group.offsets.committed().filter(|_| !forgets) {
-        out.push(of_offset(name, topic, *partition, offset, None));
+    let omits_offsets = is_injected(Mutant::GroupSnapshotsForgetOffsets);
+    for ((topic, partition), offset) in group.offsets.committed().filter(|_| !omits_offsets) {
+        out.push(stored_offset(name, topic, *partition, offset, None));
     }
     for (transaction, (topic, partition), offset) in group.offsets.open() {
-        out.push(of_offset(name, topic, *partition, offset, Some(transaction)));
+        out.push(stored_offset(name, topic, *partition, offset, Some(transaction)));
     }
 }
 
@@ -127,11 +133,11 @@ fn consumer_records(name: &Arc<str>, consumer: &ConsumerGroup) -> Vec<GroupRecor
     records
 }
 
-fn plain(record: &GroupRecord) -> StoredRecord {
-    stored(record, 0, None)
+fn stored_membership(record: &GroupRecord) -> StoredRecord {
+    stored_record(record, 0, None)
 }
 
-fn of_offset(
+fn stored_offset(
     group: &Arc<str>,
     topic: &Arc<str>,
     partition: i32,
@@ -140,10 +146,10 @@ fn of_offset(
 ) -> StoredRecord {
     let value = Some(offset.to_record());
     let record = GroupRecord::Offset { group: group.clone(), topic: topic.clone(), partition, value };
-    stored(&record, offset.position, transaction)
+    stored_record(&record, offset.position, transaction)
 }
 
-fn stored(record: &GroupRecord, position: u64, transaction: Option<OpenTransaction>) -> StoredRecord {
+fn stored_record(record: &GroupRecord, position: u64, transaction: Option<OpenTransaction>) -> StoredRecord {
     let CoordinatorRecord { key, value } = record.encode();
     StoredRecord {
         position,
@@ -155,7 +161,7 @@ fn stored(record: &GroupRecord, position: u64, transaction: Option<OpenTransacti
 
 /// Reads a whole state.
 pub(super) fn read(bytes: &Bytes) -> Result<GroupsState, DecodeError> {
-    let stored: Stored =
+    let stored: StoredSnapshot =
         codec::decode_versioned(bytes, VERSION, "snapshot of groups", limits::SNAPSHOT_BYTES_MAX)?;
     let mut state = GroupsState { position: stored.position, ..GroupsState::default() };
     for StoredRecord { position, transaction, key, value } in stored.records {

@@ -1,5 +1,5 @@
 //! A streams group (KIP-1071) as its records say it: all of it is hard but the timers and what
-//! [`SoftState`](crate::groups::streams::SoftState) holds.
+//! [`StreamsSoftState`](crate::groups::streams::StreamsSoftState) holds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -67,7 +67,7 @@ pub(crate) struct StreamsMember {
 }
 
 /// Kafka's numbers of the states, which differ from those of consumers.
-fn state_number(state: MemberState) -> i8 {
+fn state_to_code(state: MemberState) -> i8 {
     match state {
         MemberState::Stable => 1,
         MemberState::UnrevokedPartitions => 2,
@@ -76,8 +76,8 @@ fn state_number(state: MemberState) -> i8 {
     }
 }
 
-fn state_of_number(number: i8) -> MemberState {
-    match number {
+fn state_from_code(code: i8) -> MemberState {
+    match code {
         1 => MemberState::Stable,
         2 => MemberState::UnrevokedPartitions,
         3 => MemberState::UnreleasedPartitions,
@@ -92,7 +92,7 @@ impl StreamsMember {
     }
 
     /// The same member with other tasks: active ones that are new to it were assigned at `epoch`, its next one.
-    pub(crate) fn moved(
+    pub(crate) fn with_assignment(
         &self,
         epoch: i32,
         state: MemberState,
@@ -100,11 +100,11 @@ impl StreamsMember {
         revoking: Assignment,
     ) -> StreamsMember {
         let active = assigned.active.iter().chain(revoking.active.iter());
-        let since = |task: Task| {
-            let since = self.assignment_epoch(&task).unwrap_or(epoch);
-            (task, since)
+        let assigned_at = |task: Task| {
+            let assigned_at = self.assignment_epoch(&task).unwrap_or(epoch);
+            (task, assigned_at)
         };
-        let assignment_epochs = active.map(since).collect();
+        let assignment_epochs = active.map(assigned_at).collect();
         let (metadata, previous_epoch) = (self.metadata.clone(), self.epoch);
         StreamsMember { metadata, epoch, previous_epoch, state, assigned, revoking, assignment_epochs }
     }
@@ -112,11 +112,12 @@ impl StreamsMember {
     /// Its present assignment as a record.
     pub(crate) fn to_record(&self) -> StreamsGroupCurrentMemberAssignmentValue {
         let active = |tasks: &Tasks| {
-            let mut lists = plain(tasks);
+            let mut lists = tasks_to_record(tasks);
             for list in &mut lists {
-                let of: Arc<str> = Arc::from(&*list.subtopology_id);
-                let since = |partition: &i32| self.assignment_epoch(&(of.clone(), *partition));
-                let epochs = list.partitions.iter().map(|partition| since(partition).unwrap_or(self.epoch));
+                let subtopology: Arc<str> = Arc::from(&*list.subtopology_id);
+                let epoch_of = |partition: &i32| self.assignment_epoch(&(subtopology.clone(), *partition));
+                let epochs =
+                    list.partitions.iter().map(|partition| epoch_of(partition).unwrap_or(self.epoch));
                 list.assignment_epochs = Some(epochs.collect());
             }
             lists
@@ -124,48 +125,48 @@ impl StreamsMember {
         StreamsGroupCurrentMemberAssignmentValue {
             member_epoch: self.epoch,
             previous_member_epoch: self.previous_epoch,
-            state: state_number(self.state),
+            state: state_to_code(self.state),
             active_tasks: active(&self.assigned.active),
-            standby_tasks: plain(&self.assigned.standby),
-            warmup_tasks: plain(&self.assigned.warmup),
+            standby_tasks: tasks_to_record(&self.assigned.standby),
+            warmup_tasks: tasks_to_record(&self.assigned.warmup),
             active_tasks_pending_revocation: active(&self.revoking.active),
-            standby_tasks_pending_revocation: plain(&self.revoking.standby),
-            warmup_tasks_pending_revocation: plain(&self.revoking.warmup),
+            standby_tasks_pending_revocation: tasks_to_record(&self.revoking.standby),
+            warmup_tasks_pending_revocation: tasks_to_record(&self.revoking.warmup),
         }
     }
 
-    fn assign(&mut self, value: &StreamsGroupCurrentMemberAssignmentValue) {
+    fn apply_assignment(&mut self, value: &StreamsGroupCurrentMemberAssignmentValue) {
         self.epoch = value.member_epoch;
         self.previous_epoch = value.previous_member_epoch;
-        self.state = state_of_number(value.state);
+        self.state = state_from_code(value.state);
         self.assigned = Assignment {
-            active: owned(&value.active_tasks),
-            standby: owned(&value.standby_tasks),
-            warmup: owned(&value.warmup_tasks),
+            active: tasks_from_record(&value.active_tasks),
+            standby: tasks_from_record(&value.standby_tasks),
+            warmup: tasks_from_record(&value.warmup_tasks),
         };
         self.revoking = Assignment {
-            active: owned(&value.active_tasks_pending_revocation),
-            standby: owned(&value.standby_tasks_pending_revocation),
-            warmup: owned(&value.warmup_tasks_pending_revocation),
+            active: tasks_from_record(&value.active_tasks_pending_revocation),
+            standby: tasks_from_record(&value.standby_tasks_pending_revocation),
+            warmup: tasks_from_record(&value.warmup_tasks_pending_revocation),
         };
         let active = value.active_tasks.iter().chain(&value.active_tasks_pending_revocation);
-        self.assignment_epochs = active.flat_map(|list| since(list, self.epoch)).collect();
+        self.assignment_epochs = active.flat_map(|list| assignment_epochs(list, self.epoch)).collect();
     }
 }
 
 /// When each task of a list was assigned. Who wrote no epochs knew only the member's.
-fn since(list: &OwnedTaskIds, member_epoch: i32) -> impl Iterator<Item = (Task, i32)> {
-    let of: Arc<str> = Arc::from(&*list.subtopology_id);
+fn assignment_epochs(list: &OwnedTaskIds, member_epoch: i32) -> impl Iterator<Item = (Task, i32)> {
+    let subtopology: Arc<str> = Arc::from(&*list.subtopology_id);
     let epochs = list.assignment_epochs.iter().flatten().copied().chain(std::iter::repeat(member_epoch));
-    list.partitions.iter().map(move |partition| (of.clone(), *partition)).zip(epochs)
+    list.partitions.iter().map(move |partition| (subtopology.clone(), *partition)).zip(epochs)
 }
 
-fn owned(lists: &[OwnedTaskIds]) -> Tasks {
+fn tasks_from_record(lists: &[OwnedTaskIds]) -> Tasks {
     Tasks::from_lists(lists.iter().map(|list| (Arc::from(&*list.subtopology_id), list.partitions.as_slice())))
 }
 
 /// Tasks without the epochs of their assignment.
-fn plain(tasks: &Tasks) -> Vec<OwnedTaskIds> {
+fn tasks_to_record(tasks: &Tasks) -> Vec<OwnedTaskIds> {
     let list = |TaskIds { subtopology_id, partitions }| OwnedTaskIds {
         subtopology_id,
         partitions,
@@ -239,7 +240,7 @@ impl StreamsGroup {
                 self.targets.remove(&member);
             }
             StreamsGroupRecord::Current { member, value: Some(value), .. } => {
-                self.members.entry(member).or_default().assign(&value);
+                self.members.entry(member).or_default().apply_assignment(&value);
             }
             StreamsGroupRecord::Current { member, value: None, .. } => {
                 // What is left of the member goes with its own record.
@@ -265,7 +266,7 @@ impl Membership {
             return;
         }
         if !matches!(self, Membership::Streams(_)) {
-            if record.deletes() {
+            if record.is_tombstone() {
                 return;
             }
             *self = Membership::Streams(StreamsGroup::default());

@@ -26,37 +26,40 @@ pub(crate) fn describe(state: &GroupsState, image: &MetaImage, group_id: String)
     };
     let topology = streams.topology.as_ref().map(|topology| {
         let configured = configure(topology, image).unwrap_or_default();
-        described_topology(topology, &configured)
+        describe_topology(topology, &configured)
     });
     DescribedGroup {
         group_state: streams.state_name().to_owned(),
         group_epoch: streams.metadata.epoch,
         assignment_epoch: streams.target_epoch,
         topology,
-        members: streams.members.iter().map(|(id, member)| described(streams, id, member)).collect(),
+        members: streams.members.iter().map(|(id, member)| describe_member(streams, id, member)).collect(),
         group_id,
         ..Default::default()
     }
 }
 
 /// A topology with the sizes that its internal topics have, if it runs.
-fn described_topology(topology: &Topology, configured: &ConfiguredTopology) -> DescribedTopology {
-    let sized = |topics: &[TopicInfo]| {
-        let size =
-            |topic: &TopicInfo| configured.partitions.get(&topic.name).copied().unwrap_or(topic.partitions);
-        let mut topics: Vec<TopicInfo> =
-            topics.iter().map(|topic| TopicInfo { partitions: size(topic), ..topic.clone() }).collect();
+fn describe_topology(topology: &Topology, configured: &ConfiguredTopology) -> DescribedTopology {
+    let with_partition_counts = |topics: &[TopicInfo]| {
+        let partition_count = |topic: &TopicInfo| {
+            configured.partition_counts.get(&topic.name).copied().unwrap_or(topic.partitions)
+        };
+        let mut topics: Vec<TopicInfo> = topics
+            .iter()
+            .map(|topic| TopicInfo { partitions: partition_count(topic), ..topic.clone() })
+            .collect();
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         topics
     };
-    let part = |part: &Subtopology| DescribedSubtopology {
-        subtopology_id: part.subtopology_id.clone(),
-        source_topics: sorted(&part.source_topics),
-        repartition_sink_topics: sorted(&part.repartition_sink_topics),
-        state_changelog_topics: sized(&part.state_changelog_topics),
-        repartition_source_topics: sized(&part.repartition_source_topics),
+    let subtopology = |subtopology: &Subtopology| DescribedSubtopology {
+        subtopology_id: subtopology.subtopology_id.clone(),
+        source_topics: sorted(&subtopology.source_topics),
+        repartition_sink_topics: sorted(&subtopology.repartition_sink_topics),
+        state_changelog_topics: with_partition_counts(&subtopology.state_changelog_topics),
+        repartition_source_topics: with_partition_counts(&subtopology.repartition_source_topics),
     };
-    let subtopologies = Some(topology.subtopologies.iter().map(part).collect());
+    let subtopologies = Some(topology.subtopologies.iter().map(subtopology).collect());
     DescribedTopology { epoch: topology.epoch, subtopologies }
 }
 
@@ -66,7 +69,7 @@ fn sorted(names: &[String]) -> Vec<String> {
     names
 }
 
-fn described(streams: &StreamsGroup, id: &Arc<str>, member: &StreamsMember) -> DescribedMember {
+fn describe_member(streams: &StreamsGroup, id: &Arc<str>, member: &StreamsMember) -> DescribedMember {
     let metadata = &member.metadata;
     DescribedMember {
         member_id: id.to_string(),
@@ -79,13 +82,13 @@ fn described(streams: &StreamsGroup, id: &Arc<str>, member: &StreamsMember) -> D
         process_id: metadata.process_id.clone(),
         user_endpoint: metadata.user_endpoint.clone(),
         client_tags: metadata.client_tags.clone(),
-        assignment: assignment(&member.assigned),
-        target_assignment: streams.targets.get(id).map(assignment).unwrap_or_default(),
+        assignment: describe_assignment(&member.assigned),
+        target_assignment: streams.targets.get(id).map(describe_assignment).unwrap_or_default(),
         ..Default::default()
     }
 }
 
-fn assignment(tasks: &Assignment) -> DescribedAssignment {
+fn describe_assignment(tasks: &Assignment) -> DescribedAssignment {
     DescribedAssignment {
         active_tasks: to_list(&tasks.active),
         standby_tasks: to_list(&tasks.standby),

@@ -11,27 +11,28 @@ use super::topology::sources;
 use crate::groups::state::StreamsGroup;
 
 /// The partitions of every member that says where its process answers queries.
-pub(super) fn partitions(streams: &StreamsGroup, image: &MetaImage) -> Vec<EndpointToPartitions> {
+pub(super) fn partitions_by_endpoint(streams: &StreamsGroup, image: &MetaImage) -> Vec<EndpointToPartitions> {
     let Some(topology) = &streams.topology else { return Vec::new() };
     let members = streams.members.values().filter_map(|member| {
         member.metadata.user_endpoint.clone().map(|user_endpoint| EndpointToPartitions {
             user_endpoint,
-            active_partitions: of_tasks(topology, image, &member.assigned.active),
-            standby_partitions: of_tasks(topology, image, &member.assigned.standby),
+            active_partitions: source_partitions(topology, image, &member.assigned.active),
+            standby_partitions: source_partitions(topology, image, &member.assigned.standby),
         })
     });
     members.collect()
 }
 
 /// The partitions that tasks read. A topic smaller than the largest of its subtopology has none for the last tasks.
-fn of_tasks(topology: &Topology, image: &MetaImage, tasks: &Tasks) -> Vec<TopicPartition> {
+fn source_partitions(topology: &Topology, image: &MetaImage, tasks: &Tasks) -> Vec<TopicPartition> {
     let by_id: BTreeMap<&str, &BTreeSet<i32>> = tasks.lists().map(|(id, tasks)| (&**id, tasks)).collect();
     let mut partitions: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
-    for part in &topology.subtopologies {
-        let Some(tasks) = by_id.get(part.subtopology_id.as_str()) else { continue };
-        for topic in sources(part).filter_map(|name| image.topic(name)) {
-            let exists =
-                |partition: &&i32| usize::try_from(**partition).is_ok_and(|one| one < topic.partitions.len());
+    for subtopology in &topology.subtopologies {
+        let Some(tasks) = by_id.get(subtopology.subtopology_id.as_str()) else { continue };
+        for topic in sources(subtopology).filter_map(|name| image.topic(name)) {
+            let exists = |partition: &&i32| {
+                usize::try_from(**partition).is_ok_and(|index| index < topic.partitions.len())
+            };
             partitions.entry(&topic.name).or_default().extend(tasks.iter().filter(exists));
         }
     }

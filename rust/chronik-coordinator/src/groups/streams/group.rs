@@ -33,9 +33,9 @@ impl StreamsGroup {
 
     /// The names of all topics that the application reads and keeps its state in.
     pub(crate) fn required_topics(&self) -> BTreeSet<&str> {
-        let parts = self.topology.iter().flat_map(|topology| &topology.subtopologies);
-        let changelogs = parts.clone().flat_map(|part| &part.state_changelog_topics);
-        parts.flat_map(sources).chain(changelogs.map(|topic| topic.name.as_str())).collect()
+        let subtopologies = self.topology.iter().flat_map(|topology| &topology.subtopologies);
+        let changelogs = subtopologies.clone().flat_map(|subtopology| &subtopology.state_changelog_topics);
+        subtopologies.flat_map(sources).chain(changelogs.map(|topic| topic.name.as_str())).collect()
     }
 
     /// The names of the topics that the application reads while anybody is there.
@@ -64,12 +64,14 @@ impl StreamsGroup {
             return Err(ErrorCode::UNSUPPORTED_VERSION);
         }
         // Who has yet to hear of a newer epoch may commit what it has had since its own (KIP-1251).
-        let had = |(topic, partition)| {
-            let part = image.topic_by_id(topic).and_then(|topic| self.part_that_reads(&topic.name));
-            let assigned_at = part.and_then(|part| member.assignment_epoch(&(part, partition)));
+        let was_assigned = |(topic, partition)| {
+            let subtopology =
+                image.topic_by_id(topic).and_then(|topic| self.subtopology_for_source(&topic.name));
+            let assigned_at =
+                subtopology.and_then(|subtopology| member.assignment_epoch(&(subtopology, partition)));
             assigned_at.is_some_and(|assigned_at| epoch >= assigned_at)
         };
-        match member.epoch == epoch || (epoch < member.epoch && partitions.all(had)) {
+        match member.epoch == epoch || (epoch < member.epoch && partitions.all(was_assigned)) {
             true => Ok(()),
             // Producers know no epochs of members, and end for good on an error that they do not know.
             false if transactional => Err(ErrorCode::ILLEGAL_GENERATION),
@@ -77,10 +79,11 @@ impl StreamsGroup {
         }
     }
 
-    fn part_that_reads(&self, topic: &str) -> Option<Arc<str>> {
-        let mut parts = self.topology.iter().flat_map(|topology| &topology.subtopologies);
-        let part = parts.find(|part| sources(part).any(|source| source == topic))?;
-        Some(Arc::from(&*part.subtopology_id))
+    fn subtopology_for_source(&self, topic: &str) -> Option<Arc<str>> {
+        let mut subtopologies = self.topology.iter().flat_map(|topology| &topology.subtopologies);
+        let subtopology =
+            subtopologies.find(|subtopology| sources(subtopology).any(|source| source == topic))?;
+        Some(Arc::from(&*subtopology.subtopology_id))
     }
 
     /// Whether somebody who reads offsets may do so: who names itself must be what it says.

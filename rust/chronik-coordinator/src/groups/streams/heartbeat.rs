@@ -17,9 +17,9 @@ use chronik_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeat
 use super::record::StreamsGroupRecord;
 use super::tasks::{Assignment, to_list};
 use super::topology::{ConfiguredTopology, configure};
-use super::validate::check;
+use super::validate::validate_request;
 use super::{endpoints, leave, restart_session, update};
-use crate::groups::classics::{Classics, group_exists};
+use crate::groups::classic_groups::{ClassicGroups, group_exists};
 use crate::groups::context::Context;
 use crate::groups::messages;
 use crate::groups::migrate;
@@ -29,11 +29,11 @@ use crate::groups::state::{MemberState, StreamsGroup, StreamsMember};
 use crate::groups::timers::Timer;
 
 /// Joins.
-pub(super) const JOIN: i32 = 0;
+pub(super) const JOIN_EPOCH: i32 = 0;
 /// Leaves.
-pub(super) const LEAVE: i32 = -1;
+pub(super) const LEAVE_EPOCH: i32 = -1;
 /// Leaves, and will be back under the same static id: for other kinds of groups.
-pub(super) const LEAVE_STATIC: i32 = -2;
+pub(super) const LEAVE_STATIC_EPOCH: i32 = -2;
 
 /// A refusal with words for whoever reads the client's log.
 pub(super) type StreamsHeartbeatError = (ErrorCode, String);
@@ -42,13 +42,13 @@ pub(super) fn heartbeat_error(error: ErrorCode, message: impl Into<String>) -> S
     (error, message.into())
 }
 
-/// A member of a streams group speaks. `creation` says what came of what the answer to the same heartbeat asked for:
+/// A member of a streams group speaks. `creation_errors` says what came of what the answer to the same heartbeat asked for:
 /// nothing if all went well. The answer may come with internal topics to create first.
 pub(crate) fn heartbeat(
     ctx: &mut Context<'_>,
-    classics: &mut Classics,
+    classics: &mut ClassicGroups,
     request: &StreamsGroupHeartbeatRequest,
-    creation: Option<&str>,
+    creation_errors: Option<&str>,
     caller: &Caller,
 ) -> (StreamsGroupHeartbeatResponse, Option<Vec<TopicInfo>>) {
     let result = if !ctx.config.streams.enabled {
@@ -56,14 +56,16 @@ pub(crate) fn heartbeat(
             "The version of API is not supported. Add streams to group.coordinator.rebalance.protocols.";
         Err(heartbeat_error(ErrorCode::UNSUPPORTED_VERSION, message))
     } else {
-        check(request).and_then(|()| match request.member_epoch {
-            LEAVE => leave::leave(ctx, request).map(HeartbeatOutcome::Respond),
-            _ => join_or_stay(ctx, classics, request, creation, caller),
+        validate_request(request).and_then(|()| match request.member_epoch {
+            LEAVE_EPOCH => leave::leave(ctx, request).map(HeartbeatOutcome::Respond),
+            _ => join_or_update_member(ctx, classics, request, creation_errors, caller),
         })
     };
     match result {
         Ok(HeartbeatOutcome::Respond(response)) => (response, None),
-        Ok(HeartbeatOutcome::Create(topics)) => (StreamsGroupHeartbeatResponse::default(), Some(topics)),
+        Ok(HeartbeatOutcome::CreateTopics(topics)) => {
+            (StreamsGroupHeartbeatResponse::default(), Some(topics))
+        }
         Err((error_code, message)) => {
             let error_message = Some(message);
             (StreamsGroupHeartbeatResponse { error_code, error_message, ..Default::default() }, None)
@@ -76,31 +78,31 @@ enum HeartbeatOutcome {
     /// The member is answered.
     Respond(StreamsGroupHeartbeatResponse),
     /// The topics are not as they should be. That has to be made sure of, and these have to be created, first.
-    Create(Vec<TopicInfo>),
+    CreateTopics(Vec<TopicInfo>),
 }
 
-fn join_or_stay(
+fn join_or_update_member(
     ctx: &mut Context<'_>,
-    classics: &mut Classics,
+    classics: &mut ClassicGroups,
     request: &StreamsGroupHeartbeatRequest,
-    creation: Option<&str>,
+    creation_errors: Option<&str>,
     caller: &Caller,
 ) -> Result<HeartbeatOutcome, StreamsHeartbeatError> {
     let group: Arc<str> = Arc::from(request.group_id.as_str());
     let id: Arc<str> = Arc::from(request.member_id.as_str());
-    let joins = request.member_epoch == JOIN;
+    let is_joining = request.member_epoch == JOIN_EPOCH;
     let empty_group = StreamsGroup::default();
-    let streams = find_group(ctx, classics, &group, joins)?.unwrap_or(&empty_group);
-    let known = streams.members.get(&id);
-    let owned = owned(request);
-    validate_member(ctx, &group, streams, &id, known, request.member_epoch, owned.as_ref())?;
-    let topology = topology_of(streams, request)?;
-    let metadata = updated_metadata(known, request, caller);
+    let streams = find_group(ctx, classics, &group, is_joining)?.unwrap_or(&empty_group);
+    let existing = streams.members.get(&id);
+    let owned = owned_tasks(request);
+    validate_member(ctx, &group, streams, &id, existing, request.member_epoch, owned.as_ref())?;
+    let topology = resolve_topology(streams, request)?;
+    let metadata = updated_metadata(existing, request, caller);
     let mut records = Vec::new();
     if streams.topology.is_none() {
         records.push(StreamsGroupRecord::Topology { group: group.clone(), value: Some(topology.clone()) });
     }
-    if known.is_none_or(|known| known.metadata != metadata) {
+    if existing.is_none_or(|existing| existing.metadata != metadata) {
         let (group, member) = (group.clone(), id.clone());
         records.push(StreamsGroupRecord::Member { group, member, value: Some(metadata) });
     }
@@ -113,49 +115,52 @@ fn join_or_stay(
     }
     let configured = configure(&topology, &ctx.config.topics)
         .map_err(|message| heartbeat_error(ErrorCode::STREAMS_INVALID_TOPOLOGY, message))?;
-    check_tasks(&configured, request)?;
-    if creation.is_none() && configured.problem.is_some() {
-        return Ok(HeartbeatOutcome::Create(configured.missing));
+    validate_owned_tasks(&configured, request)?;
+    if creation_errors.is_none() && configured.problem.is_some() {
+        return Ok(HeartbeatOutcome::CreateTopics(configured.missing_topics));
     }
-    let before = known.map(|member| member.assigned.clone());
+    let previous_assignment = existing.map(|member| member.assigned.clone());
     // Nothing is refused from here on: what is written stays.
-    let waits_for_more = streams.members.is_empty();
+    let is_first_member = streams.members.is_empty();
     let changed = !records.is_empty();
-    migrate::end_classic(ctx, classics, &group);
+    migrate::delete_classic_group(ctx, classics, &group);
     records.into_iter().for_each(|record| ctx.write(record));
-    if waits_for_more {
-        wait_for_more(ctx, &group);
+    if is_first_member {
+        start_initial_rebalance_delay(ctx, &group);
     }
-    update::raise_epoch_if_changed(ctx, &group, &configured, changed);
-    let delayed = update::assign_if_behind(ctx, &group, &configured);
-    update::take_step(ctx, &group, &id, owned.as_ref());
+    update::bump_epoch_if_changed(ctx, &group, &configured, changed);
+    let delay_reason = update::update_target_assignment(ctx, &group, &configured);
+    update::reconcile_and_write(ctx, &group, &id, owned.as_ref());
     restart_session(ctx, &group, &id);
     if request.shutdown_application {
         leave::request_shutdown(ctx, &group, &id);
     }
     // Who has other tasks than it should, and says so, may not have heard what it should have.
-    let knows = before.as_ref().filter(|before| owned.as_ref().is_none_or(|owned| owned == *before));
-    let mut response = response(ctx, &group, &id, request, knows)?;
-    response.status = Some(status(ctx, &group, &id, configured, delayed, creation.unwrap_or_default()));
+    let known_assignment = previous_assignment
+        .as_ref()
+        .filter(|previous_assignment| owned.as_ref().is_none_or(|owned| owned == *previous_assignment));
+    let mut response = build_response(ctx, &group, &id, request, known_assignment)?;
+    response.status =
+        Some(build_statuses(ctx, &group, &id, configured, delay_reason, creation_errors.unwrap_or_default()));
     Ok(HeartbeatOutcome::Respond(response))
 }
 
 /// The streams group of a name; `None` if there is none and this member makes it.
 fn find_group<'a>(
     ctx: &'a Context<'_>,
-    classics: &Classics,
+    classics: &ClassicGroups,
     group: &Arc<str>,
-    joins: bool,
+    is_joining: bool,
 ) -> Result<Option<&'a StreamsGroup>, StreamsHeartbeatError> {
     if let Some(streams) = ctx.state.streams(group) {
         return Ok(Some(streams));
     }
     let not_found = |message: String| Err(heartbeat_error(ErrorCode::GROUP_ID_NOT_FOUND, message));
-    if !joins {
+    if !is_joining {
         return not_found(format!("Streams group {group} not found. Join it with epoch 0."));
     }
-    let is_other = ctx.state.consumer(group).is_some() || ctx.state.share(group).is_some();
-    if is_other || classics.get(group).is_some_and(|classic| !classic.members().is_empty()) {
+    let is_other_type = ctx.state.consumer(group).is_some() || ctx.state.share(group).is_some();
+    if is_other_type || classics.get(group).is_some_and(|classic| !classic.members().is_empty()) {
         return not_found(format!("Group {group} is not a streams group."));
     }
     if !group_exists(ctx.state, classics, group) {
@@ -170,12 +175,12 @@ fn validate_member(
     group: &str,
     streams: &StreamsGroup,
     id: &Arc<str>,
-    known: Option<&StreamsMember>,
+    existing: Option<&StreamsMember>,
     epoch: i32,
     owned: Option<&Assignment>,
 ) -> Result<(), StreamsHeartbeatError> {
-    match known {
-        None if epoch != JOIN => {
+    match existing {
+        None if epoch != JOIN_EPOCH => {
             let message = messages::unknown_member(id, group);
             Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, message))
         }
@@ -185,46 +190,48 @@ fn validate_member(
         }
         None => Ok(()),
         // Somebody newer wrote its state: it has to give up everything.
-        Some(known) if known.state == MemberState::Unknown && !owned.is_some_and(Assignment::is_empty) => {
+        Some(existing)
+            if existing.state == MemberState::Unknown && !owned.is_some_and(Assignment::is_empty) =>
+        {
             let message = "The streams group member is in an unknown state. The member must abandon all its tasks and rejoin.";
             Err(heartbeat_error(ErrorCode::FENCED_MEMBER_EPOCH, message))
         }
-        Some(known) => {
-            let retries = epoch == known.previous_epoch
-                && epoch < known.epoch
-                && owned.is_some_and(|owned| owned.is_subset(&known.assigned));
-            if epoch == JOIN || epoch == known.epoch || retries {
+        Some(existing) => {
+            let is_retry = epoch == existing.previous_epoch
+                && epoch < existing.epoch
+                && owned.is_some_and(|owned| owned.is_subset(&existing.assigned));
+            if epoch == JOIN_EPOCH || epoch == existing.epoch || is_retry {
                 return Ok(());
             }
-            let message = messages::fenced_epoch("streams", epoch, known.epoch);
+            let message = messages::fenced_epoch("streams", epoch, existing.epoch);
             Err(heartbeat_error(ErrorCode::FENCED_MEMBER_EPOCH, message))
         }
     }
 }
 
 /// The tasks a member says it has, if it says so.
-fn owned(request: &StreamsGroupHeartbeatRequest) -> Option<Assignment> {
+fn owned_tasks(request: &StreamsGroupHeartbeatRequest) -> Option<Assignment> {
     let (active, standby) = (request.active_tasks.as_ref()?, request.standby_tasks.as_ref()?);
     Some(Assignment::from_lists(active, standby, request.warmup_tasks.as_ref()?))
 }
 
 /// The group's topology: that of the first who came.
-fn topology_of(
+fn resolve_topology(
     streams: &StreamsGroup,
     request: &StreamsGroupHeartbeatRequest,
 ) -> Result<Topology, StreamsHeartbeatError> {
-    let own = request.topology.clone().map(|mut topology| {
+    let requested = request.topology.clone().map(|mut topology| {
         topology.subtopologies.sort_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
         topology
     });
-    match (&streams.topology, own) {
-        (Some(present), Some(own)) if own.epoch >= present.epoch && own != **present => {
+    match (&streams.topology, requested) {
+        (Some(current), Some(requested)) if requested.epoch >= current.epoch && requested != **current => {
             let message =
                 "Topology updates are not supported yet. Delete the group, or use another application.id.";
             Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message))
         }
-        (Some(present), _) => Ok(Topology::clone(present)),
-        (None, Some(own)) => Ok(own),
+        (Some(current), _) => Ok(Topology::clone(current)),
+        (None, Some(requested)) => Ok(requested),
         (None, None) => Err(heartbeat_error(
             ErrorCode::INVALID_REQUEST,
             "The group has no topology. The member must rejoin.",
@@ -233,7 +240,7 @@ fn topology_of(
 }
 
 /// Whether there are such tasks as the member says it has.
-fn check_tasks(
+fn validate_owned_tasks(
     configured: &ConfiguredTopology,
     request: &StreamsGroupHeartbeatRequest,
 ) -> Result<(), StreamsHeartbeatError> {
@@ -241,11 +248,13 @@ fn check_tasks(
         return Ok(());
     }
     let exists = |tasks: &&TaskIds| {
-        let part = configured.subtopologies.get(&*tasks.subtopology_id);
-        part.is_some_and(|part| tasks.partitions.iter().all(|task| (0..part.tasks).contains(task)))
+        let subtopology = configured.subtopologies.get(&*tasks.subtopology_id);
+        subtopology.is_some_and(|subtopology| {
+            tasks.partitions.iter().all(|task| (0..subtopology.tasks).contains(task))
+        })
     };
-    let named = request.active_tasks.iter().chain(&request.standby_tasks).flatten();
-    match named.into_iter().find(|tasks| !exists(tasks)) {
+    let reported = request.active_tasks.iter().chain(&request.standby_tasks).flatten();
+    match reported.into_iter().find(|tasks| !exists(tasks)) {
         None => Ok(()),
         Some(tasks) => {
             let message = format!(
@@ -259,57 +268,57 @@ fn check_tasks(
 
 /// What the member is from now on: what it does not say stays.
 fn updated_metadata(
-    known: Option<&StreamsMember>,
+    existing: Option<&StreamsMember>,
     request: &StreamsGroupHeartbeatRequest,
     caller: &Caller,
 ) -> StreamsGroupMemberMetadataValue {
-    let known = known.map(|member| member.metadata.clone()).unwrap_or_default();
+    let existing = existing.map(|member| member.metadata.clone()).unwrap_or_default();
     let tags = request.client_tags.clone().map(|mut tags: Vec<KeyValue>| {
         tags.sort_by(|a, b| a.key.cmp(&b.key));
         tags
     });
     StreamsGroupMemberMetadataValue {
         instance_id: None,
-        rack_id: request.rack_id.clone().or(known.rack_id),
+        rack_id: request.rack_id.clone().or(existing.rack_id),
         client_id: caller.client_id.clone(),
         client_host: caller.client_host.clone(),
         rebalance_timeout_ms: match request.rebalance_timeout_ms {
-            -1 => known.rebalance_timeout_ms,
+            -1 => existing.rebalance_timeout_ms,
             timeout_ms => timeout_ms,
         },
-        topology_epoch: request.topology.as_ref().map_or(known.topology_epoch, |topology| topology.epoch),
-        process_id: request.process_id.clone().unwrap_or(known.process_id),
-        user_endpoint: request.user_endpoint.clone().or(known.user_endpoint),
-        client_tags: tags.unwrap_or(known.client_tags),
+        topology_epoch: request.topology.as_ref().map_or(existing.topology_epoch, |topology| topology.epoch),
+        process_id: request.process_id.clone().unwrap_or(existing.process_id),
+        user_endpoint: request.user_endpoint.clone().or(existing.user_endpoint),
+        client_tags: tags.unwrap_or(existing.client_tags),
     }
 }
 
 /// An empty group gives others time to come before it hands out tasks.
-fn wait_for_more(ctx: &mut Context<'_>, group: &Arc<str>) {
+fn start_initial_rebalance_delay(ctx: &mut Context<'_>, group: &Arc<str>) {
     let delay_ms = ctx.config.for_group(ctx.config.streams.initial_rebalance_delay_ms, group);
     if delay_ms > 0 && !ctx.timers.is_set(group, Timer::Rebalance) {
         ctx.set_timer(group, Timer::Rebalance, delay_ms);
     }
 }
 
-fn response(
+fn build_response(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
     id: &Arc<str>,
     request: &StreamsGroupHeartbeatRequest,
-    knows: Option<&Assignment>,
+    known_assignment: Option<&Assignment>,
 ) -> Result<StreamsGroupHeartbeatResponse, StreamsHeartbeatError> {
     let streams = ctx.state.streams(group);
     let Some((streams, member)) = streams.and_then(|streams| Some((streams, streams.members.get(id)?)))
     else {
         return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(id, group)));
     };
-    let sends_assignment = request.member_epoch == JOIN || knows != Some(&member.assigned);
+    let sends_assignment = request.member_epoch == JOIN_EPOCH || known_assignment != Some(&member.assigned);
     let soft = ctx.streams.entry(group.clone()).or_default();
     if sends_assignment && member.metadata.user_endpoint.is_some() {
         soft.endpoint_epoch = soft.endpoint_epoch.checked_add(1).unwrap_or(1);
     }
-    let knows_endpoints = soft.endpoint_epoch == request.endpoint_information_epoch;
+    let has_current_endpoints = soft.endpoint_epoch == request.endpoint_information_epoch;
     let tasks = |tasks| sends_assignment.then(|| to_list(tasks));
     let interval_ms = ctx.config.for_group(ctx.config.streams.heartbeat_interval_ms, group);
     Ok(StreamsGroupHeartbeatResponse {
@@ -320,37 +329,40 @@ fn response(
         standby_tasks: tasks(&member.assigned.standby),
         warmup_tasks: tasks(&member.assigned.warmup),
         endpoint_information_epoch: soft.endpoint_epoch,
-        partitions_by_user_endpoint: (!knows_endpoints)
-            .then(|| endpoints::partitions(streams, &ctx.config.topics)),
+        partitions_by_user_endpoint: (!has_current_endpoints)
+            .then(|| endpoints::partitions_by_endpoint(streams, &ctx.config.topics)),
         ..Default::default()
     })
 }
 
 /// What is to be said about the group.
-fn status(
+fn build_statuses(
     ctx: &Context<'_>,
     group: &Arc<str>,
     id: &Arc<str>,
     configured: ConfiguredTopology,
-    delayed: Option<&str>,
-    creation: &str,
+    delay_reason: Option<&str>,
+    creation_errors: &str,
 ) -> Vec<Status> {
-    let mut all = Vec::new();
-    let mut add_status = |status_code, status_detail: String| all.push(Status { status_code, status_detail });
+    let mut statuses = Vec::new();
+    let mut add_status =
+        |status_code, status_detail: String| statuses.push(Status { status_code, status_detail });
     let streams = ctx.state.streams(group);
-    let present = streams.and_then(|streams| Some(streams.topology.as_ref()?.epoch)).unwrap_or(0);
-    let own = streams.and_then(|streams| Some(streams.members.get(id)?.metadata.topology_epoch)).unwrap_or(0);
-    if own < present {
-        let message =
-            format!("The member's topology epoch {own} is behind the group's topology epoch {present}.");
+    let current_epoch = streams.and_then(|streams| Some(streams.topology.as_ref()?.epoch)).unwrap_or(0);
+    let own_epoch =
+        streams.and_then(|streams| Some(streams.members.get(id)?.metadata.topology_epoch)).unwrap_or(0);
+    if own_epoch < current_epoch {
+        let message = format!(
+            "The member's topology epoch {own_epoch} is behind the group's topology epoch {current_epoch}."
+        );
         add_status(status::STALE_TOPOLOGY, message);
     }
-    if let Some(delayed) = delayed {
-        add_status(status::ASSIGNMENT_DELAYED, delayed.to_owned());
+    if let Some(delay_reason) = delay_reason {
+        add_status(status::ASSIGNMENT_DELAYED, delay_reason.to_owned());
     }
     if let Some(Status { status_code, mut status_detail }) = configured.problem {
-        if status_code == status::MISSING_INTERNAL_TOPICS && !creation.is_empty() {
-            status_detail = format!("{status_detail}; creation errors: {creation}");
+        if status_code == status::MISSING_INTERNAL_TOPICS && !creation_errors.is_empty() {
+            status_detail = format!("{status_detail}; creation errors: {creation_errors}");
         }
         add_status(status_code, status_detail);
     }
@@ -360,5 +372,5 @@ fn status(
         );
         add_status(status::SHUTDOWN_APPLICATION, message);
     }
-    all
+    statuses
 }

@@ -31,7 +31,7 @@ pub(super) fn leave(
     if request.shutdown_application {
         request_shutdown(ctx, &group, &id);
     }
-    remove(ctx, &group, &id);
+    remove_member(ctx, &group, &id);
     Ok(StreamsGroupHeartbeatResponse {
         member_id: request.member_id.clone(),
         member_epoch: request.member_epoch,
@@ -46,7 +46,7 @@ pub(super) fn request_shutdown(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc
 }
 
 /// Takes a member out of its group.
-fn remove(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
+fn remove_member(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     let Some(streams) = ctx.state.streams(group).filter(|streams| streams.members.contains_key(id)) else {
         return;
     };
@@ -60,7 +60,7 @@ fn remove(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     for timer in [Timer::Session, Timer::Revocation] {
         ctx.timers.cancel(group, timer(id.clone()));
     }
-    update::raise_epoch(ctx, group);
+    update::bump_epoch(ctx, group);
     if is_last {
         ctx.streams.remove(group);
         ctx.timers.cancel(group, Timer::Rebalance);
@@ -70,8 +70,8 @@ fn remove(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
 /// A deadline has come: of a member, which is out, or of an empty group that waited for more members.
 pub(crate) fn on_timer(ctx: &mut Context<'_>, group: &Arc<str>, timer: &Timer) {
     match timer {
-        Timer::Session(id) | Timer::Revocation(id) => remove(ctx, group, id),
-        Timer::Rebalance => update::assign_now(ctx, group),
+        Timer::Session(id) | Timer::Revocation(id) => remove_member(ctx, group, id),
+        Timer::Rebalance => update::on_initial_delay_expired(ctx, group),
         _ => {}
     }
 }

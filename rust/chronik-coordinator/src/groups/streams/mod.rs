@@ -1,7 +1,7 @@
 //! Streams groups (KIP-1071): the threads of an application of Kafka Streams. The coordinator knows how the application
 //! is built, has its internal topics created, and hands out its tasks.
 //!
-//! Everything but the timers and [`SoftState`] is hard: it lives in [`crate::groups::state::StreamsGroup`] and changes
+//! Everything but the timers and [`StreamsSoftState`] is hard: it lives in [`crate::groups::state::StreamsGroup`] and changes
 //! only by records. A member says how the application is built and what it has (`heartbeat`, `validate`); that is laid
 //! beside the topics there are (`topology`, `repartition`); what is missing leaves with the answer for the broker to
 //! create. Then the group's epoch rises, targets are computed (`update`, `assignor`), and the member moves a step
@@ -16,10 +16,10 @@ mod leave;
 mod reconcile;
 mod record;
 mod repartition;
-#[cfg(test)]
-mod sizes_tests;
 mod tasks;
 mod topology;
+#[cfg(test)]
+mod topology_tests;
 mod update;
 mod validate;
 
@@ -28,7 +28,7 @@ use std::sync::Arc;
 pub(crate) use describe::describe;
 pub(crate) use heartbeat::heartbeat;
 pub(crate) use leave::on_timer;
-pub(crate) use record::{STREAMS_KINDS, StreamsGroupRecord};
+pub(crate) use record::{STREAMS_RECORD_TYPES, StreamsGroupRecord};
 pub(crate) use tasks::{Assignment, Task, Tasks, to_list};
 
 use super::context::Context;
@@ -40,7 +40,7 @@ pub(crate) const PROTOCOL_TYPE: &str = "streams";
 
 /// What only the leader knows of a streams group with members. The next one begins without.
 #[derive(Debug, Default)]
-pub(crate) struct SoftState {
+pub(crate) struct StreamsSoftState {
     /// Who wanted the whole application to stop.
     shutdown_requested_by: Option<Arc<str>>,
     /// Raised whenever a process that answers queries gets other tasks.
@@ -55,15 +55,15 @@ pub(crate) fn restart_timers(ctx: &mut Context<'_>) {
     for (name, group) in ctx.state.groups() {
         if let Membership::Streams(streams) = &group.membership {
             members.extend(streams.members.iter().map(|(id, member)| {
-                let revokes = member.state == MemberState::UnrevokedPartitions;
-                let timeout_ms = revokes.then_some(i64::from(member.metadata.rebalance_timeout_ms));
+                let is_revoking = member.state == MemberState::UnrevokedPartitions;
+                let timeout_ms = is_revoking.then_some(i64::from(member.metadata.rebalance_timeout_ms));
                 (name.clone(), id.clone(), timeout_ms)
             }));
         }
     }
-    for (group, id, revokes) in members {
+    for (group, id, revocation_timeout_ms) in members {
         restart_session(ctx, &group, &id);
-        if let Some(timeout_ms) = revokes {
+        if let Some(timeout_ms) = revocation_timeout_ms {
             ctx.set_timer(&group, Timer::Revocation(id), timeout_ms);
         }
     }

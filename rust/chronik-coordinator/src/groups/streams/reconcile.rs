@@ -12,7 +12,7 @@ use super::tasks::{Assignment, Task, Tasks};
 use crate::groups::state::{MemberState, StreamsGroup, StreamsMember};
 
 /// The member after its step; `None` if it has none to take. `owned` is what it reports to have, if it does.
-pub(super) fn step(
+pub(super) fn reconcile_member(
     streams: &StreamsGroup,
     id: &Arc<str>,
     owned: Option<&Assignment>,
@@ -26,12 +26,12 @@ pub(super) fn step(
         MemberState::Unknown => streams.target_epoch,
         MemberState::Stable | MemberState::UnreleasedPartitions => member.epoch,
     };
-    let next = next(streams, id, member, owned, epoch);
-    let has_moved = next.epoch != member.epoch
+    let next = next_member_state(streams, id, member, owned, epoch);
+    let has_changed = next.epoch != member.epoch
         || next.state != member.state
         || next.assigned != member.assigned
         || next.revoking != member.revoking;
-    has_moved.then_some(next)
+    has_changed.then_some(next)
 }
 
 /// Whether a member has any of these, as far as it says. Who says nothing has them.
@@ -39,53 +39,53 @@ fn still_owns(owned: Option<&Assignment>, tasks: &Assignment) -> bool {
     owned.is_none_or(|owned| owned.intersects(tasks))
 }
 
-fn next(
+fn next_member_state(
     streams: &StreamsGroup,
     id: &Arc<str>,
     member: &StreamsMember,
     owned: Option<&Assignment>,
     epoch: i32,
 ) -> StreamsMember {
-    let nothing = Assignment::default();
-    let target = streams.targets.get(id).unwrap_or(&nothing);
-    let keeps = member.assigned.shared(target);
-    let revoking = member.assigned.without(target);
+    let empty = Assignment::default();
+    let target = streams.targets.get(id).unwrap_or(&empty);
+    let retained = member.assigned.intersection(target);
+    let revoking = member.assigned.difference(target);
     if !revoking.is_empty() && still_owns(owned, &revoking) {
-        return member.moved(epoch, MemberState::UnrevokedPartitions, keeps, revoking);
+        return member.with_assignment(epoch, MemberState::UnrevokedPartitions, retained, revoking);
     }
-    let missing = target.without(&keeps);
+    let missing = target.difference(&retained);
     if missing.is_empty() {
-        return member.moved(streams.target_epoch, MemberState::Stable, keeps, nothing);
+        return member.with_assignment(streams.target_epoch, MemberState::Stable, retained, empty);
     }
-    let free = Held::by_others(streams, id, member).free(&missing);
-    let state = if free == missing { MemberState::Stable } else { MemberState::UnreleasedPartitions };
-    member.moved(streams.target_epoch, state, keeps.union(&free), nothing)
+    let available = OwnedTasks::of_other_members(streams, id, member).available_tasks(&missing);
+    let state = if available == missing { MemberState::Stable } else { MemberState::UnreleasedPartitions };
+    member.with_assignment(streams.target_epoch, state, retained.union(&available), empty)
 }
 
 /// What other members have, or have yet to give up.
-struct Held {
+struct OwnedTasks {
     /// Active tasks, wherever.
     active: BTreeSet<Task>,
     /// Tasks of any kind in the member's own process.
     in_process: BTreeSet<Task>,
 }
 
-impl Held {
-    fn by_others(streams: &StreamsGroup, id: &Arc<str>, member: &StreamsMember) -> Held {
-        let mut held = Held { active: BTreeSet::new(), in_process: BTreeSet::new() };
+impl OwnedTasks {
+    fn of_other_members(streams: &StreamsGroup, id: &Arc<str>, member: &StreamsMember) -> OwnedTasks {
+        let mut owned = OwnedTasks { active: BTreeSet::new(), in_process: BTreeSet::new() };
         for (_, other) in streams.members.iter().filter(|(other, _)| *other != id) {
             for tasks in [&other.assigned, &other.revoking] {
-                held.active.extend(tasks.active.iter());
+                owned.active.extend(tasks.active.iter());
                 if other.metadata.process_id == member.metadata.process_id {
-                    held.in_process.extend(tasks.tasks());
+                    owned.in_process.extend(tasks.tasks());
                 }
             }
         }
-        held
+        owned
     }
 
     /// Those that the member may have now.
-    fn free(&self, missing: &Assignment) -> Assignment {
+    fn available_tasks(&self, missing: &Assignment) -> Assignment {
         let unused = |tasks: &Tasks| -> Tasks {
             tasks.iter().filter(|task| !self.in_process.contains(task)).collect()
         };

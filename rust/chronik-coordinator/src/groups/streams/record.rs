@@ -13,10 +13,10 @@ use chronik_wire::messages::streams_group_records::{
 };
 
 use crate::coordinator::CoordinatorRecord;
-use crate::groups::record::{read, record, rest};
+use crate::groups::record::{decode_remaining, decode_value, encode_record};
 
 /// The record types of streams groups.
-pub(crate) const STREAMS_KINDS: RangeInclusive<i16> = EPOCH..=TOPOLOGY;
+pub(crate) const STREAMS_RECORD_TYPES: RangeInclusive<i16> = EPOCH..=TOPOLOGY;
 const EPOCH: i16 = 17;
 const MEMBER: i16 = 19;
 const TARGET_EPOCH: i16 = 20;
@@ -55,7 +55,7 @@ impl StreamsGroupRecord {
     }
 
     /// Whether it takes something away.
-    pub(crate) fn deletes(&self) -> bool {
+    pub(crate) fn is_tombstone(&self) -> bool {
         match self {
             StreamsGroupRecord::Epoch { value, .. } => value.is_none(),
             StreamsGroupRecord::Member { value, .. } => value.is_none(),
@@ -68,25 +68,29 @@ impl StreamsGroupRecord {
 
     /// The record as it is appended.
     pub(crate) fn encode(&self) -> CoordinatorRecord {
-        let of = |group: &Arc<str>| StreamsGroupKey { group_id: group.to_string() };
+        let group_key = |group: &Arc<str>| StreamsGroupKey { group_id: group.to_string() };
         let member_key = |group: &Arc<str>, member: &Arc<str>| StreamsGroupMemberKey {
             group_id: group.to_string(),
             member_id: member.to_string(),
         };
         match self {
-            StreamsGroupRecord::Epoch { group, value } => record(EPOCH, &of(group), value.as_ref(), 0),
-            StreamsGroupRecord::TargetEpoch { group, value } => {
-                record(TARGET_EPOCH, &of(group), value.as_ref(), 0)
+            StreamsGroupRecord::Epoch { group, value } => {
+                encode_record(EPOCH, &group_key(group), value.as_ref(), 0)
             }
-            StreamsGroupRecord::Topology { group, value } => record(TOPOLOGY, &of(group), value.as_ref(), 0),
+            StreamsGroupRecord::TargetEpoch { group, value } => {
+                encode_record(TARGET_EPOCH, &group_key(group), value.as_ref(), 0)
+            }
+            StreamsGroupRecord::Topology { group, value } => {
+                encode_record(TOPOLOGY, &group_key(group), value.as_ref(), 0)
+            }
             StreamsGroupRecord::Member { group, member, value } => {
-                record(MEMBER, &member_key(group, member), value.as_ref(), 0)
+                encode_record(MEMBER, &member_key(group, member), value.as_ref(), 0)
             }
             StreamsGroupRecord::Target { group, member, value } => {
-                record(TARGET_MEMBER, &member_key(group, member), value.as_ref(), 0)
+                encode_record(TARGET_MEMBER, &member_key(group, member), value.as_ref(), 0)
             }
             StreamsGroupRecord::Current { group, member, value } => {
-                record(CURRENT_MEMBER, &member_key(group, member), value.as_ref(), 0)
+                encode_record(CURRENT_MEMBER, &member_key(group, member), value.as_ref(), 0)
             }
         }
     }
@@ -100,40 +104,40 @@ impl StreamsGroupRecord {
         key: Reader,
         value: Option<&Bytes>,
     ) -> Result<Option<StreamsGroupRecord>, DecodeError> {
-        let of_group = |key| -> Result<Arc<str>, DecodeError> {
-            let StreamsGroupKey { group_id } = rest(key, 0)?;
+        let decode_group_key = |key| -> Result<Arc<str>, DecodeError> {
+            let StreamsGroupKey { group_id } = decode_remaining(key, 0)?;
             Ok(group_id.into())
         };
-        let of_member = |key| -> Result<(Arc<str>, Arc<str>), DecodeError> {
-            let StreamsGroupMemberKey { group_id, member_id } = rest(key, 0)?;
+        let decode_member_key = |key| -> Result<(Arc<str>, Arc<str>), DecodeError> {
+            let StreamsGroupMemberKey { group_id, member_id } = decode_remaining(key, 0)?;
             Ok((group_id.into(), member_id.into()))
         };
         Ok(Some(match kind {
             EPOCH => StreamsGroupRecord::Epoch {
-                group: of_group(key)?,
-                value: read(value, "streams group value", 0..=0)?,
+                group: decode_group_key(key)?,
+                value: decode_value(value, "streams group value", 0..=0)?,
             },
             TARGET_EPOCH => StreamsGroupRecord::TargetEpoch {
-                group: of_group(key)?,
-                value: read(value, "streams group target assignment epoch", 0..=0)?,
+                group: decode_group_key(key)?,
+                value: decode_value(value, "streams group target assignment epoch", 0..=0)?,
             },
             TOPOLOGY => StreamsGroupRecord::Topology {
-                group: of_group(key)?,
-                value: read(value, "streams group topology", 0..=0)?,
+                group: decode_group_key(key)?,
+                value: decode_value(value, "streams group topology", 0..=0)?,
             },
             MEMBER => {
-                let (group, member) = of_member(key)?;
-                let value = read(value, "streams group member value", 0..=0)?;
+                let (group, member) = decode_member_key(key)?;
+                let value = decode_value(value, "streams group member value", 0..=0)?;
                 StreamsGroupRecord::Member { group, member, value }
             }
             TARGET_MEMBER => {
-                let (group, member) = of_member(key)?;
-                let value = read(value, "streams group target assignment", 0..=0)?;
+                let (group, member) = decode_member_key(key)?;
+                let value = decode_value(value, "streams group target assignment", 0..=0)?;
                 StreamsGroupRecord::Target { group, member, value }
             }
             CURRENT_MEMBER => {
-                let (group, member) = of_member(key)?;
-                let value = read(value, "streams group current assignment", 0..=0)?;
+                let (group, member) = decode_member_key(key)?;
+                let value = decode_value(value, "streams group current assignment", 0..=0)?;
                 StreamsGroupRecord::Current { group, member, value }
             }
             _ => return Ok(None),

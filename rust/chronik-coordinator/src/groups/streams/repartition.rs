@@ -8,37 +8,47 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use chronik_wire::messages::streams_common::Subtopology;
 
-use super::topology::{Sizes, TopologyError, invalid, sources};
+use super::topology::{PartitionCounts, TopologyError, invalid_topology, sources};
 
 /// Decides the size of every repartition topic.
-pub(super) fn decide<'a>(parts: &'a [Subtopology], sizes: &mut Sizes<'a>) -> Result<(), TopologyError> {
-    let read = || parts.iter().flat_map(|part| &part.repartition_source_topics);
-    let written: BTreeSet<&str> =
-        parts.iter().flat_map(|part| &part.repartition_sink_topics).map(String::as_str).collect();
-    if let Some(topic) = read().find(|topic| topic.partitions == 0 && !written.contains(&*topic.name)) {
-        return Err(invalid(format!(
+pub(super) fn compute_partition_counts<'a>(
+    subtopologies: &'a [Subtopology],
+    counts: &mut PartitionCounts<'a>,
+) -> Result<(), TopologyError> {
+    let repartition_sources =
+        || subtopologies.iter().flat_map(|subtopology| &subtopology.repartition_source_topics);
+    let sinks: BTreeSet<&str> = subtopologies
+        .iter()
+        .flat_map(|subtopology| &subtopology.repartition_sink_topics)
+        .map(String::as_str)
+        .collect();
+    if let Some(topic) =
+        repartition_sources().find(|topic| topic.partitions == 0 && !sinks.contains(&*topic.name))
+    {
+        return Err(invalid_topology(format!(
             "Failed to compute number of partitions for all repartition topics, because a repartition source topic \
              is never used as a sink topic. The topic is {}.",
             topic.name
         )));
     }
-    let fixed = read().filter(|topic| topic.partitions != 0);
-    sizes.decided.extend(fixed.map(|topic| (topic.name.as_str(), topic.partitions)));
-    let mut flow = Flow::new(parts, sizes);
-    while let Some((index, part)) = flow.next() {
-        let largest = sources(part).filter_map(|source| flow.size(sizes, source)).max();
+    let fixed = repartition_sources().filter(|topic| topic.partitions != 0);
+    counts.computed.extend(fixed.map(|topic| (topic.name.as_str(), topic.partitions)));
+    let mut traversal = TopologyTraversal::new(subtopologies, counts);
+    while let Some((index, subtopology)) = traversal.next() {
+        let largest =
+            sources(subtopology).filter_map(|source| traversal.source_partition_count(counts, source)).max();
         let Some(largest) = largest else {
-            let id = &part.subtopology_id;
-            return Err(invalid(format!(
+            let id = &subtopology.subtopology_id;
+            return Err(invalid_topology(format!(
                 "Failed to compute number of partitions for all repartition topics. There may be loops in the \
                  topology that cannot be resolved. Check subtopology {id}."
             )));
         };
-        flow.done(index);
-        for sink in &part.repartition_sink_topics {
-            if !sizes.decided.contains_key(sink.as_str()) {
-                sizes.decided.insert(sink, largest);
-                flow.known(sink);
+        traversal.mark_visited(index);
+        for sink in &subtopology.repartition_sink_topics {
+            if !counts.computed.contains_key(sink.as_str()) {
+                counts.computed.insert(sink, largest);
+                traversal.on_topic_resolved(sink);
             }
         }
     }
@@ -46,77 +56,83 @@ pub(super) fn decide<'a>(parts: &'a [Subtopology], sizes: &mut Sizes<'a>) -> Res
 }
 
 /// The parts that write repartition topics, in the order in which the sizes of their sources become known.
-struct Flow<'a> {
-    parts: &'a [Subtopology],
+struct TopologyTraversal<'a> {
+    subtopologies: &'a [Subtopology],
     /// Where each repartition topic of open size is read.
     readers: BTreeMap<&'a str, Vec<usize>>,
     /// How many sources of each part still have no size; `None` for parts that are done.
-    open: Vec<Option<usize>>,
+    unresolved_sources: Vec<Option<usize>>,
     ready: VecDeque<usize>,
     /// Parts that are not done, and have a source whose size is known.
-    begun: BTreeSet<usize>,
+    partially_resolved: BTreeSet<usize>,
 }
 
-impl<'a> Flow<'a> {
-    fn new(parts: &'a [Subtopology], sizes: &Sizes<'a>) -> Flow<'a> {
-        let mut flow = Flow {
-            parts,
+impl<'a> TopologyTraversal<'a> {
+    fn new(subtopologies: &'a [Subtopology], counts: &PartitionCounts<'a>) -> TopologyTraversal<'a> {
+        let mut traversal = TopologyTraversal {
+            subtopologies,
             readers: BTreeMap::new(),
-            open: Vec::new(),
+            unresolved_sources: Vec::new(),
             ready: VecDeque::new(),
-            begun: BTreeSet::new(),
+            partially_resolved: BTreeSet::new(),
         };
-        for (index, part) in parts.iter().enumerate() {
-            let mut open = 0;
-            for topic in &part.repartition_source_topics {
-                if !sizes.decided.contains_key(topic.name.as_str()) {
-                    flow.readers.entry(&topic.name).or_default().push(index);
-                    open += 1;
+        for (index, subtopology) in subtopologies.iter().enumerate() {
+            let mut unresolved_sources = 0;
+            for topic in &subtopology.repartition_source_topics {
+                if !counts.computed.contains_key(topic.name.as_str()) {
+                    traversal.readers.entry(&topic.name).or_default().push(index);
+                    unresolved_sources += 1;
                 }
             }
-            flow.open.push(Some(open));
-            if open == 0 {
-                flow.ready.push_back(index);
-            } else if sources(part).count() > open {
-                flow.begun.insert(index);
+            traversal.unresolved_sources.push(Some(unresolved_sources));
+            if unresolved_sources == 0 {
+                traversal.ready.push_back(index);
+            } else if sources(subtopology).count() > unresolved_sources {
+                traversal.partially_resolved.insert(index);
             }
         }
-        flow
+        traversal
     }
 
     /// The size of a source. That of a repartition topic does not depend on whether it exists already.
-    fn size(&self, sizes: &Sizes<'a>, source: &str) -> Option<i32> {
+    fn source_partition_count(&self, counts: &PartitionCounts<'a>, source: &str) -> Option<i32> {
         match self.readers.contains_key(source) {
-            true => sizes.decided.get(source).copied(),
-            false => sizes.get(source),
+            true => counts.computed.get(source).copied(),
+            false => counts.get(source),
         }
     }
 
     /// The next part: one whose sources all have sizes, or else, within a circle, the first with any that has.
     fn next(&mut self) -> Option<(usize, &'a Subtopology)> {
-        let undone =
-            || (0..self.parts.len()).find(|index| self.open.get(*index).is_some_and(Option::is_some));
-        let index = self.ready.pop_front().or_else(|| self.begun.first().copied()).or_else(undone)?;
-        self.parts.get(index).map(|part| (index, part))
+        let first_unvisited = || {
+            (0..self.subtopologies.len())
+                .find(|index| self.unresolved_sources.get(*index).is_some_and(Option::is_some))
+        };
+        let index = self
+            .ready
+            .pop_front()
+            .or_else(|| self.partially_resolved.first().copied())
+            .or_else(first_unvisited)?;
+        self.subtopologies.get(index).map(|subtopology| (index, subtopology))
     }
 
-    fn done(&mut self, index: usize) {
-        self.begun.remove(&index);
-        if let Some(open) = self.open.get_mut(index) {
-            *open = None;
+    fn mark_visited(&mut self, index: usize) {
+        self.partially_resolved.remove(&index);
+        if let Some(unresolved_sources) = self.unresolved_sources.get_mut(index) {
+            *unresolved_sources = None;
         }
     }
 
     /// The size of a repartition topic is known.
-    fn known(&mut self, topic: &str) {
+    fn on_topic_resolved(&mut self, topic: &str) {
         for index in self.readers.get(topic).into_iter().flatten() {
-            if let Some(Some(open)) = self.open.get_mut(*index) {
-                *open -= 1;
-                if *open == 0 {
-                    self.begun.remove(index);
+            if let Some(Some(unresolved_sources)) = self.unresolved_sources.get_mut(*index) {
+                *unresolved_sources -= 1;
+                if *unresolved_sources == 0 {
+                    self.partially_resolved.remove(index);
                     self.ready.push_back(*index);
                 } else {
-                    self.begun.insert(*index);
+                    self.partially_resolved.insert(*index);
                 }
             }
         }

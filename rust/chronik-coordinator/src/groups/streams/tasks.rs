@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use chronik_wire::messages::streams_common::TaskIds;
 
-use crate::groups::partitions::PartitionsOf;
+use crate::groups::partitions::PartitionSet;
 
 /// Tasks by subtopology.
-pub(crate) type Tasks = PartitionsOf<Arc<str>>;
+pub(crate) type Tasks = PartitionSet<Arc<str>>;
 
 /// One task: the subtopology and the partition.
 pub(crate) type Task = (Arc<str>, i32);
@@ -50,18 +50,22 @@ impl Assignment {
     }
 
     /// Those that the other has as well.
-    pub(crate) fn shared(&self, other: &Assignment) -> Assignment {
-        self.with(other, |own, other| own.filtered(|of, partition| other.contains(of, partition)))
+    pub(crate) fn intersection(&self, other: &Assignment) -> Assignment {
+        self.combine(other, |own, other| {
+            own.filtered(|subtopology, partition| other.contains(subtopology, partition))
+        })
     }
 
     /// Those that the other has not.
-    pub(crate) fn without(&self, other: &Assignment) -> Assignment {
-        self.with(other, |own, other| own.filtered(|of, partition| !other.contains(of, partition)))
+    pub(crate) fn difference(&self, other: &Assignment) -> Assignment {
+        self.combine(other, |own, other| {
+            own.filtered(|subtopology, partition| !other.contains(subtopology, partition))
+        })
     }
 
     /// Those of both.
     pub(crate) fn union(&self, other: &Assignment) -> Assignment {
-        self.with(other, Tasks::union)
+        self.combine(other, Tasks::union)
     }
 
     /// All tasks, of whatever kind.
@@ -69,11 +73,11 @@ impl Assignment {
         self.active.iter().chain(self.standby.iter()).chain(self.warmup.iter())
     }
 
-    fn with(&self, other: &Assignment, of_kind: impl Fn(&Tasks, &Tasks) -> Tasks) -> Assignment {
+    fn combine(&self, other: &Assignment, per_role: impl Fn(&Tasks, &Tasks) -> Tasks) -> Assignment {
         Assignment {
-            active: of_kind(&self.active, &other.active),
-            standby: of_kind(&self.standby, &other.standby),
-            warmup: of_kind(&self.warmup, &other.warmup),
+            active: per_role(&self.active, &other.active),
+            standby: per_role(&self.standby, &other.standby),
+            warmup: per_role(&self.warmup, &other.warmup),
         }
     }
 }

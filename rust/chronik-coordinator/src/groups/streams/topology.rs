@@ -15,7 +15,7 @@ use super::repartition;
 use crate::groups::limits;
 
 /// How many topics a message names before it only counts them.
-const TOPICS_NAMED: usize = 3;
+const LISTED_TOPICS_MAX: usize = 3;
 
 /// A topology beside the topics there are.
 #[derive(Debug, Default)]
@@ -23,9 +23,9 @@ pub(crate) struct ConfiguredTopology {
     /// Its parts by name; none if the topics it reads are not there or do not fit.
     pub(crate) subtopologies: BTreeMap<Arc<str>, ConfiguredSubtopology>,
     /// How many partitions each internal topic has or is to have.
-    pub(crate) partitions: BTreeMap<String, i32>,
+    pub(crate) partition_counts: BTreeMap<String, i32>,
     /// The internal topics that do not exist, as they are to be created.
-    pub(crate) missing: Vec<TopicInfo>,
+    pub(crate) missing_topics: Vec<TopicInfo>,
     /// What keeps the application from running.
     pub(crate) problem: Option<Status>,
 }
@@ -44,15 +44,15 @@ pub(super) enum TopologyError {
     /// It makes no sense, whatever the topics.
     Invalid(String),
     /// It does not fit the topics there are.
-    Topics(Status),
+    TopicMismatch(Status),
 }
 
-pub(super) fn invalid(message: impl Into<String>) -> TopologyError {
+pub(super) fn invalid_topology(message: impl Into<String>) -> TopologyError {
     TopologyError::Invalid(message.into())
 }
 
-pub(super) fn mispartitioned(message: String) -> TopologyError {
-    TopologyError::Topics(Status {
+pub(super) fn incorrectly_partitioned(message: String) -> TopologyError {
+    TopologyError::TopicMismatch(Status {
         status_code: status::INCORRECTLY_PARTITIONED_TOPICS,
         status_detail: message,
     })
@@ -63,9 +63,9 @@ pub(super) fn mispartitioned(message: String) -> TopologyError {
 /// # Errors
 /// In words, why no topics could make it run.
 pub(super) fn configure(topology: &Topology, image: &MetaImage) -> Result<ConfiguredTopology, String> {
-    match Sizes::of(topology, image).and_then(|sizes| sizes.configured(topology)) {
+    match PartitionCounts::compute(topology, image).and_then(|counts| counts.into_configured(topology)) {
         Ok(configured) => Ok(configured),
-        Err(TopologyError::Topics(problem)) => {
+        Err(TopologyError::TopicMismatch(problem)) => {
             Ok(ConfiguredTopology { problem: Some(problem), ..Default::default() })
         }
         Err(TopologyError::Invalid(message)) => Err(message),
@@ -73,189 +73,195 @@ pub(super) fn configure(topology: &Topology, image: &MetaImage) -> Result<Config
 }
 
 /// All sources of a part: the application's own topics and repartition topics.
-pub(super) fn sources(part: &Subtopology) -> impl Iterator<Item = &str> {
-    let repartition = part.repartition_source_topics.iter().map(|topic| topic.name.as_str());
-    part.source_topics.iter().map(String::as_str).chain(repartition)
+pub(super) fn sources(subtopology: &Subtopology) -> impl Iterator<Item = &str> {
+    let repartition = subtopology.repartition_source_topics.iter().map(|topic| topic.name.as_str());
+    subtopology.source_topics.iter().map(String::as_str).chain(repartition)
 }
 
 /// How many partitions topics have, or are to have.
-pub(super) struct Sizes<'a> {
+pub(super) struct PartitionCounts<'a> {
     image: &'a MetaImage,
     /// What was found out about internal topics.
-    pub(super) decided: BTreeMap<&'a str, i32>,
+    pub(super) computed: BTreeMap<&'a str, i32>,
 }
 
-impl<'a> Sizes<'a> {
-    fn of(topology: &'a Topology, image: &'a MetaImage) -> Result<Sizes<'a>, TopologyError> {
-        let parts = &topology.subtopologies;
-        if let Some(part) = parts.iter().find(|part| sources(part).next().is_none()) {
-            return Err(reads_nothing(part));
+impl<'a> PartitionCounts<'a> {
+    fn compute(topology: &'a Topology, image: &'a MetaImage) -> Result<PartitionCounts<'a>, TopologyError> {
+        let subtopologies = &topology.subtopologies;
+        if let Some(subtopology) =
+            subtopologies.iter().find(|subtopology| sources(subtopology).next().is_none())
+        {
+            return Err(no_source_topics_error(subtopology));
         }
-        let mut sizes = Sizes { image, decided: BTreeMap::new() };
-        let sources_read = parts.iter().flat_map(|part| &part.source_topics);
+        let mut counts = PartitionCounts { image, computed: BTreeMap::new() };
+        let source_topics = subtopologies.iter().flat_map(|subtopology| &subtopology.source_topics);
         let absent: BTreeSet<&str> =
-            sources_read.map(String::as_str).filter(|name| image.topic(name).is_none()).collect();
+            source_topics.map(String::as_str).filter(|name| image.topic(name).is_none()).collect();
         if !absent.is_empty() {
-            return Err(TopologyError::Topics(Status {
+            return Err(TopologyError::TopicMismatch(Status {
                 status_code: status::MISSING_SOURCE_TOPICS,
-                status_detail: format!("Source topics {} are missing.", named(&absent)),
+                status_detail: format!("Source topics {} are missing.", format_topic_list(&absent)),
             }));
         }
-        repartition::decide(parts, &mut sizes)?;
-        let repartition_topics = parts.iter().flat_map(|part| &part.repartition_source_topics);
-        let fixed: BTreeMap<&str, i32> =
+        repartition::compute_partition_counts(subtopologies, &mut counts)?;
+        let repartition_topics =
+            subtopologies.iter().flat_map(|subtopology| &subtopology.repartition_source_topics);
+        let declared: BTreeMap<&str, i32> =
             repartition_topics.map(|topic| (topic.name.as_str(), topic.partitions)).collect();
-        for part in parts {
-            for joined in &part.copartition_groups {
-                sizes.make_equal(part, joined, &fixed)?;
+        for subtopology in subtopologies {
+            for group in &subtopology.copartition_groups {
+                counts.enforce_copartitioning(subtopology, group, &declared)?;
             }
         }
-        for part in parts {
-            let largest = sizes.largest_source(part)?;
-            let changelogs = part.state_changelog_topics.iter();
-            sizes.decided.extend(changelogs.map(|topic| (topic.name.as_str(), largest)));
+        for subtopology in subtopologies {
+            let largest = counts.max_source_partitions(subtopology)?;
+            let changelogs = subtopology.state_changelog_topics.iter();
+            counts.computed.extend(changelogs.map(|topic| (topic.name.as_str(), largest)));
         }
-        Ok(sizes)
+        Ok(counts)
     }
 
     /// How many partitions a topic has or is to have, if that is known.
     pub(super) fn get(&self, topic: &str) -> Option<i32> {
         let existing = self.image.topic(topic).map(|topic| topic.partitions.len());
-        existing.and_then(|count| i32::try_from(count).ok()).or_else(|| self.decided.get(topic).copied())
+        existing.and_then(|count| i32::try_from(count).ok()).or_else(|| self.computed.get(topic).copied())
     }
 
-    fn known(&self, topic: &str) -> Result<i32, TopologyError> {
+    fn require(&self, topic: &str) -> Result<i32, TopologyError> {
         self.get(topic).ok_or_else(|| {
-            invalid(format!("The number of partitions of topic {topic} cannot be determined."))
+            invalid_topology(format!("The number of partitions of topic {topic} cannot be determined."))
         })
     }
 
-    fn largest_source(&self, part: &Subtopology) -> Result<i32, TopologyError> {
+    fn max_source_partitions(&self, subtopology: &Subtopology) -> Result<i32, TopologyError> {
         let mut largest = None;
-        for source in sources(part) {
-            largest = largest.max(Some(self.known(source)?));
+        for source in sources(subtopology) {
+            largest = largest.max(Some(self.require(source)?));
         }
-        largest.ok_or_else(|| reads_nothing(part))
+        largest.ok_or_else(|| no_source_topics_error(subtopology))
     }
 
-    /// Gives joined sources the same size. `fixed` has all repartition topics: those with 0 take any size.
-    fn make_equal(
+    /// Gives joined sources the same size. `declared` has all repartition topics: those with 0 take any size.
+    fn enforce_copartitioning(
         &mut self,
-        part: &'a Subtopology,
-        joined: &CopartitionGroup,
-        fixed: &BTreeMap<&str, i32>,
+        subtopology: &'a Subtopology,
+        group: &CopartitionGroup,
+        declared: &BTreeMap<&str, i32>,
     ) -> Result<(), TopologyError> {
-        let names = joined_names(part, joined)?;
-        let (internal, own): (Vec<&str>, Vec<&str>) =
-            names.iter().partition(|name| fixed.contains_key(*name));
-        let has_size = |name: &&&str| fixed.get(**name).is_some_and(|count| *count != 0);
-        let binding: Vec<&str> = match own.is_empty() {
-            true => internal.iter().filter(has_size).copied().collect(),
-            false => own,
+        let names = copartitioned_topics(subtopology, group)?;
+        let (internal, external): (Vec<&str>, Vec<&str>) =
+            names.iter().partition(|name| declared.contains_key(*name));
+        let has_declared_count = |name: &&&str| declared.get(**name).is_some_and(|count| *count != 0);
+        let authoritative: Vec<&str> = match external.is_empty() {
+            true => internal.iter().filter(has_declared_count).copied().collect(),
+            false => external,
         };
         let mut counts: BTreeMap<&str, i32> = BTreeMap::new();
-        for name in &binding {
-            counts.insert(name, self.known(name)?);
+        for name in &authoritative {
+            counts.insert(name, self.require(name)?);
         }
-        let size = match counts.values().next() {
+        let required = match counts.values().next() {
             Some(first) if counts.values().all(|count| count == first) => *first,
             Some(_) => {
-                let sizes: Vec<String> =
+                let listed: Vec<String> =
                     counts.iter().map(|(name, count)| format!("{name}={count}")).collect();
-                let sizes = sizes.join(", ");
-                return Err(mispartitioned(format!(
-                    "Following topics do not have the same number of partitions: [{sizes}]"
+                let listed = listed.join(", ");
+                return Err(incorrectly_partitioned(format!(
+                    "Following topics do not have the same number of partitions: [{listed}]"
                 )));
             }
             None => {
                 let mut largest = 0;
                 for name in &internal {
-                    largest = largest.max(self.known(name)?);
+                    largest = largest.max(self.require(name)?);
                 }
                 largest
             }
         };
         for name in internal {
-            let own = fixed.get(name).copied().filter(|count| *count != 0);
-            if let Some(own) = own.filter(|own| *own != size) {
-                return Err(mispartitioned(format!(
-                    "Number of partitions [{own}] of repartition topic [{name}] doesn't match number of partitions [{size}] \
+            let own_count = declared.get(name).copied().filter(|count| *count != 0);
+            if let Some(own_count) = own_count.filter(|own_count| *own_count != required) {
+                return Err(incorrectly_partitioned(format!(
+                    "Number of partitions [{own_count}] of repartition topic [{name}] doesn't match number of partitions [{required}] \
                      of the source topic."
                 )));
             }
-            self.decided.insert(name, size);
+            self.computed.insert(name, required);
         }
         Ok(())
     }
 
-    fn configured(self, topology: &Topology) -> Result<ConfiguredTopology, TopologyError> {
+    fn into_configured(self, topology: &Topology) -> Result<ConfiguredTopology, TopologyError> {
         let mut subtopologies = BTreeMap::new();
         let mut internal: BTreeMap<&str, &TopicInfo> = BTreeMap::new();
         let mut tasks: i64 = 0;
-        for part in &topology.subtopologies {
-            let has_state = !part.state_changelog_topics.is_empty();
-            let configured = ConfiguredSubtopology { tasks: self.largest_source(part)?, has_state };
+        for subtopology in &topology.subtopologies {
+            let has_state = !subtopology.state_changelog_topics.is_empty();
+            let configured =
+                ConfiguredSubtopology { tasks: self.max_source_partitions(subtopology)?, has_state };
             tasks += i64::from(configured.tasks);
-            subtopologies.insert(Arc::from(&*part.subtopology_id), configured);
-            let topics = part.repartition_source_topics.iter().chain(&part.state_changelog_topics);
+            subtopologies.insert(Arc::from(&*subtopology.subtopology_id), configured);
+            let topics =
+                subtopology.repartition_source_topics.iter().chain(&subtopology.state_changelog_topics);
             internal.extend(topics.map(|topic| (topic.name.as_str(), topic)));
         }
         if tasks > limits::TASKS_PER_GROUP_MAX {
-            let most = limits::TASKS_PER_GROUP_MAX;
-            return Err(invalid(format!("The topology has {tasks} tasks, but the limit is {most}.")));
+            let max = limits::TASKS_PER_GROUP_MAX;
+            return Err(invalid_topology(format!("The topology has {tasks} tasks, but the limit is {max}.")));
         }
-        let (mut partitions, mut missing) = (BTreeMap::new(), Vec::new());
+        let (mut partition_counts, mut missing_topics) = (BTreeMap::new(), Vec::new());
         for (name, topic) in internal {
-            let expected = self.decided.get(name).copied().unwrap_or(topic.partitions);
-            partitions.insert(name.to_owned(), expected);
+            let expected = self.computed.get(name).copied().unwrap_or(topic.partitions);
+            partition_counts.insert(name.to_owned(), expected);
             match self.image.topic(name).map(|topic| topic.partitions.len()) {
-                None => missing.push(TopicInfo { partitions: expected, ..topic.clone() }),
+                None => missing_topics.push(TopicInfo { partitions: expected, ..topic.clone() }),
                 Some(found) if i32::try_from(found) == Ok(expected) => {}
                 Some(found) => {
-                    return Err(mispartitioned(format!(
+                    return Err(incorrectly_partitioned(format!(
                         "Existing topic {name} has different number of partitions: expected {expected}, found {found}"
                     )));
                 }
             }
         }
-        let names: BTreeSet<&str> = missing.iter().map(|topic| topic.name.as_str()).collect();
+        let names: BTreeSet<&str> = missing_topics.iter().map(|topic| topic.name.as_str()).collect();
         let problem = (!names.is_empty()).then(|| Status {
             status_code: status::MISSING_INTERNAL_TOPICS,
-            status_detail: format!("Internal topics are missing: {}", named(&names)),
+            status_detail: format!("Internal topics are missing: {}", format_topic_list(&names)),
         });
-        Ok(ConfiguredTopology { subtopologies, partitions, missing, problem })
+        Ok(ConfiguredTopology { subtopologies, partition_counts, missing_topics, problem })
     }
 }
 
-fn reads_nothing(part: &Subtopology) -> TopologyError {
-    invalid(format!("No source topics found for subtopology {}", part.subtopology_id))
+fn no_source_topics_error(subtopology: &Subtopology) -> TopologyError {
+    invalid_topology(format!("No source topics found for subtopology {}", subtopology.subtopology_id))
 }
 
 /// The names of joined sources.
-fn joined_names<'a>(
-    part: &'a Subtopology,
-    joined: &CopartitionGroup,
+fn copartitioned_topics<'a>(
+    subtopology: &'a Subtopology,
+    group: &CopartitionGroup,
 ) -> Result<BTreeSet<&'a str>, TopologyError> {
     let absent = || {
-        invalid(format!(
+        invalid_topology(format!(
             "A copartition group of subtopology {} refers to a source topic that the subtopology does not have.",
-            part.subtopology_id
+            subtopology.subtopology_id
         ))
     };
     let mut names = BTreeSet::new();
-    for index in &joined.source_topics {
-        let topic = usize::try_from(*index).ok().and_then(|index| part.source_topics.get(index));
+    for index in &group.source_topics {
+        let topic = usize::try_from(*index).ok().and_then(|index| subtopology.source_topics.get(index));
         names.insert(topic.ok_or_else(absent)?.as_str());
     }
-    for index in &joined.repartition_source_topics {
-        let topic = usize::try_from(*index).ok().and_then(|index| part.repartition_source_topics.get(index));
+    for index in &group.repartition_source_topics {
+        let topic =
+            usize::try_from(*index).ok().and_then(|index| subtopology.repartition_source_topics.get(index));
         names.insert(topic.ok_or_else(absent)?.name.as_str());
     }
     Ok(names)
 }
 
-fn named(topics: &BTreeSet<&str>) -> String {
-    let shown: Vec<&str> = topics.iter().take(TOPICS_NAMED).copied().collect();
+fn format_topic_list(topics: &BTreeSet<&str>) -> String {
+    let shown: Vec<&str> = topics.iter().take(LISTED_TOPICS_MAX).copied().collect();
     match topics.len() - shown.len() {
         0 => shown.join(", "),
         more => format!("{} and {more} additional topics", shown.join(", ")),

@@ -9,7 +9,7 @@ use chronik_wire::messages::streams_group_records::{
     StreamsGroupMetadataValue, StreamsGroupTargetAssignmentMetadataValue,
 };
 
-use super::assignor::{self, Candidate};
+use super::assignor::{self, AssignorMember};
 use super::reconcile;
 use super::record::StreamsGroupRecord;
 use super::tasks::Assignment;
@@ -25,15 +25,15 @@ const STANDBY_REPLICAS: &str = "num.standby.replicas";
 const NOT_VALIDATED: i32 = -1;
 
 /// Raises the group's epoch if the caller has a reason, or if the topics or settings are others than before.
-pub(super) fn raise_epoch_if_changed(
+pub(super) fn bump_epoch_if_changed(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
     configured: &ConfiguredTopology,
-    has_reason: bool,
+    force: bool,
 ) {
     let Some(streams) = ctx.state.streams(group) else { return };
     let replicas = standby_replicas(ctx, group);
-    let now = StreamsGroupMetadataValue {
+    let metadata = StreamsGroupMetadataValue {
         epoch: streams.metadata.epoch,
         metadata_hash: topics_hash(&ctx.config.topics, streams.required_topics()),
         validated_topology_epoch: match (&streams.topology, &configured.problem) {
@@ -45,21 +45,21 @@ pub(super) fn raise_epoch_if_changed(
             value: replicas.to_string(),
         }]),
     };
-    if has_reason || now != streams.metadata {
-        write_epoch(ctx, group, now);
+    if force || metadata != streams.metadata {
+        write_next_epoch(ctx, group, metadata);
     }
 }
 
 /// Raises the group's epoch because a member is gone.
-pub(super) fn raise_epoch(ctx: &mut Context<'_>, group: &Arc<str>) {
+pub(super) fn bump_epoch(ctx: &mut Context<'_>, group: &Arc<str>) {
     if let Some(streams) = ctx.state.streams(group) {
-        write_epoch(ctx, group, streams.metadata.clone());
+        write_next_epoch(ctx, group, streams.metadata.clone());
     }
 }
 
-fn write_epoch(ctx: &mut Context<'_>, group: &Arc<str>, now: StreamsGroupMetadataValue) {
-    let epoch = now.epoch.checked_add(1).unwrap_or(1);
-    let value = Some(StreamsGroupMetadataValue { epoch, ..now });
+fn write_next_epoch(ctx: &mut Context<'_>, group: &Arc<str>, metadata: StreamsGroupMetadataValue) {
+    let epoch = metadata.epoch.checked_add(1).unwrap_or(1);
+    let value = Some(StreamsGroupMetadataValue { epoch, ..metadata });
     ctx.write(StreamsGroupRecord::Epoch { group: group.clone(), value }.into());
 }
 
@@ -68,7 +68,7 @@ fn standby_replicas(ctx: &Context<'_>, group: &str) -> usize {
 }
 
 /// Computes the targets if the group's epoch has risen since. Says why, if that has to wait.
-pub(super) fn assign_if_behind(
+pub(super) fn update_target_assignment(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
     configured: &ConfiguredTopology,
@@ -85,24 +85,24 @@ pub(super) fn assign_if_behind(
     if last_ms.is_some_and(|last_ms| ctx.inputs.now_ms < last_ms.saturating_add(interval_ms)) {
         return Some("Assignment delayed due to the configured assignment interval.");
     }
-    assign(ctx, group, configured);
+    write_target_assignment(ctx, group, configured);
     None
 }
 
 /// Computes the targets of a group that has waited for more members.
-pub(super) fn assign_now(ctx: &mut Context<'_>, group: &Arc<str>) {
+pub(super) fn on_initial_delay_expired(ctx: &mut Context<'_>, group: &Arc<str>) {
     let topology = ctx.state.streams(group).and_then(|streams| streams.topology.clone());
     if let Some(Ok(configured)) = topology.map(|topology| configure(&topology, &ctx.config.topics)) {
-        assign_if_behind(ctx, group, &configured);
+        update_target_assignment(ctx, group, &configured);
     }
 }
 
-fn assign(ctx: &mut Context<'_>, group: &Arc<str>, configured: &ConfiguredTopology) {
+fn write_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>, configured: &ConfiguredTopology) {
     let Some(streams) = ctx.state.streams(group) else { return };
     let targets = match configured.problem {
         None => {
             let replicas = standby_replicas(ctx, group);
-            assignor::assign(&candidates(streams), &configured.subtopologies, replicas)
+            assignor::assign(&assignor_members(streams), &configured.subtopologies, replicas)
         }
         Some(_) => streams.members.keys().map(|id| (id.clone(), Assignment::default())).collect(),
     };
@@ -121,22 +121,27 @@ fn assign(ctx: &mut Context<'_>, group: &Arc<str>, configured: &ConfiguredTopolo
     ctx.streams.entry(group.clone()).or_default().assigned_at_ms = Some(ctx.inputs.now_ms);
 }
 
-fn candidates(streams: &StreamsGroup) -> BTreeMap<Arc<str>, Candidate<'_>> {
+fn assignor_members(streams: &StreamsGroup) -> BTreeMap<Arc<str>, AssignorMember<'_>> {
     let members = streams.members.iter();
     members
         .map(|(id, member)| {
             let process = member.metadata.process_id.as_str();
-            (id.clone(), Candidate { process, former: streams.targets.get(id) })
+            (id.clone(), AssignorMember { process, previous_target: streams.targets.get(id) })
         })
         .collect()
 }
 
 /// Moves a member a step towards its target. `owned` is what it reports to have, if it does.
-pub(super) fn take_step(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>, owned: Option<&Assignment>) {
+pub(super) fn reconcile_and_write(
+    ctx: &mut Context<'_>,
+    group: &Arc<str>,
+    id: &Arc<str>,
+    owned: Option<&Assignment>,
+) {
     let Some(streams) = ctx.state.streams(group) else { return };
-    let Some(next) = reconcile::step(streams, id, owned) else { return };
-    let revokes = next.state == MemberState::UnrevokedPartitions;
-    let timeout_ms = revokes.then_some(i64::from(next.metadata.rebalance_timeout_ms));
+    let Some(next) = reconcile::reconcile_member(streams, id, owned) else { return };
+    let is_revoking = next.state == MemberState::UnrevokedPartitions;
+    let timeout_ms = is_revoking.then_some(i64::from(next.metadata.rebalance_timeout_ms));
     let value = Some(next.to_record());
     ctx.write(StreamsGroupRecord::Current { group: group.clone(), member: id.clone(), value }.into());
     match timeout_ms {

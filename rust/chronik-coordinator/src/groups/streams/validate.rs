@@ -6,14 +6,14 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::StreamsGroupHeartbeatRequest;
 use chronik_wire::messages::streams_common::{Subtopology, Topology};
 
-use super::heartbeat::{JOIN, LEAVE, LEAVE_STATIC, StreamsHeartbeatError, heartbeat_error};
+use super::heartbeat::{JOIN_EPOCH, LEAVE_EPOCH, LEAVE_STATIC_EPOCH, StreamsHeartbeatError, heartbeat_error};
 use crate::groups::limits;
 
 /// Whether a heartbeat makes sense.
 ///
 /// # Errors
 /// Kafka's code, with words for whoever reads the client's log.
-pub(super) fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), StreamsHeartbeatError> {
+pub(super) fn validate_request(request: &StreamsGroupHeartbeatRequest) -> Result<(), StreamsHeartbeatError> {
     let invalid = |message: &str| Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message));
     if request.instance_id.is_some() {
         return invalid("Static membership is not yet supported. Leave group.instance.id unset.");
@@ -33,7 +33,7 @@ pub(super) fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), Stream
     if request.rack_id.as_deref() == Some("") {
         return invalid("RackId can't be empty.");
     }
-    if is_too_long(request) {
+    if has_oversized_field(request) {
         return invalid(
             "MemberId must not exceed 4096 bytes, and RackId, ProcessId, UserEndpoint and ClientTags must not exceed \
              2048 bytes.",
@@ -44,19 +44,21 @@ pub(super) fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), Stream
         return invalid("If one task-type is non-null, all must be non-null.");
     }
     match request.member_epoch {
-        ..LEAVE_STATIC => invalid(&format!(
+        ..LEAVE_STATIC_EPOCH => invalid(&format!(
             "MemberEpoch is {}, but must be greater than or equal to -2.",
             request.member_epoch
         )),
-        LEAVE_STATIC => invalid("InstanceId can't be null. Only a static member can leave with epoch -2."),
-        LEAVE => Ok(()),
-        JOIN => check_join(request),
+        LEAVE_STATIC_EPOCH => {
+            invalid("InstanceId can't be null. Only a static member can leave with epoch -2.")
+        }
+        LEAVE_EPOCH => Ok(()),
+        JOIN_EPOCH => validate_join(request),
         _ if request.topology.is_some() => invalid("Topology can only be provided when (re-)joining."),
         _ => Ok(()),
     }
 }
 
-fn is_too_long(request: &StreamsGroupHeartbeatRequest) -> bool {
+fn has_oversized_field(request: &StreamsGroupHeartbeatRequest) -> bool {
     let endpoint = request.user_endpoint.as_ref().map_or(0, |endpoint| endpoint.host.len());
     let tags = request.client_tags.iter().flatten().map(|tag| tag.key.len() + tag.value.len()).sum();
     let text = |text: &Option<String>| text.as_ref().map_or(0, String::len);
@@ -65,7 +67,7 @@ fn is_too_long(request: &StreamsGroupHeartbeatRequest) -> bool {
         || others.into_iter().any(|bytes| bytes > limits::CLIENT_BYTES_MAX)
 }
 
-fn check_join(request: &StreamsGroupHeartbeatRequest) -> Result<(), StreamsHeartbeatError> {
+fn validate_join(request: &StreamsGroupHeartbeatRequest) -> Result<(), StreamsHeartbeatError> {
     let invalid = |message: &str| Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message));
     if request.rebalance_timeout_ms == -1 {
         return invalid("RebalanceTimeoutMs must be provided in first request.");
@@ -80,41 +82,45 @@ fn check_join(request: &StreamsGroupHeartbeatRequest) -> Result<(), StreamsHeart
     }
     match &request.topology {
         None => invalid("Topology must be non-null when (re-)joining."),
-        Some(topology) => check_topology(topology),
+        Some(topology) => validate_topology(topology),
     }
 }
 
-fn check_topology(topology: &Topology) -> Result<(), StreamsHeartbeatError> {
+fn validate_topology(topology: &Topology) -> Result<(), StreamsHeartbeatError> {
     let invalid = |message: String| Err(heartbeat_error(ErrorCode::STREAMS_INVALID_TOPOLOGY, message));
-    let parts = &topology.subtopologies;
+    let subtopologies = &topology.subtopologies;
     if topology.epoch < 0 {
         return invalid("The topology epoch must not be negative.".to_owned());
     }
-    if parts.len() > limits::SUBTOPOLOGIES_MAX {
-        let most = limits::SUBTOPOLOGIES_MAX;
-        return invalid(format!("The topology has {} subtopologies, but the limit is {most}.", parts.len()));
+    if subtopologies.len() > limits::SUBTOPOLOGIES_MAX {
+        let max = limits::SUBTOPOLOGIES_MAX;
+        return invalid(format!(
+            "The topology has {} subtopologies, but the limit is {max}.",
+            subtopologies.len()
+        ));
     }
-    let names: BTreeSet<&str> = parts.iter().map(|part| part.subtopology_id.as_str()).collect();
-    if names.len() < parts.len() {
+    let names: BTreeSet<&str> =
+        subtopologies.iter().map(|subtopology| subtopology.subtopology_id.as_str()).collect();
+    if names.len() < subtopologies.len() {
         return invalid("Two subtopologies have the same ID.".to_owned());
     }
-    parts.iter().try_for_each(check_subtopology)
+    subtopologies.iter().try_for_each(validate_subtopology)
 }
 
-fn check_subtopology(part: &Subtopology) -> Result<(), StreamsHeartbeatError> {
-    if !part.source_topic_regex.is_empty() {
+fn validate_subtopology(subtopology: &Subtopology) -> Result<(), StreamsHeartbeatError> {
+    if !subtopology.source_topic_regex.is_empty() {
         let message = "Regular expressions for source topics are not supported yet. List the topics by name.";
         return Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message));
     }
     let invalid = |message: String| Err(heartbeat_error(ErrorCode::STREAMS_INVALID_TOPOLOGY, message));
-    if let Some(topic) = part.state_changelog_topics.iter().find(|topic| topic.partitions != 0) {
+    if let Some(topic) = subtopology.state_changelog_topics.iter().find(|topic| topic.partitions != 0) {
         let name = &topic.name;
         return invalid(format!(
             "Changelog topic {name} must have an undefined partition count, but it is set to {}.",
             topic.partitions
         ));
     }
-    match part.repartition_source_topics.iter().find(|topic| topic.partitions < 0) {
+    match subtopology.repartition_source_topics.iter().find(|topic| topic.partitions < 0) {
         Some(topic) => invalid(format!("Repartition topic {} has a negative partition count.", topic.name)),
         None => Ok(()),
     }

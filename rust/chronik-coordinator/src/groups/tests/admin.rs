@@ -10,12 +10,12 @@ fn describe(broker: &mut TestBroker, group: &str, version: i16) -> describe_grou
 }
 
 fn list(broker: &mut TestBroker, states: &[&str], types: &[&str]) -> Vec<(String, String, String, String)> {
-    let all = |filter: &[&str]| filter.iter().map(|one| (*one).to_owned()).collect();
-    let call = GroupCall::List { states_filter: all(states), types_filter: all(types) };
+    let to_strings = |filter: &[&str]| filter.iter().map(|item| (*item).to_owned()).collect();
+    let call = GroupCall::List { states_filter: to_strings(states), types_filter: to_strings(types) };
     match broker.call(call, 5) {
         GroupReply::List(listed) => listed
             .into_iter()
-            .map(|one| (one.group_id, one.protocol_type, one.group_state, one.group_type))
+            .map(|item| (item.group_id, item.protocol_type, item.group_state, item.group_type))
             .collect(),
         other => panic!("{other:?}"),
     }
@@ -28,15 +28,15 @@ fn delete(broker: &mut TestBroker, group: &str) -> ErrorCode {
     }
 }
 
-fn row(group: &str, kind: &str, state: &str, of: &str) -> (String, String, String, String) {
-    (group.to_owned(), kind.to_owned(), state.to_owned(), of.to_owned())
+fn row(group: &str, protocol_type: &str, state: &str, group_type: &str) -> (String, String, String, String) {
+    (group.to_owned(), protocol_type.to_owned(), state.to_owned(), group_type.to_owned())
 }
 
 #[test]
 fn groups_are_listed_by_state_and_type() {
     let mut broker = TestBroker::with_config(config(&[("group.initial.rebalance.delay.ms", "3000")]));
-    broker.send_first_join(join());
-    broker.commit(OffsetCommitRequest { group_id: "only-offsets".to_owned(), ..commit(0, 1) });
+    broker.send_first_join(join_request());
+    broker.commit(OffsetCommitRequest { group_id: "only-offsets".to_owned(), ..commit_request(0, 1) });
     let joining = row(GROUP, "consumer", "PreparingRebalance", "classic");
     let offsets = row("only-offsets", "", "Empty", "classic");
     assert_eq!(list(&mut broker, &[], &[]), [joining.clone(), offsets.clone()]);
@@ -47,9 +47,9 @@ fn groups_are_listed_by_state_and_type() {
 }
 
 #[test]
-fn a_settled_group_is_described_with_its_members_bytes() {
+fn stable_group_is_described_with_member_metadata_and_assignments() {
     let mut broker = TestBroker::new();
-    let (leader, follower) = broker.pair();
+    let (leader, follower) = broker.create_two_member_group();
     let described = describe(&mut broker, GROUP, 5);
     assert_eq!(described.error_code, ErrorCode::NONE);
     assert_eq!((&*described.group_state, &*described.protocol_type), ("Stable", "consumer"));
@@ -60,69 +60,69 @@ fn a_settled_group_is_described_with_its_members_bytes() {
     assert_eq!((&member.member_metadata[..], &member.member_assignment[..]), (&b"wants t"[..], &b"L"[..]));
     assert_eq!((&*member.client_id, &*member.client_host), ("c", "/127.0.0.1"));
     assert!(members.contains_key(&follower.member_id));
-    broker.send_first_join(join());
+    broker.send_first_join(join_request());
     let described = describe(&mut broker, GROUP, 5);
     assert_eq!((&*described.group_state, &*described.protocol_data), ("PreparingRebalance", ""));
     assert!(described.members.iter().all(|member| member.member_metadata.is_empty()));
 }
 
 #[test]
-fn a_group_that_does_not_exist_is_dead_and_from_version_6_on_an_error() {
+fn unknown_group_is_described_as_dead_or_not_found_since_version_6() {
     let mut broker = TestBroker::new();
     let described = describe(&mut broker, "ghost", 5);
     assert_eq!((described.error_code, &*described.group_state), (ErrorCode::NONE, "Dead"));
     let described = describe(&mut broker, "ghost", 6);
     assert_eq!(described.error_code, ErrorCode::GROUP_ID_NOT_FOUND);
     assert!(described.error_message.is_some());
-    broker.commit(commit(0, 1));
+    broker.commit(commit_request(0, 1));
     assert_eq!(describe(&mut broker, GROUP, 6).group_state, "Empty");
 }
 
 #[test]
-fn an_empty_group_is_deleted_with_its_offsets_and_others_are_not() {
+fn only_empty_group_can_be_deleted_and_its_offsets_are_removed() {
     let mut broker = TestBroker::new();
     assert_eq!(delete(&mut broker, GROUP), ErrorCode::GROUP_ID_NOT_FOUND);
-    let member = broker.alone();
-    let by = OffsetCommitRequest {
+    let member = broker.create_single_member_group();
+    let request = OffsetCommitRequest {
         member_id: member.member_id.clone(),
         generation_id_or_member_epoch: 1,
-        ..commit(0, 1)
+        ..commit_request(0, 1)
     };
-    broker.commit(by);
-    broker.commit_in(transactional(7, 0, 1, 2));
+    broker.commit(request);
+    broker.commit_in_transaction(txn_commit_request(7, 0, 1, 2));
     assert_eq!(delete(&mut broker, GROUP), ErrorCode::NON_EMPTY_GROUP);
     broker.leave(&member.member_id, None);
     assert_eq!(describe(&mut broker, GROUP, 5).group_state, "Empty");
     assert_eq!(delete(&mut broker, GROUP), ErrorCode::NONE);
     assert_eq!(broker.log.groups().count(), 0);
-    broker.marker(7, 0, true);
+    broker.write_marker(7, 0, true);
     assert_eq!(broker.fetch(1, false).0, -1, "nor does the transaction bring it back");
     assert_eq!(list(&mut broker, &[], &[]), []);
     assert_eq!(describe(&mut broker, GROUP, 5).group_state, "Dead");
-    assert_eq!(broker.alone().generation_id, 1, "the next one begins anew");
+    assert_eq!(broker.create_single_member_group().generation_id, 1, "the next one begins anew");
 }
 
 #[test]
-fn a_group_that_only_gave_out_ids_is_deleted_with_them() {
+fn deleting_group_discards_pending_member_ids() {
     let mut broker = TestBroker::new();
-    let given = broker.join(join());
+    let first_response = broker.join(join_request());
     assert_eq!(list(&mut broker, &[], &[]), [row(GROUP, "", "Empty", "classic")]);
     assert_eq!(delete(&mut broker, GROUP), ErrorCode::NONE);
     assert_eq!(list(&mut broker, &[], &[]), []);
-    let late = broker.join(JoinGroupRequest { member_id: given.member_id, ..join() });
+    let late = broker.join(JoinGroupRequest { member_id: first_response.member_id, ..join_request() });
     assert_eq!(late.error_code, ErrorCode::UNKNOWN_MEMBER_ID);
 }
 
 #[test]
-fn many_offsets_are_deleted_in_more_than_one_batch() {
+fn large_commit_is_split_into_batches_and_group_can_be_deleted() {
     let mut broker = TestBroker::new();
-    let mut request = commit(0, 1);
-    let one = OffsetCommitRequestPartition {
+    let mut request = commit_request(0, 1);
+    let partition = OffsetCommitRequestPartition {
         committed_metadata: Some("x".repeat(4_000)),
         ..request.topics[0].partitions[0].clone()
     };
     request.topics[0].partitions = (0..300)
-        .map(|partition_index| OffsetCommitRequestPartition { partition_index, ..one.clone() })
+        .map(|partition_index| OffsetCommitRequestPartition { partition_index, ..partition.clone() })
         .collect();
     assert_eq!(broker.commit(request), ErrorCode::NONE);
     assert_eq!(broker.batches, 3, "no batch is larger than a topic takes");
@@ -131,17 +131,17 @@ fn many_offsets_are_deleted_in_more_than_one_batch() {
 }
 
 #[test]
-fn every_call_has_an_answer_that_only_refuses() {
+fn error_reply_matches_the_type_of_call() {
     let error = ErrorCode::NOT_COORDINATOR;
-    let mut one = commit(0, 1);
-    let partition = one.topics[0].partitions[0].clone();
-    one.topics[0].partitions.push(partition);
-    let GroupReply::OffsetCommit(response) = GroupCall::OffsetCommit(one).error_reply(error) else {
+    let mut request = commit_request(0, 1);
+    let partition = request.topics[0].partitions[0].clone();
+    request.topics[0].partitions.push(partition);
+    let GroupReply::OffsetCommit(response) = GroupCall::OffsetCommit(request).error_reply(error) else {
         panic!("another answer")
     };
     assert!(response.topics[0].partitions.iter().all(|partition| partition.error_code == error));
     assert_eq!(response.topics[0].partitions.len(), 2);
-    let GroupReply::Join(response) = GroupCall::Join(join()).error_reply(error) else {
+    let GroupReply::Join(response) = GroupCall::Join(join_request()).error_reply(error) else {
         panic!("another answer")
     };
     assert_eq!(response.error_code, error);

@@ -2,19 +2,19 @@
 
 use super::*;
 
-fn owned(partitions: std::ops::Range<i32>) -> Vec<(u128, i32)> {
+fn t_partitions(partitions: std::ops::Range<i32>) -> Vec<(u128, i32)> {
     partitions.map(|partition| (1, partition)).collect()
 }
 
 #[test]
-fn the_first_member_gets_everything_at_once() {
+fn first_member_is_assigned_all_partitions_immediately() {
     let mut broker = TestBroker::new();
     let mut a = consumer("a", &["t", "u", "does not exist"]);
     let response = broker.consumer_heartbeat(a.heartbeat());
     assert_eq!((response.error_code, response.member_epoch), (ErrorCode::NONE, 1));
     assert_eq!(response.member_id.as_deref(), Some("a"));
     assert_eq!(response.heartbeat_interval_ms, 5_000);
-    let assignment = flat(&response.assignment.expect("joined").topic_partitions);
+    let assignment = flatten_partitions(&response.assignment.expect("joined").topic_partitions);
     assert_eq!(assignment, [(1, 0), (1, 1), (1, 2), (1, 3), (2, 0), (2, 1)]);
     (a.epoch, a.owned) = (1, assignment);
     let batches = broker.batches;
@@ -31,7 +31,7 @@ fn the_first_member_gets_everything_at_once() {
 }
 
 #[test]
-fn a_second_member_waits_for_the_first_to_give_up() {
+fn second_member_waits_until_first_revokes_partitions() {
     let mut broker = TestBroker::new();
     let mut a = consumer("a", &["t"]);
     let mut b = consumer("b", &["t"]);
@@ -41,58 +41,69 @@ fn a_second_member_waits_for_the_first_to_give_up() {
     assert_eq!(broker.describe_consumers().group_state, "Reconciling");
     let response = broker.consumer_heartbeat(a.heartbeat());
     assert_eq!(response.member_epoch, 1, "a stays at its epoch until it has given up");
-    assert_eq!(flat(&response.assignment.expect("changed").topic_partitions), owned(0..2));
+    assert_eq!(
+        flatten_partitions(&response.assignment.expect("changed").topic_partitions),
+        t_partitions(0..2)
+    );
     b.send_heartbeat(&mut broker);
     assert!(b.owned.is_empty(), "a has not said that it gave them up");
-    a.owned = owned(0..2);
+    a.owned = t_partitions(0..2);
     a.send_heartbeat(&mut broker);
-    assert_eq!((a.epoch, &a.owned), (2, &owned(0..2)));
+    assert_eq!((a.epoch, &a.owned), (2, &t_partitions(0..2)));
     b.send_heartbeat(&mut broker);
-    assert_eq!((b.epoch, &b.owned), (2, &owned(2..4)));
+    assert_eq!((b.epoch, &b.owned), (2, &t_partitions(2..4)));
     assert_eq!(broker.describe_consumers().group_state, "Stable");
 }
 
 #[test]
-fn what_a_member_keeps_it_may_commit_with_an_epoch_of_the_time_it_was_given() {
+fn commit_with_older_epoch_is_accepted_for_partition_owned_since_then() {
     let mut broker = TestBroker::new();
     let mut a = consumer("a", &["t"]);
     let mut b = consumer("b", &["t"]);
     a.send_heartbeat(&mut broker);
     b.send_heartbeat(&mut broker);
     broker.consumer_heartbeat(a.heartbeat());
-    a.owned = owned(0..2);
+    a.owned = t_partitions(0..2);
     broker.consumer_heartbeat(a.heartbeat());
     b.send_heartbeat(&mut broker);
     // The answer that told a of epoch 2 is on its way.
-    let of = |member: &str, epoch: i32, partition: i32| OffsetCommitRequest {
+    let commit_by = |member: &str, epoch: i32, partition: i32| OffsetCommitRequest {
         member_id: member.to_owned(),
         generation_id_or_member_epoch: epoch,
-        ..commit(partition, 9)
+        ..commit_request(partition, 9)
     };
     let in_transaction = |epoch: i32, partition: i32| TxnOffsetCommitRequest {
         member_id: "a".to_owned(),
         generation_id: epoch,
-        ..transactional(7, 0, partition, 5)
+        ..txn_commit_request(7, 0, partition, 5)
     };
     for failover in [false, true] {
         if failover {
             broker.fail_over();
         }
-        assert_eq!(broker.commit_as(of("a", 1, 1), 9), ErrorCode::NONE, "kept");
-        assert_eq!(broker.commit_as(of("a", 1, 2), 9), ErrorCode::STALE_MEMBER_EPOCH, "lost to b");
+        assert_eq!(broker.commit_with_version(commit_by("a", 1, 1), 9), ErrorCode::NONE, "kept");
         assert_eq!(
-            broker.commit_as(of("a", 3, 1), 9),
+            broker.commit_with_version(commit_by("a", 1, 2), 9),
+            ErrorCode::STALE_MEMBER_EPOCH,
+            "lost to b"
+        );
+        assert_eq!(
+            broker.commit_with_version(commit_by("a", 3, 1), 9),
             ErrorCode::STALE_MEMBER_EPOCH,
             "nobody has that epoch"
         );
-        assert_eq!(broker.commit_as(of("b", 1, 2), 9), ErrorCode::STALE_MEMBER_EPOCH, "b got it at epoch 2");
-        assert_eq!(broker.commit_in(in_transaction(1, 1)), ErrorCode::NONE);
-        assert_eq!(broker.commit_in(in_transaction(1, 2)), ErrorCode::ILLEGAL_GENERATION);
+        assert_eq!(
+            broker.commit_with_version(commit_by("b", 1, 2), 9),
+            ErrorCode::STALE_MEMBER_EPOCH,
+            "b got it at epoch 2"
+        );
+        assert_eq!(broker.commit_in_transaction(in_transaction(1, 1)), ErrorCode::NONE);
+        assert_eq!(broker.commit_in_transaction(in_transaction(1, 2)), ErrorCode::ILLEGAL_GENERATION);
     }
 }
 
 #[test]
-fn who_does_not_give_up_in_time_is_out() {
+fn member_that_does_not_revoke_within_rebalance_timeout_is_removed() {
     let mut broker = TestBroker::new();
     let mut a = consumer("a", &["t"]);
     let mut b = consumer("b", &["t"]);
@@ -107,11 +118,11 @@ fn who_does_not_give_up_in_time_is_out() {
     let response = broker.consumer_heartbeat(a.heartbeat());
     assert_eq!(response.error_code, ErrorCode::UNKNOWN_MEMBER_ID);
     b.send_heartbeat(&mut broker);
-    assert_eq!(b.owned, owned(0..4));
+    assert_eq!(b.owned, t_partitions(0..4));
 }
 
 #[test]
-fn a_silent_member_is_out_and_its_partitions_go_to_the_others() {
+fn session_expiry_removes_member_and_reassigns_its_partitions() {
     let mut broker = TestBroker::new();
     let (mut a, mut b) = (consumer("a", &["t"]), consumer("b", &["t"]));
     broker.converge(&mut [&mut a, &mut b]);
@@ -121,12 +132,12 @@ fn a_silent_member_is_out_and_its_partitions_go_to_the_others() {
     broker.advance(1);
     assert_eq!(broker.describe_consumers().group_state, "Assigning");
     a.send_heartbeat(&mut broker);
-    assert_eq!(a.owned, owned(0..4));
+    assert_eq!(a.owned, t_partitions(0..4));
     assert_eq!(b.send_heartbeat(&mut broker), ErrorCode::UNKNOWN_MEMBER_ID);
 }
 
 #[test]
-fn a_member_leaves_and_an_empty_group_goes_on_from_its_epoch() {
+fn group_epoch_is_kept_after_last_member_leaves() {
     let mut broker = TestBroker::new();
     let mut a = consumer("a", &["t"]);
     a.send_heartbeat(&mut broker);
@@ -136,15 +147,15 @@ fn a_member_leaves_and_an_empty_group_goes_on_from_its_epoch() {
     assert_eq!(broker.consumer_heartbeat(leave.clone()).error_code, ErrorCode::UNKNOWN_MEMBER_ID);
     let described = broker.describe_consumers();
     assert_eq!((&*described.group_state, described.group_epoch), ("Empty", 2));
-    let elsewhere = ConsumerGroupHeartbeatRequest { group_id: "other".to_owned(), ..leave };
-    assert_eq!(broker.consumer_heartbeat(elsewhere).error_code, ErrorCode::GROUP_ID_NOT_FOUND);
+    let other_group = ConsumerGroupHeartbeatRequest { group_id: "other".to_owned(), ..leave };
+    assert_eq!(broker.consumer_heartbeat(other_group).error_code, ErrorCode::GROUP_ID_NOT_FOUND);
     let mut b = consumer("b", &["t"]);
     b.send_heartbeat(&mut broker);
     assert_eq!((b.epoch, b.owned.len()), (3, 4));
 }
 
 #[test]
-fn a_member_may_find_its_topics_after_it_joined() {
+fn member_can_join_with_empty_subscription_and_subscribe_later() {
     let mut broker = TestBroker::new();
     let mut a = consumer("a", &[]);
     assert_eq!(a.send_heartbeat(&mut broker), ErrorCode::NONE);
@@ -152,11 +163,11 @@ fn a_member_may_find_its_topics_after_it_joined() {
     a.base_request.subscribed_topic_names = Some(vec!["t".to_owned()]);
     a.send_heartbeat(&mut broker);
     a.send_heartbeat(&mut broker);
-    assert_eq!(a.owned, owned(0..4));
+    assert_eq!(a.owned, t_partitions(0..4));
 }
 
 #[test]
-fn requests_that_make_no_sense_are_refused_with_kafkas_errors() {
+fn invalid_heartbeats_are_rejected_with_kafka_error_codes() {
     let mut broker = TestBroker::new();
     let a = consumer("a", &["t"]);
     let join = a.heartbeat();
@@ -170,63 +181,63 @@ fn requests_that_make_no_sense_are_refused_with_kafkas_errors() {
         change(&mut request);
         request
     };
-    assert_rejected(with(|one| one.group_id.clear()), ErrorCode::INVALID_REQUEST);
-    assert_rejected(with(|one| one.member_id.clear()), ErrorCode::INVALID_REQUEST);
-    assert_rejected(with(|one| one.instance_id = Some(String::new())), ErrorCode::INVALID_REQUEST);
-    assert_rejected(with(|one| one.rack_id = Some(String::new())), ErrorCode::INVALID_REQUEST);
-    assert_rejected(with(|one| one.rebalance_timeout_ms = -1), ErrorCode::INVALID_REQUEST);
-    assert_rejected(with(|one| one.topic_partitions = None), ErrorCode::INVALID_REQUEST);
-    assert_rejected(with(|one| one.subscribed_topic_names = None), ErrorCode::INVALID_REQUEST);
-    assert_rejected(with(|one| one.member_epoch = -3), ErrorCode::INVALID_REQUEST);
-    assert_rejected(with(|one| one.member_epoch = -2), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|request| request.group_id.clear()), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|request| request.member_id.clear()), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|request| request.instance_id = Some(String::new())), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|request| request.rack_id = Some(String::new())), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|request| request.rebalance_timeout_ms = -1), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|request| request.topic_partitions = None), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|request| request.subscribed_topic_names = None), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|request| request.member_epoch = -3), ErrorCode::INVALID_REQUEST);
+    assert_rejected(with(|request| request.member_epoch = -2), ErrorCode::INVALID_REQUEST);
     assert_rejected(
-        with(|one| one.server_assignor = Some("best".to_owned())),
+        with(|request| request.server_assignor = Some("best".to_owned())),
         ErrorCode::UNSUPPORTED_ASSIGNOR,
     );
     assert_rejected(
-        with(|one| one.subscribed_topic_regex = Some("(".to_owned())),
+        with(|request| request.subscribed_topic_regex = Some("(".to_owned())),
         ErrorCode::INVALID_REGULAR_EXPRESSION,
     );
-    let long = |one: &mut ConsumerGroupHeartbeatRequest| {
-        one.subscribed_topic_regex = Some("x".repeat(crate::limits::PATTERN_BYTES_MAX + 1))
+    let long = |request: &mut ConsumerGroupHeartbeatRequest| {
+        request.subscribed_topic_regex = Some("x".repeat(crate::limits::PATTERN_BYTES_MAX + 1))
     };
     assert_rejected(with(long), ErrorCode::INVALID_REGULAR_EXPRESSION);
-    let hostile = |one: &mut ConsumerGroupHeartbeatRequest| {
-        one.subscribed_topic_regex = Some("((a{100}){100}){100}".to_owned());
+    let hostile = |request: &mut ConsumerGroupHeartbeatRequest| {
+        request.subscribed_topic_regex = Some("((a{100}){100}){100}".to_owned());
     };
     assert_rejected(with(hostile), ErrorCode::INVALID_REGULAR_EXPRESSION);
-    assert_rejected(with(|one| one.member_epoch = 1), ErrorCode::GROUP_ID_NOT_FOUND);
+    assert_rejected(with(|request| request.member_epoch = 1), ErrorCode::GROUP_ID_NOT_FOUND);
     assert_rejected(
-        with(|one| one.subscribed_topic_names = Some(vec!["x".repeat(1024 * 1024 + 1)])),
+        with(|request| request.subscribed_topic_names = Some(vec!["x".repeat(1024 * 1024 + 1)])),
         ErrorCode::INVALID_REQUEST,
     );
     assert_eq!(broker.batches, 0);
 }
 
 #[test]
-fn epochs_fence_and_a_lost_answer_heals() {
+fn wrong_epoch_is_fenced_but_retry_after_lost_response_succeeds() {
     let mut broker = TestBroker::new();
     let (mut a, mut b) = (consumer("a", &["t"]), consumer("b", &["t"]));
     broker.converge(&mut [&mut a, &mut b]);
     assert_eq!(a.epoch, 2);
     let epoch = |epoch: i32| ConsumerGroupHeartbeatRequest { member_epoch: epoch, ..a.heartbeat() };
     assert_eq!(broker.consumer_heartbeat(epoch(3)).error_code, ErrorCode::FENCED_MEMBER_EPOCH);
-    let lost = broker.consumer_heartbeat(epoch(1));
-    assert_eq!((lost.error_code, lost.member_epoch), (ErrorCode::NONE, 2));
-    let greedy = Consumer { owned: owned(0..4), ..a.clone() };
-    let request = ConsumerGroupHeartbeatRequest { member_epoch: 1, ..greedy.heartbeat() };
+    let retried = broker.consumer_heartbeat(epoch(1));
+    assert_eq!((retried.error_code, retried.member_epoch), (ErrorCode::NONE, 2));
+    let owns_too_much = Consumer { owned: t_partitions(0..4), ..a.clone() };
+    let request = ConsumerGroupHeartbeatRequest { member_epoch: 1, ..owns_too_much.heartbeat() };
     assert_eq!(broker.consumer_heartbeat(request).error_code, ErrorCode::FENCED_MEMBER_EPOCH);
     let without_partitions = ConsumerGroupHeartbeatRequest { topic_partitions: None, ..epoch(1) };
     assert_eq!(broker.consumer_heartbeat(without_partitions).error_code, ErrorCode::FENCED_MEMBER_EPOCH);
     let ghost = ConsumerGroupHeartbeatRequest { member_id: "ghost".to_owned(), ..epoch(2) };
     assert_eq!(broker.consumer_heartbeat(ghost).error_code, ErrorCode::UNKNOWN_MEMBER_ID);
-    let mut again = Consumer { epoch: 0, owned: Vec::new(), ..a.clone() };
-    assert_eq!(again.send_heartbeat(&mut broker), ErrorCode::NONE, "who was fenced joins anew");
-    assert_eq!((again.epoch, again.owned), (2, a.owned));
+    let mut rejoined = Consumer { epoch: 0, owned: Vec::new(), ..a.clone() };
+    assert_eq!(rejoined.send_heartbeat(&mut broker), ErrorCode::NONE, "who was fenced joins anew");
+    assert_eq!((rejoined.epoch, rejoined.owned), (2, a.owned));
 }
 
 #[test]
-fn a_full_group_lets_nobody_in_but_its_members() {
+fn full_group_rejects_new_members_but_allows_rejoin() {
     let mut broker = TestBroker::with_config(config(&[("group.consumer.max.size", "1")]));
     let mut a = consumer("a", &["t"]);
     a.send_heartbeat(&mut broker);
@@ -236,14 +247,14 @@ fn a_full_group_lets_nobody_in_but_its_members() {
 }
 
 #[test]
-fn a_broker_without_the_newer_protocol_says_so() {
+fn heartbeat_is_rejected_when_consumer_protocol_is_disabled() {
     let mut broker = TestBroker::with_config(config(&[("group.coordinator.rebalance.protocols", "classic")]));
     assert_eq!(consumer("a", &["t"]).send_heartbeat(&mut broker), ErrorCode::UNSUPPORTED_VERSION);
-    broker.alone();
+    broker.create_single_member_group();
 }
 
 #[test]
-fn before_version_1_the_coordinator_makes_the_id() {
+fn coordinator_generates_member_id_in_version_0() {
     let mut broker = TestBroker::new();
     let request =
         ConsumerGroupHeartbeatRequest { member_id: String::new(), ..consumer("", &["t"]).heartbeat() };
@@ -256,16 +267,16 @@ fn before_version_1_the_coordinator_makes_the_id() {
 }
 
 #[test]
-fn a_static_member_comes_back_to_what_it_had_and_is_fenced_if_it_never_went() {
+fn static_member_regains_assignment_only_after_instance_id_is_released() {
     let mut broker = TestBroker::new();
-    let of = |id: &str| {
+    let static_consumer = |id: &str| {
         let mut client = consumer(id, &["t"]);
         client.base_request.instance_id = Some("s".to_owned());
         client
     };
-    let (mut a, mut b) = (of("a"), consumer("b", &["t"]));
+    let (mut a, mut b) = (static_consumer("a"), consumer("b", &["t"]));
     broker.converge(&mut [&mut a, &mut b]);
-    assert_eq!(of("c").send_heartbeat(&mut broker), ErrorCode::UNRELEASED_INSTANCE_ID);
+    assert_eq!(static_consumer("c").send_heartbeat(&mut broker), ErrorCode::UNRELEASED_INSTANCE_ID);
     let leave = |epoch: i32, client: &Consumer| ConsumerGroupHeartbeatRequest {
         member_epoch: epoch,
         ..client.heartbeat()
@@ -280,7 +291,7 @@ fn a_static_member_comes_back_to_what_it_had_and_is_fenced_if_it_never_went() {
     b.send_heartbeat(&mut broker);
     assert_eq!(b.owned.len(), 2, "its partitions stay its own");
     assert_eq!(a.send_heartbeat(&mut broker), ErrorCode::FENCED_MEMBER_EPOCH);
-    let mut c = of("c");
+    let mut c = static_consumer("c");
     assert_eq!(c.send_heartbeat(&mut broker), ErrorCode::NONE);
     assert_eq!((c.epoch, &c.owned), (2, &a.owned), "no rebalance");
     assert_eq!(a.send_heartbeat(&mut broker), ErrorCode::FENCED_INSTANCE_ID);
@@ -290,20 +301,20 @@ fn a_static_member_comes_back_to_what_it_had_and_is_fenced_if_it_never_went() {
     broker.advance(5_000);
     b.send_heartbeat(&mut broker);
     assert_eq!(b.owned.len(), 4, "it did not come back in time");
-    let mut c = of("c");
+    let mut c = static_consumer("c");
     assert_eq!(c.send_heartbeat(&mut broker), ErrorCode::NONE);
     broker.consumer_heartbeat(leave(-1, &c));
     assert_eq!(broker.describe_consumers().members.len(), 1, "-1 is for good");
 }
 
 #[test]
-fn patterns_match_whole_names_of_topics_as_they_come_and_go() {
+fn regex_subscription_matches_full_names_and_picks_up_new_topics() {
     let mut broker = TestBroker::new();
     let mut a = consumer("a", &[]);
     a.base_request.subscribed_topic_names = None;
     a.base_request.subscribed_topic_regex = Some("t.*|v|__.*".to_owned());
     a.send_heartbeat(&mut broker);
-    assert_eq!(a.owned, owned(0..4));
+    assert_eq!(a.owned, t_partitions(0..4));
     let more = topics(&[
         ("t", 1, 4),
         ("t2", 3, 1),
@@ -340,7 +351,7 @@ fn patterns_match_whole_names_of_topics_as_they_come_and_go() {
 }
 
 #[test]
-fn a_topic_that_grows_or_goes_is_noticed_at_the_next_heartbeat() {
+fn added_partitions_and_deleted_topics_are_detected_at_next_heartbeat() {
     let mut broker = TestBroker::new();
     let (mut a, mut b) = (consumer("a", &["t"]), consumer("b", &["t", "u"]));
     broker.converge(&mut [&mut a, &mut b]);
@@ -353,7 +364,7 @@ fn a_topic_that_grows_or_goes_is_noticed_at_the_next_heartbeat() {
     broker.converge(&mut [&mut a, &mut b]);
     let mut all: Vec<_> = a.owned.iter().chain(&b.owned).copied().collect();
     all.sort();
-    assert_eq!(all, owned(0..8));
+    assert_eq!(all, t_partitions(0..8));
     let epoch = a.epoch;
     broker.configure(GroupsConfig { topics: image(&[("t", 1, 8), ("z", 9, 1)], 6), ..broker.config.clone() });
     broker.converge(&mut [&mut a, &mut b]);
@@ -361,7 +372,7 @@ fn a_topic_that_grows_or_goes_is_noticed_at_the_next_heartbeat() {
 }
 
 #[test]
-fn the_assignor_that_most_members_prefer_assigns() {
+fn group_uses_assignor_that_members_prefer() {
     let mut broker = TestBroker::new();
     let prefer = |id: &str, assignor: &str| {
         let mut client = consumer(id, &["t", "u"]);
@@ -383,28 +394,32 @@ fn the_assignor_that_most_members_prefer_assigns() {
 }
 
 #[test]
-fn members_commit_and_read_with_their_epoch() {
+fn offset_commit_and_fetch_validate_member_epoch() {
     let mut broker = TestBroker::new();
     let mut a = consumer("a", &["t"]);
     a.send_heartbeat(&mut broker);
-    let by = |member: &str, epoch: i32| OffsetCommitRequest {
+    let commit_by = |member: &str, epoch: i32| OffsetCommitRequest {
         member_id: member.to_owned(),
         generation_id_or_member_epoch: epoch,
-        ..commit(0, 9)
+        ..commit_request(0, 9)
     };
-    assert_eq!(broker.commit_as(by("a", 1), 9), ErrorCode::NONE);
-    assert_eq!(broker.commit_as(by("a", 0), 9), ErrorCode::STALE_MEMBER_EPOCH);
-    assert_eq!(broker.commit_as(by("a", 1), 8), ErrorCode::UNSUPPORTED_VERSION);
-    assert_eq!(broker.commit_as(by("b", 1), 9), ErrorCode::UNKNOWN_MEMBER_ID);
-    assert_eq!(broker.commit_as(by("", -1), 9), ErrorCode::UNKNOWN_MEMBER_ID);
-    assert_eq!(broker.commit_in(transactional(7, 0, 1, 5)), ErrorCode::NONE);
-    let within = |epoch| TxnOffsetCommitRequest {
+    assert_eq!(broker.commit_with_version(commit_by("a", 1), 9), ErrorCode::NONE);
+    assert_eq!(broker.commit_with_version(commit_by("a", 0), 9), ErrorCode::STALE_MEMBER_EPOCH);
+    assert_eq!(broker.commit_with_version(commit_by("a", 1), 8), ErrorCode::UNSUPPORTED_VERSION);
+    assert_eq!(broker.commit_with_version(commit_by("b", 1), 9), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(broker.commit_with_version(commit_by("", -1), 9), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(broker.commit_in_transaction(txn_commit_request(7, 0, 1, 5)), ErrorCode::NONE);
+    let in_transaction = |epoch| TxnOffsetCommitRequest {
         member_id: "a".to_owned(),
         generation_id: epoch,
-        ..transactional(7, 0, 1, 5)
+        ..txn_commit_request(7, 0, 1, 5)
     };
-    assert_eq!(broker.commit_in(within(1)), ErrorCode::NONE);
-    assert_eq!(broker.commit_in(within(0)), ErrorCode::ILLEGAL_GENERATION, "a producer can abort on that");
+    assert_eq!(broker.commit_in_transaction(in_transaction(1)), ErrorCode::NONE);
+    assert_eq!(
+        broker.commit_in_transaction(in_transaction(0)),
+        ErrorCode::ILLEGAL_GENERATION,
+        "a producer can abort on that"
+    );
     let mut read = |member: Option<&str>, epoch: i32| {
         let group = OffsetFetchRequestGroup {
             group_id: GROUP.to_owned(),
@@ -412,8 +427,10 @@ fn members_commit_and_read_with_their_epoch() {
             member_epoch: epoch,
             topics: None,
         };
-        match broker.call(GroupCall::OffsetFetch { group, require_stable: false, knows_topics: false }, 9) {
-            GroupReply::OffsetFetch { fetched, .. } => fetched.error_code,
+        match broker
+            .call(GroupCall::OffsetFetch { group, require_stable: false, metadata_is_current: false }, 9)
+        {
+            GroupReply::OffsetFetch { response, .. } => response.error_code,
             other => panic!("{other:?}"),
         }
     };
@@ -422,11 +439,11 @@ fn members_commit_and_read_with_their_epoch() {
     assert_eq!(read(Some("a"), 0), ErrorCode::STALE_MEMBER_EPOCH);
     assert_eq!(read(Some("b"), 1), ErrorCode::UNKNOWN_MEMBER_ID);
     broker.consumer_heartbeat(ConsumerGroupHeartbeatRequest { member_epoch: -1, ..a.heartbeat() });
-    assert_eq!(broker.commit_as(by("", -1), 9), ErrorCode::NONE, "nobody is left");
+    assert_eq!(broker.commit_with_version(commit_by("", -1), 9), ErrorCode::NONE, "nobody is left");
 }
 
 #[test]
-fn another_leader_goes_on_in_the_middle_of_a_reconciliation() {
+fn reconciliation_continues_after_failover() {
     let mut broker = TestBroker::new();
     let (mut a, mut b) = (consumer("a", &["t"]), consumer("b", &["t"]));
     a.send_heartbeat(&mut broker);
@@ -437,11 +454,11 @@ fn another_leader_goes_on_in_the_middle_of_a_reconciliation() {
     assert!(b.owned.is_empty(), "a has yet to say that it gave up");
     broker.fail_over();
     broker.converge(&mut [&mut a, &mut b]);
-    assert_eq!((a.owned, b.owned), (owned(0..2), owned(2..4)));
+    assert_eq!((a.owned, b.owned), (t_partitions(0..2), t_partitions(2..4)));
     let mut c = consumer("c", &["t"]);
     c.send_heartbeat(&mut broker);
-    let response =
-        broker.consumer_heartbeat(Consumer { owned: owned(0..2), ..consumer("a", &["t"]) }.heartbeat());
+    let response = broker
+        .consumer_heartbeat(Consumer { owned: t_partitions(0..2), ..consumer("a", &["t"]) }.heartbeat());
     assert_eq!(response.error_code, ErrorCode::INVALID_REQUEST);
     broker.fail_over();
     broker.advance(45_000);
@@ -449,7 +466,7 @@ fn another_leader_goes_on_in_the_middle_of_a_reconciliation() {
 }
 
 #[test]
-fn an_empty_group_is_listed_deleted_or_expires() {
+fn group_is_listed_and_can_be_deleted_or_expire_once_empty() {
     let mut broker = TestBroker::new();
     let mut a = consumer("a", &["t"]);
     a.send_heartbeat(&mut broker);
@@ -457,7 +474,7 @@ fn an_empty_group_is_listed_deleted_or_expires() {
         let call = GroupCall::List { states_filter: Vec::new(), types_filter: vec!["consumer".to_owned()] };
         match broker.call(call, 5) {
             GroupReply::List(listed) => {
-                listed.into_iter().map(|one| (one.group_state, one.protocol_type)).collect()
+                listed.into_iter().map(|group| (group.group_state, group.protocol_type)).collect()
             }
             other => panic!("{other:?}"),
         }
@@ -483,19 +500,19 @@ fn an_empty_group_is_listed_deleted_or_expires() {
 }
 
 #[test]
-fn sessions_and_heartbeats_are_the_groups_own_at_once() {
-    let statics =
+fn group_session_and_heartbeat_overrides_apply_at_next_heartbeat() {
+    let static_configs =
         [("group.consumer.min.session.timeout.ms", "1"), ("group.consumer.min.heartbeat.interval.ms", "1")];
-    let mut broker = TestBroker::with_config(config(&statics));
+    let mut broker = TestBroker::with_config(config(&static_configs));
     let mut a = consumer("a", &["t"]);
     a.send_heartbeat(&mut broker);
-    let mut own = config(&statics);
-    let mut image = MetaImage::clone(&own.topics);
+    let mut overridden = config(&static_configs);
+    let mut image = MetaImage::clone(&overridden.topics);
     let overrides = [("consumer.session.timeout.ms", "700"), ("consumer.heartbeat.interval.ms", "50")];
     let overrides = overrides.map(|(name, value)| (name.to_owned(), value.to_owned()));
     image.set_group_overrides(GROUP.to_owned(), overrides.into());
-    own.topics = Arc::new(image);
-    broker.configure(own);
+    overridden.topics = Arc::new(image);
+    broker.configure(overridden);
     assert_eq!(broker.consumer_heartbeat(a.heartbeat()).heartbeat_interval_ms, 50);
     broker.advance(699);
     assert_eq!(broker.describe_consumers().members.len(), 1);

@@ -5,7 +5,7 @@ use chronik_wire::messages::consumer_protocol::{
     ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicPartition, read_versioned, write_versioned,
 };
 
-fn partitions_of(list: &[i32]) -> Vec<TopicPartition> {
+fn to_topic_partitions(list: &[i32]) -> Vec<TopicPartition> {
     if list.is_empty() {
         Vec::new()
     } else {
@@ -14,61 +14,63 @@ fn partitions_of(list: &[i32]) -> Vec<TopicPartition> {
 }
 
 /// A classic consumer of `t` that has these partitions.
-fn classic(owned: &[i32]) -> JoinGroupRequest {
+fn classic_join(owned: &[i32]) -> JoinGroupRequest {
     let subscription = ConsumerProtocolSubscription {
         topics: vec!["t".into()],
-        owned_partitions: partitions_of(owned),
+        owned_partitions: to_topic_partitions(owned),
         ..Default::default()
     };
     let metadata = write_versioned(&subscription, 1).expect("encodes");
     JoinGroupRequest {
         protocols: vec![JoinGroupRequestProtocol { name: "cooperative-sticky".into(), metadata }],
-        ..join()
+        ..join_request()
     }
 }
 
-fn assigned(bytes: &Bytes) -> Vec<i32> {
+fn decode_partitions(bytes: &Bytes) -> Vec<i32> {
     let assignment: ConsumerProtocolAssignment = read_versioned(bytes.clone()).expect("an assignment");
     assignment.assigned_partitions.into_iter().flat_map(|list| list.partitions).collect()
 }
 
 /// A settled classic group of one consumer with all of `t`.
-fn classic_group(broker: &mut TestBroker) -> JoinGroupResponse {
-    let (_, request_id) = broker.send_first_join(classic(&[]));
-    let joined = broker.joined(request_id);
-    let assignment =
-        ConsumerProtocolAssignment { assigned_partitions: partitions_of(&[0, 1, 2, 3]), user_data: None };
-    let mut request = sync(&joined, &[]);
+fn create_classic_group(broker: &mut TestBroker) -> JoinGroupResponse {
+    let (_, request_id) = broker.send_first_join(classic_join(&[]));
+    let joined = broker.take_join_reply(request_id);
+    let assignment = ConsumerProtocolAssignment {
+        assigned_partitions: to_topic_partitions(&[0, 1, 2, 3]),
+        user_data: None,
+    };
+    let mut request = sync_request(&joined, &[]);
     request.assignments = vec![SyncGroupRequestAssignment {
         member_id: joined.member_id.clone(),
         assignment: write_versioned(&assignment, 1).expect("encodes"),
     }];
     let request_id = broker.send(GroupCall::Sync(request), 5);
-    assert_eq!(assigned(&broker.synced(request_id).assignment), [0, 1, 2, 3]);
+    assert_eq!(decode_partitions(&broker.take_sync_reply(request_id).assignment), [0, 1, 2, 3]);
     joined
 }
 
 /// The classic member joins again with what it has, and fetches what it gets.
 fn rejoin(broker: &mut TestBroker, member_id: &str, owned: &[i32]) -> (i32, Vec<i32>) {
-    let joined = broker.join(JoinGroupRequest { member_id: member_id.to_owned(), ..classic(owned) });
+    let joined = broker.join(JoinGroupRequest { member_id: member_id.to_owned(), ..classic_join(owned) });
     assert_eq!(joined.error_code, ErrorCode::NONE);
     assert_eq!((&*joined.leader, joined.members.len()), ("", 0), "it never leads");
     let request_id = broker.send_sync(&joined, &[]);
-    let synced = broker.synced(request_id);
+    let synced = broker.take_sync_reply(request_id);
     assert_eq!(synced.error_code, ErrorCode::NONE);
-    (joined.generation_id, assigned(&synced.assignment))
+    (joined.generation_id, decode_partitions(&synced.assignment))
 }
 
 #[test]
-fn a_classic_group_takes_in_a_member_of_the_newer_protocol_and_goes_back_when_it_leaves() {
+fn classic_group_upgrades_when_consumer_joins_and_downgrades_when_it_leaves() {
     let mut broker = TestBroker::new();
-    let old = classic_group(&mut broker);
-    let by = OffsetCommitRequest {
+    let old = create_classic_group(&mut broker);
+    let commit_by = OffsetCommitRequest {
         member_id: old.member_id.clone(),
         generation_id_or_member_epoch: 1,
-        ..commit(0, 7)
+        ..commit_request(0, 7)
     };
-    broker.commit(by);
+    broker.commit(commit_by);
     let mut new = consumer("new", &["t"]);
     assert_eq!(new.send_heartbeat(&mut broker), ErrorCode::NONE);
     assert_eq!((new.epoch, new.owned.len()), (2, 0), "the classic member has everything still");
@@ -77,22 +79,22 @@ fn a_classic_group_takes_in_a_member_of_the_newer_protocol_and_goes_back_when_it
     assert_eq!(described.members.iter().map(|member| member.member_type).collect::<Vec<_>>(), [0, 1]);
     assert_eq!(broker.heartbeat(&old.member_id, 1), ErrorCode::REBALANCE_IN_PROGRESS);
 
-    let (generation, gets) = rejoin(&mut broker, &old.member_id, &[0, 1, 2, 3]);
-    assert_eq!((generation, gets.len()), (1, 2), "first it gives up two");
+    let (generation, assigned) = rejoin(&mut broker, &old.member_id, &[0, 1, 2, 3]);
+    assert_eq!((generation, assigned.len()), (1, 2), "first it gives up two");
     assert_eq!(broker.heartbeat(&old.member_id, 1), ErrorCode::REBALANCE_IN_PROGRESS);
-    let (generation, kept) = rejoin(&mut broker, &old.member_id, &gets);
-    assert_eq!((generation, &kept), (2, &gets));
+    let (generation, kept) = rejoin(&mut broker, &old.member_id, &assigned);
+    assert_eq!((generation, &kept), (2, &assigned));
     assert_eq!(broker.heartbeat(&old.member_id, 2), ErrorCode::NONE);
     new.send_heartbeat(&mut broker);
     assert_eq!(new.owned.len(), 2);
-    let by = |epoch: i32, partition: i32| OffsetCommitRequest {
+    let commit_by = |epoch: i32, partition: i32| OffsetCommitRequest {
         member_id: old.member_id.clone(),
         generation_id_or_member_epoch: epoch,
-        ..commit(partition, 8)
+        ..commit_request(partition, 8)
     };
-    assert_eq!(broker.commit(by(1, 0)), ErrorCode::NONE, "it has had this one since generation 1");
-    assert_eq!(broker.commit(by(1, 3)), ErrorCode::ILLEGAL_GENERATION, "it gave this one up");
-    assert_eq!(broker.commit(by(2, 0)), ErrorCode::NONE);
+    assert_eq!(broker.commit(commit_by(1, 0)), ErrorCode::NONE, "it has had this one since generation 1");
+    assert_eq!(broker.commit(commit_by(1, 3)), ErrorCode::ILLEGAL_GENERATION, "it gave this one up");
+    assert_eq!(broker.commit(commit_by(2, 0)), ErrorCode::NONE);
     broker.fail_over();
     assert_eq!(broker.heartbeat(&old.member_id, 2), ErrorCode::NONE);
 
@@ -105,18 +107,18 @@ fn a_classic_group_takes_in_a_member_of_the_newer_protocol_and_goes_back_when_it
         ErrorCode::REBALANCE_IN_PROGRESS,
         "another leader knows too"
     );
-    let joined = broker.join(JoinGroupRequest { member_id: old.member_id.clone(), ..classic(&kept) });
+    let joined = broker.join(JoinGroupRequest { member_id: old.member_id.clone(), ..classic_join(&kept) });
     assert_eq!((joined.generation_id, joined.leader, joined.members.len()), (3, old.member_id, 1));
     assert_eq!(broker.fetch(0, false).0, 8);
 }
 
 #[test]
-fn the_policy_says_which_way_is_open() {
+fn migration_policy_controls_upgrade_and_downgrade() {
     for (policy, upgrades, downgrades) in
         [("disabled", false, false), ("upgrade", true, false), ("downgrade", false, true)]
     {
         let mut broker = TestBroker::with_config(config(&[("group.consumer.migration.policy", policy)]));
-        let old = classic_group(&mut broker);
+        let old = create_classic_group(&mut broker);
         let error = consumer("new", &["t"]).send_heartbeat(&mut broker);
         assert_eq!(error == ErrorCode::NONE, upgrades, "{policy}");
         assert!(upgrades || error == ErrorCode::GROUP_ID_NOT_FOUND);
@@ -125,13 +127,13 @@ fn the_policy_says_which_way_is_open() {
         let mut broker = TestBroker::with_config(config(&[("group.consumer.migration.policy", policy)]));
         let mut new = consumer("new", &["t"]);
         new.send_heartbeat(&mut broker);
-        let first_response = broker.join(classic(&[]));
+        let first_response = broker.join(classic_join(&[]));
         if policy == "disabled" {
             assert_eq!(first_response.error_code, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         } else {
             assert_eq!(first_response.error_code, ErrorCode::MEMBER_ID_REQUIRED);
             let joined =
-                broker.join(JoinGroupRequest { member_id: first_response.member_id, ..classic(&[]) });
+                broker.join(JoinGroupRequest { member_id: first_response.member_id, ..classic_join(&[]) });
             assert_eq!(joined.error_code, ErrorCode::NONE, "{policy}");
         }
         broker.consumer_heartbeat(ConsumerGroupHeartbeatRequest { member_epoch: -1, ..new.heartbeat() });
@@ -141,47 +143,47 @@ fn the_policy_says_which_way_is_open() {
 }
 
 #[test]
-fn members_whose_bytes_nobody_understands_keep_their_group_classic() {
+fn group_with_undecodable_metadata_or_other_protocol_type_is_not_upgraded() {
     let mut broker = TestBroker::new();
-    broker.alone();
+    broker.create_single_member_group();
     assert_eq!(consumer("new", &["t"]).send_heartbeat(&mut broker), ErrorCode::GROUP_ID_NOT_FOUND);
     let mut broker = TestBroker::new();
     let (_, request_id) =
-        broker.send_first_join(JoinGroupRequest { protocol_type: "connect".into(), ..classic(&[]) });
-    broker.joined(request_id);
+        broker.send_first_join(JoinGroupRequest { protocol_type: "connect".into(), ..classic_join(&[]) });
+    broker.take_join_reply(request_id);
     assert_eq!(consumer("new", &["t"]).send_heartbeat(&mut broker), ErrorCode::GROUP_ID_NOT_FOUND);
 }
 
 #[test]
-fn a_group_without_members_changes_over_whatever_the_policy() {
+fn empty_group_changes_type_regardless_of_policy() {
     let mut broker = TestBroker::with_config(config(&[("group.consumer.migration.policy", "disabled")]));
-    let old = classic_group(&mut broker);
+    let old = create_classic_group(&mut broker);
     broker.leave(&old.member_id, None);
-    broker.commit(commit(0, 7));
+    broker.commit(commit_request(0, 7));
     let mut new = consumer("new", &["t"]);
     assert_eq!(new.send_heartbeat(&mut broker), ErrorCode::NONE);
     broker.consumer_heartbeat(ConsumerGroupHeartbeatRequest { member_epoch: -1, ..new.heartbeat() });
-    let old = classic_group(&mut broker);
+    let old = create_classic_group(&mut broker);
     assert_eq!(old.generation_id, 1);
     assert_eq!(broker.fetch(0, false).0, 7, "the offsets are the group's, whatever it speaks");
 }
 
 #[test]
-fn whoever_waits_in_a_classic_group_is_told_when_it_changes_over() {
+fn upgrade_fails_parked_joins_with_rebalance_in_progress() {
     let mut broker = TestBroker::new();
-    let old = classic_group(&mut broker);
-    let (id, waiting) = broker.send_first_join(classic(&[]));
+    let old = create_classic_group(&mut broker);
+    let (id, waiting) = broker.send_first_join(classic_join(&[]));
     assert_eq!(consumer("new", &["t"]).send_heartbeat(&mut broker), ErrorCode::NONE);
-    assert_eq!(broker.joined(waiting).error_code, ErrorCode::REBALANCE_IN_PROGRESS);
+    assert_eq!(broker.take_join_reply(waiting).error_code, ErrorCode::REBALANCE_IN_PROGRESS);
     let (generation, _) = rejoin(&mut broker, &id, &[]);
     assert_eq!(generation, broker.describe_consumers().group_epoch);
     assert_eq!(broker.heartbeat(&old.member_id, 1), ErrorCode::REBALANCE_IN_PROGRESS);
 }
 
 #[test]
-fn a_classic_member_is_fenced_like_in_a_classic_group() {
+fn classic_member_of_consumer_group_gets_classic_error_codes() {
     let mut broker = TestBroker::new();
-    let old = classic_group(&mut broker);
+    let old = create_classic_group(&mut broker);
     consumer("new", &["t"]).send_heartbeat(&mut broker);
     assert_eq!(broker.heartbeat("ghost", 1), ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(
@@ -191,17 +193,17 @@ fn a_classic_member_is_fenced_like_in_a_classic_group() {
     );
     assert_eq!(broker.heartbeat(&old.member_id, 5), ErrorCode::ILLEGAL_GENERATION);
     let request_id = broker.send_sync(&JoinGroupResponse { generation_id: 5, ..old.clone() }, &[]);
-    assert_eq!(broker.synced(request_id).error_code, ErrorCode::ILLEGAL_GENERATION);
+    assert_eq!(broker.take_sync_reply(request_id).error_code, ErrorCode::ILLEGAL_GENERATION);
     let request_id = broker.send_sync(&old, &[]);
-    assert_eq!(broker.synced(request_id).error_code, ErrorCode::REBALANCE_IN_PROGRESS);
-    let odd = SyncGroupRequest { protocol_name: Some("range".into()), ..sync(&old, &[]) };
-    let request_id = broker.send(GroupCall::Sync(odd), 5);
-    assert_eq!(broker.synced(request_id).error_code, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
-    for mut other in [classic(&[]), join()] {
+    assert_eq!(broker.take_sync_reply(request_id).error_code, ErrorCode::REBALANCE_IN_PROGRESS);
+    let wrong_protocol = SyncGroupRequest { protocol_name: Some("range".into()), ..sync_request(&old, &[]) };
+    let request_id = broker.send(GroupCall::Sync(wrong_protocol), 5);
+    assert_eq!(broker.take_sync_reply(request_id).error_code, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+    for mut other in [classic_join(&[]), join_request()] {
         other.protocols[0].name = "another".into();
-        let named = broker.join(other.clone());
-        assert_eq!(named.error_code, ErrorCode::MEMBER_ID_REQUIRED);
-        other.member_id = named.member_id;
+        let pending = broker.join(other.clone());
+        assert_eq!(pending.error_code, ErrorCode::MEMBER_ID_REQUIRED);
+        other.member_id = pending.member_id;
         assert_eq!(broker.join(other).error_code, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     }
     assert_eq!(broker.leave("ghost", None), ErrorCode::UNKNOWN_MEMBER_ID);
@@ -210,9 +212,9 @@ fn a_classic_member_is_fenced_like_in_a_classic_group() {
 }
 
 #[test]
-fn a_classic_member_that_does_not_join_or_sync_in_time_is_out() {
+fn classic_member_that_does_not_rejoin_in_time_is_removed() {
     let mut broker = TestBroker::new();
-    let old = classic_group(&mut broker);
+    let old = create_classic_group(&mut broker);
     let mut new = consumer("new", &["t"]);
     new.send_heartbeat(&mut broker);
     for _ in 0..4 {
@@ -226,12 +228,13 @@ fn a_classic_member_that_does_not_join_or_sync_in_time_is_out() {
 }
 
 #[test]
-fn a_static_member_changes_its_protocol_from_one_process_to_the_next() {
+fn static_member_can_change_protocol_on_restart() {
     let mut broker = TestBroker::new();
-    let of = |request: JoinGroupRequest| JoinGroupRequest { group_instance_id: Some("s".into()), ..request };
-    let old = broker.join(of(classic(&[])));
+    let with_instance_id =
+        |request: JoinGroupRequest| JoinGroupRequest { group_instance_id: Some("s".into()), ..request };
+    let old = broker.join(with_instance_id(classic_join(&[])));
     let request_id = broker.send_sync(&old, &[]);
-    broker.synced(request_id);
+    broker.take_sync_reply(request_id);
     let mut new = consumer("new", &["t"]);
     new.base_request.instance_id = Some("s".into());
     assert_eq!(new.send_heartbeat(&mut broker), ErrorCode::NONE);
@@ -239,8 +242,8 @@ fn a_static_member_changes_its_protocol_from_one_process_to_the_next() {
     assert_eq!(broker.describe_consumers().members.len(), 1, "it is the same member");
     let mut other = consumer("other", &["t"]);
     broker.converge(&mut [&mut new, &mut other]);
-    let back = broker.join(of(classic(&[])));
-    assert_eq!(back.error_code, ErrorCode::NONE);
+    let restarted = broker.join(with_instance_id(classic_join(&[])));
+    assert_eq!(restarted.error_code, ErrorCode::NONE);
     let types: Vec<_> = broker.describe_consumers().members.iter().map(|member| member.member_type).collect();
     assert_eq!(types.iter().sum::<i8>(), 1, "one of each");
     assert_eq!(new.send_heartbeat(&mut broker), ErrorCode::FENCED_INSTANCE_ID);

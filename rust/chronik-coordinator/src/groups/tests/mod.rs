@@ -2,10 +2,10 @@
 //! every input what the log adds up to with what the leader believes.
 
 mod admin;
+mod arbitrary_input;
 mod classic;
 mod consumer;
 mod failover;
-mod hostile;
 mod migration;
 mod offsets;
 mod property;
@@ -13,7 +13,7 @@ mod share;
 mod size;
 mod static_members;
 mod streams;
-mod streams_settling;
+mod streams_property;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -67,12 +67,12 @@ pub(super) fn topics(names: &[(&str, u128, usize)]) -> Arc<MetaImage> {
     Arc::new(image)
 }
 
-pub(super) fn config(statics: &[(&str, &str)]) -> GroupsConfig {
+pub(super) fn config(static_configs: &[(&str, &str)]) -> GroupsConfig {
     let mut all: BTreeMap<String, String> =
         [("group.initial.rebalance.delay.ms", "0"), ("group.min.session.timeout.ms", "1")]
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .into();
-    all.extend(statics.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())));
+    all.extend(static_configs.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())));
     GroupsConfig::from_image(&topics(&[("t", 1, 4), ("u", 2, 2)]), NodeId(1), &all)
 }
 
@@ -85,7 +85,7 @@ impl TestBroker {
         let log = GroupsState::default();
         let inputs = Inputs { now_ms: 0, wall_ms: 1_000_000, random: 1 };
         TestBroker {
-            machine: Groups::lead(log.clone(), config.clone(), inputs),
+            machine: Groups::activate(log.clone(), config.clone(), inputs),
             log,
             config,
             now_ms: 0,
@@ -107,7 +107,7 @@ impl TestBroker {
     }
 
     /// Commits and delivers.
-    fn settle(&mut self, output: Output<GroupReply>) {
+    fn apply_output(&mut self, output: Output<GroupReply>) {
         for batch in &output.batches {
             assert!(!batch.records.is_empty(), "an empty batch");
             let before = self.log.clone();
@@ -140,18 +140,18 @@ impl TestBroker {
             ..Caller::default()
         };
         let output = self.machine.handle(request_id, GroupRequest { call, caller }, inputs);
-        self.settle(output);
+        self.apply_output(output);
         request_id
     }
 
     /// Sends a request that is answered at once.
     pub(super) fn call(&mut self, call: GroupCall, version: i16) -> GroupReply {
         let request_id = self.send(call, version);
-        self.take(request_id).expect("answered at once")
+        self.take_reply(request_id).expect("answered at once")
     }
 
     /// The answer to a request, if it has come.
-    pub(super) fn take(&mut self, request_id: RequestId) -> Option<GroupReply> {
+    pub(super) fn take_reply(&mut self, request_id: RequestId) -> Option<GroupReply> {
         self.replies.remove(&request_id)
     }
 
@@ -162,7 +162,7 @@ impl TestBroker {
             self.now_ms = self.now_ms.max(due_ms);
             let inputs = self.inputs();
             let output = self.machine.on_time(inputs);
-            self.settle(output);
+            self.apply_output(output);
         }
         self.now_ms = until_ms;
     }
@@ -171,16 +171,16 @@ impl TestBroker {
     pub(super) fn fail_over(&mut self) {
         let inputs = self.inputs();
         let restored = GroupsState::restore(&self.log.snapshot()).expect("restores");
-        self.machine = Groups::lead(restored, self.config.clone(), inputs);
+        self.machine = Groups::activate(restored, self.config.clone(), inputs);
         self.outstanding.clear();
     }
 
-    pub(super) fn marker(&mut self, producer: i64, epoch: i16, committed: bool) {
+    pub(super) fn write_marker(&mut self, producer: i64, epoch: i16, committed: bool) {
         let transaction = OpenTransaction { producer, epoch };
         let inputs = self.inputs();
         self.log.apply_marker(transaction, committed);
         let output = self.machine.on_marker(transaction, committed, inputs);
-        self.settle(output);
+        self.apply_output(output);
     }
 
     pub(super) fn configure(&mut self, config: GroupsConfig) {
@@ -189,10 +189,10 @@ impl TestBroker {
     }
 
     pub(super) fn commit(&mut self, commit: OffsetCommitRequest) -> ErrorCode {
-        self.commit_as(commit, 8)
+        self.commit_with_version(commit, 8)
     }
 
-    pub(super) fn commit_as(&mut self, commit: OffsetCommitRequest, version: i16) -> ErrorCode {
+    pub(super) fn commit_with_version(&mut self, commit: OffsetCommitRequest, version: i16) -> ErrorCode {
         match self.call(GroupCall::OffsetCommit(commit), version) {
             GroupReply::OffsetCommit(response) => response.topics[0].partitions[0].error_code,
             other => panic!("{other:?}"),
@@ -201,11 +201,11 @@ impl TestBroker {
 
     /// The offset of `t`-`partition`, with the partition's error.
     pub(super) fn fetch(&mut self, partition: i32, require_stable: bool) -> (i64, ErrorCode) {
-        let fetched = self.fetch_of(GROUP, "t", partition, require_stable);
+        let fetched = self.fetch_partition(GROUP, "t", partition, require_stable);
         (fetched.committed_offset, fetched.error_code)
     }
 
-    pub(super) fn fetch_of(
+    pub(super) fn fetch_partition(
         &mut self,
         group: &str,
         topic: &str,
@@ -222,15 +222,15 @@ impl TestBroker {
             topics: Some(topics),
             ..Default::default()
         };
-        match self.call(GroupCall::OffsetFetch { group, require_stable, knows_topics: false }, 8) {
-            GroupReply::OffsetFetch { fetched, .. } => fetched.topics[0].partitions[0].clone(),
+        match self.call(GroupCall::OffsetFetch { group, require_stable, metadata_is_current: false }, 8) {
+            GroupReply::OffsetFetch { response, .. } => response.topics[0].partitions[0].clone(),
             other => panic!("{other:?}"),
         }
     }
 }
 
 /// A commit of `t`-`partition` by nobody in particular.
-pub(super) fn commit(partition: i32, offset: i64) -> OffsetCommitRequest {
+pub(super) fn commit_request(partition: i32, offset: i64) -> OffsetCommitRequest {
     OffsetCommitRequest {
         group_id: GROUP.to_owned(),
         topics: vec![OffsetCommitRequestTopic {
@@ -247,7 +247,7 @@ pub(super) fn commit(partition: i32, offset: i64) -> OffsetCommitRequest {
     }
 }
 
-pub(super) fn transactional(
+pub(super) fn txn_commit_request(
     producer: i64,
     epoch: i16,
     partition: i32,
@@ -272,7 +272,7 @@ pub(super) fn transactional(
 }
 
 impl TestBroker {
-    pub(super) fn commit_in(&mut self, request: TxnOffsetCommitRequest) -> ErrorCode {
+    pub(super) fn commit_in_transaction(&mut self, request: TxnOffsetCommitRequest) -> ErrorCode {
         match self.call(GroupCall::TxnOffsetCommit(request), 3) {
             GroupReply::TxnOffsetCommit(response) => response.topics[0].partitions[0].error_code,
             other => panic!("{other:?}"),
@@ -283,8 +283,8 @@ impl TestBroker {
         self.send(GroupCall::Join(join), 9)
     }
 
-    pub(super) fn joined(&mut self, request_id: RequestId) -> JoinGroupResponse {
-        match self.take(request_id) {
+    pub(super) fn take_join_reply(&mut self, request_id: RequestId) -> JoinGroupResponse {
+        match self.take_reply(request_id) {
             Some(GroupReply::Join(response)) => response,
             other => panic!("{other:?}"),
         }
@@ -292,7 +292,7 @@ impl TestBroker {
 
     pub(super) fn join(&mut self, join: JoinGroupRequest) -> JoinGroupResponse {
         let request_id = self.send_join(join);
-        self.joined(request_id)
+        self.take_join_reply(request_id)
     }
 
     /// A client's first join: it gets an id and comes again with it.
@@ -309,11 +309,11 @@ impl TestBroker {
         joined: &JoinGroupResponse,
         assignments: &[(&str, &str)],
     ) -> RequestId {
-        self.send(GroupCall::Sync(sync(joined, assignments)), 5)
+        self.send(GroupCall::Sync(sync_request(joined, assignments)), 5)
     }
 
-    pub(super) fn synced(&mut self, request_id: RequestId) -> SyncGroupResponse {
-        match self.take(request_id) {
+    pub(super) fn take_sync_reply(&mut self, request_id: RequestId) -> SyncGroupResponse {
+        match self.take_reply(request_id) {
             Some(GroupReply::Sync(response)) => response,
             other => panic!("{other:?}"),
         }
@@ -356,27 +356,27 @@ impl TestBroker {
     }
 
     /// A settled group of one member, alone with everything.
-    pub(super) fn alone(&mut self) -> JoinGroupResponse {
-        let (_, request_id) = self.send_first_join(join());
-        let joined = self.joined(request_id);
+    pub(super) fn create_single_member_group(&mut self) -> JoinGroupResponse {
+        let (_, request_id) = self.send_first_join(join_request());
+        let joined = self.take_join_reply(request_id);
         let request_id = self.send_sync(&joined, &[(&joined.member_id, "all")]);
-        assert_eq!(&self.synced(request_id).assignment[..], b"all");
+        assert_eq!(&self.take_sync_reply(request_id).assignment[..], b"all");
         joined
     }
 
     /// A settled group of two members: the leader and a follower.
-    pub(super) fn pair(&mut self) -> (JoinGroupResponse, JoinGroupResponse) {
-        let first = self.alone();
-        let (_, second) = self.send_first_join(join());
+    pub(super) fn create_two_member_group(&mut self) -> (JoinGroupResponse, JoinGroupResponse) {
+        let first = self.create_single_member_group();
+        let (_, second) = self.send_first_join(join_request());
         assert_eq!(self.heartbeat(&first.member_id, first.generation_id), ErrorCode::REBALANCE_IN_PROGRESS);
-        let leader = self.join(JoinGroupRequest { member_id: first.member_id, ..join() });
-        let follower = self.joined(second);
+        let leader = self.join(JoinGroupRequest { member_id: first.member_id, ..join_request() });
+        let follower = self.take_join_reply(second);
         let waiting = self.send_sync(&follower, &[]);
-        assert!(self.take(waiting).is_none(), "the leader has yet to assign");
+        assert!(self.take_reply(waiting).is_none(), "the leader has yet to assign");
         let assignments = [(leader.member_id.as_str(), "L"), (follower.member_id.as_str(), "F")];
         let request_id = self.send_sync(&leader, &assignments);
-        assert_eq!(&self.synced(request_id).assignment[..], b"L");
-        assert_eq!(&self.synced(waiting).assignment[..], b"F");
+        assert_eq!(&self.take_sync_reply(request_id).assignment[..], b"L");
+        assert_eq!(&self.take_sync_reply(waiting).assignment[..], b"F");
         (leader, follower)
     }
 }
@@ -385,7 +385,7 @@ pub(super) fn protocol(name: &str, metadata: &str) -> JoinGroupRequestProtocol {
     JoinGroupRequestProtocol { name: name.to_owned(), metadata: Bytes::from(metadata.to_owned()) }
 }
 
-pub(super) fn join() -> JoinGroupRequest {
+pub(super) fn join_request() -> JoinGroupRequest {
     JoinGroupRequest {
         group_id: GROUP.to_owned(),
         session_timeout_ms: 10_000,
@@ -396,8 +396,8 @@ pub(super) fn join() -> JoinGroupRequest {
     }
 }
 
-pub(super) fn sync(joined: &JoinGroupResponse, assignments: &[(&str, &str)]) -> SyncGroupRequest {
-    let one = |&(member_id, assignment): &(&str, &str)| SyncGroupRequestAssignment {
+pub(super) fn sync_request(joined: &JoinGroupResponse, assignments: &[(&str, &str)]) -> SyncGroupRequest {
+    let to_assignment = |&(member_id, assignment): &(&str, &str)| SyncGroupRequestAssignment {
         member_id: member_id.to_owned(),
         assignment: Bytes::from(assignment.to_owned()),
     };
@@ -407,7 +407,7 @@ pub(super) fn sync(joined: &JoinGroupResponse, assignments: &[(&str, &str)]) -> 
         member_id: joined.member_id.clone(),
         protocol_type: joined.protocol_type.clone(),
         protocol_name: joined.protocol_name.clone(),
-        assignments: assignments.iter().map(one).collect(),
+        assignments: assignments.iter().map(to_assignment).collect(),
         ..Default::default()
     }
 }
@@ -457,15 +457,18 @@ impl Consumer {
         if response.error_code == ErrorCode::NONE {
             self.epoch = response.member_epoch;
             if let Some(assignment) = response.assignment {
-                self.owned = flat(&assignment.topic_partitions);
+                self.owned = flatten_partitions(&assignment.topic_partitions);
             }
         }
         response.error_code
     }
 }
 
-pub(super) fn flat(lists: &[consumer_group_heartbeat::TopicPartitions]) -> Vec<(u128, i32)> {
-    lists.iter().flat_map(|list| list.partitions.iter().map(|one| (list.topic_id.0, *one))).collect()
+pub(super) fn flatten_partitions(lists: &[consumer_group_heartbeat::TopicPartitions]) -> Vec<(u128, i32)> {
+    lists
+        .iter()
+        .flat_map(|list| list.partitions.iter().map(|partition| (list.topic_id.0, *partition)))
+        .collect()
 }
 
 impl TestBroker {
@@ -507,7 +510,7 @@ impl TestBroker {
 
 /// The scenario holds, and fails with its bug planted.
 #[cfg(feature = "mutants")]
-pub(super) fn killed(mutant: chronik_mutants::Mutant, scenario: fn()) {
+pub(super) fn assert_kills_mutant(mutant: chronik_mutants::Mutant, scenario: fn()) {
     scenario();
     let guard = chronik_mutants::inject(mutant);
     let outcome = std::panic::catch_unwind(scenario);

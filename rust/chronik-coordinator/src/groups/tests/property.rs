@@ -10,16 +10,16 @@ const PARTITIONS: i32 = 4;
 
 /// What happens next. Numbers choose a client, a partition or a producer.
 #[derive(Debug, Clone)]
-enum Event {
+enum ClassicEvent {
     Join(usize),
     Sync(usize),
     /// All clients but one join and sync; that one is asleep, if there is one of that number.
-    Settle(usize),
+    Rebalance(usize),
     Heartbeat(usize),
     Leave(usize),
     /// The client starts anew; a static one keeps its name.
     Restart(usize),
-    Cancel(usize),
+    Disconnect(usize),
     Commit(usize, i32),
     CommitInTransaction(i64, i32),
     Marker(i64, bool),
@@ -28,23 +28,23 @@ enum Event {
     FailOver,
 }
 
-fn events() -> impl Strategy<Value = Vec<Event>> {
+fn classic_events() -> impl Strategy<Value = Vec<ClassicEvent>> {
     let client = || 0..CLIENTS;
     let partition = || 0..PARTITIONS;
     let event = prop_oneof![
-        6 => client().prop_map(Event::Join),
-        6 => client().prop_map(Event::Sync),
-        4 => (0..=CLIENTS).prop_map(Event::Settle),
-        4 => client().prop_map(Event::Heartbeat),
-        1 => client().prop_map(Event::Leave),
-        1 => client().prop_map(Event::Restart),
-        1 => client().prop_map(Event::Cancel),
-        3 => (client(), partition()).prop_map(|(client, partition)| Event::Commit(client, partition)),
-        2 => (0_i64..3, partition()).prop_map(|(producer, partition)| Event::CommitInTransaction(producer, partition)),
-        1 => (0_i64..3, any::<bool>()).prop_map(|(producer, committed)| Event::Marker(producer, committed)),
-        2 => partition().prop_map(Event::Fetch),
-        2 => prop_oneof![Just(100_i64), Just(3_000), Just(11_000)].prop_map(Event::Wait),
-        1 => Just(Event::FailOver),
+        6 => client().prop_map(ClassicEvent::Join),
+        6 => client().prop_map(ClassicEvent::Sync),
+        4 => (0..=CLIENTS).prop_map(ClassicEvent::Rebalance),
+        4 => client().prop_map(ClassicEvent::Heartbeat),
+        1 => client().prop_map(ClassicEvent::Leave),
+        1 => client().prop_map(ClassicEvent::Restart),
+        1 => client().prop_map(ClassicEvent::Disconnect),
+        3 => (client(), partition()).prop_map(|(client, partition)| ClassicEvent::Commit(client, partition)),
+        2 => (0_i64..3, partition()).prop_map(|(producer, partition)| ClassicEvent::CommitInTransaction(producer, partition)),
+        1 => (0_i64..3, any::<bool>()).prop_map(|(producer, committed)| ClassicEvent::Marker(producer, committed)),
+        2 => partition().prop_map(ClassicEvent::Fetch),
+        2 => prop_oneof![Just(100_i64), Just(3_000), Just(11_000)].prop_map(ClassicEvent::Wait),
+        1 => Just(ClassicEvent::FailOver),
     ];
     proptest::collection::vec(event, 1..120)
 }
@@ -52,11 +52,11 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
 /// Where a classic client stands.
 #[derive(Debug, Clone)]
 enum Phase {
-    Out,
+    Unjoined,
     Joining(RequestId),
     Joined(JoinGroupResponse),
     Syncing(RequestId, i32),
-    Settled(i32),
+    Stable(i32),
 }
 
 #[derive(Debug, Clone)]
@@ -72,32 +72,32 @@ struct Model {
     /// Who was given a partition in a generation.
     owners: BTreeMap<(i32, i32), usize>,
     /// The newest generation in which anybody was given anything.
-    settled: i32,
+    stable_generation: i32,
     offsets: BTreeMap<i32, i64>,
     /// Offsets of open transactions, each with the number of its commit.
-    open: BTreeMap<i64, BTreeMap<i32, (i64, u64)>>,
+    pending_offsets: BTreeMap<i64, BTreeMap<i32, (i64, u64)>>,
     /// The number of the commit that decided each partition's offset.
-    decided: BTreeMap<i32, u64>,
+    commit_sequences: BTreeMap<i32, u64>,
     commits: u64,
 }
 
-struct World {
+struct ClassicSimulation {
     broker: TestBroker,
     clients: Vec<Client>,
     model: Model,
     next_offset: i64,
 }
 
-impl World {
-    fn new(delay_ms: &str) -> World {
+impl ClassicSimulation {
+    fn new(delay_ms: &str) -> ClassicSimulation {
         let broker = TestBroker::with_config(config(&[("group.initial.rebalance.delay.ms", delay_ms)]));
         let client = |index: usize| Client {
             member_id: String::new(),
             // The last one is static.
             instance_id: (index == CLIENTS - 1).then(|| "s".to_owned()),
-            phase: Phase::Out,
+            phase: Phase::Unjoined,
         };
-        World {
+        ClassicSimulation {
             broker,
             clients: (0..CLIENTS).map(client).collect(),
             model: Model::default(),
@@ -105,37 +105,37 @@ impl World {
         }
     }
 
-    fn run(&mut self, event: &Event) {
+    fn run(&mut self, event: &ClassicEvent) {
         match *event {
-            Event::Join(client) => self.join(client),
-            Event::Sync(client) => self.sync(client),
-            Event::Settle(excluded) => self.settle_all_but(excluded),
-            Event::Heartbeat(client) => self.heartbeat(client),
-            Event::Leave(client) => {
+            ClassicEvent::Join(client) => self.join(client),
+            ClassicEvent::Sync(client) => self.sync(client),
+            ClassicEvent::Rebalance(excluded) => self.rebalance_all_but(excluded),
+            ClassicEvent::Heartbeat(client) => self.heartbeat(client),
+            ClassicEvent::Leave(client) => {
                 let Client { member_id, instance_id, .. } = self.clients[client].clone();
                 if !member_id.is_empty() {
                     self.broker.leave(&member_id, instance_id.as_deref());
-                    self.clients[client].phase = Phase::Out;
+                    self.clients[client].phase = Phase::Unjoined;
                     self.clients[client].member_id.clear();
                 }
             }
-            Event::Restart(client) => {
-                self.hang_up(client);
+            ClassicEvent::Restart(client) => {
+                self.disconnect(client);
                 self.clients[client].member_id.clear();
             }
-            Event::Cancel(client) => self.hang_up(client),
-            Event::Commit(client, partition) => self.commit(client, partition),
-            Event::CommitInTransaction(producer, partition) => {
+            ClassicEvent::Disconnect(client) => self.disconnect(client),
+            ClassicEvent::Commit(client, partition) => self.commit(client, partition),
+            ClassicEvent::CommitInTransaction(producer, partition) => {
                 self.commit_in_transaction(producer, partition)
             }
-            Event::Marker(producer, committed) => self.marker(producer, committed),
-            Event::Fetch(partition) => self.fetch(partition),
-            Event::Wait(ms) => self.broker.advance(ms),
-            Event::FailOver => {
+            ClassicEvent::Marker(producer, committed) => self.write_marker(producer, committed),
+            ClassicEvent::Fetch(partition) => self.fetch(partition),
+            ClassicEvent::Wait(ms) => self.broker.advance(ms),
+            ClassicEvent::FailOver => {
                 self.broker.fail_over();
                 for client in &mut self.clients {
                     if matches!(client.phase, Phase::Joining(_) | Phase::Syncing(..)) {
-                        client.phase = Phase::Out;
+                        client.phase = Phase::Unjoined;
                     }
                 }
             }
@@ -143,21 +143,21 @@ impl World {
         (0..CLIENTS).for_each(|client| self.poll(client));
     }
 
-    fn settle_all_but(&mut self, excluded: usize) {
-        let awake = || (0..CLIENTS).filter(|client| *client != excluded);
-        for step in [World::join, World::sync] {
-            awake().for_each(|client| step(self, client));
+    fn rebalance_all_but(&mut self, excluded: usize) {
+        let participants = || (0..CLIENTS).filter(|client| *client != excluded);
+        for step in [ClassicSimulation::join, ClassicSimulation::sync] {
+            participants().for_each(|client| step(self, client));
             (0..CLIENTS).for_each(|client| self.poll(client));
             // Whoever does not join is waited for, but not for ever.
-            if awake().any(|client| matches!(self.clients[client].phase, Phase::Joining(_))) {
+            if participants().any(|client| matches!(self.clients[client].phase, Phase::Joining(_))) {
                 self.broker.advance(5_000);
                 (0..CLIENTS).for_each(|client| self.poll(client));
             }
         }
     }
 
-    fn hang_up(&mut self, client: usize) {
-        self.clients[client].phase = Phase::Out;
+    fn disconnect(&mut self, client: usize) {
+        self.clients[client].phase = Phase::Unjoined;
     }
 
     fn join(&mut self, client: usize) {
@@ -170,7 +170,7 @@ impl World {
             group_instance_id: instance_id,
             session_timeout_ms: 10_000,
             rebalance_timeout_ms: 5_000,
-            ..join()
+            ..join_request()
         };
         self.clients[client].phase = Phase::Joining(self.broker.send_join(request));
     }
@@ -178,17 +178,17 @@ impl World {
     /// Looks whether an answer has come.
     fn poll(&mut self, client: usize) {
         match self.clients[client].phase {
-            Phase::Joining(request_id) => match self.broker.take(request_id) {
+            Phase::Joining(request_id) => match self.broker.take_reply(request_id) {
                 Some(GroupReply::Join(joined)) => self.on_joined(client, joined),
                 None => {}
                 other => panic!("{other:?}"),
             },
-            Phase::Syncing(request_id, generation) => match self.broker.take(request_id) {
+            Phase::Syncing(request_id, generation) => match self.broker.take_reply(request_id) {
                 Some(GroupReply::Sync(synced)) => self.on_synced(client, generation, &synced),
                 None => {}
                 other => panic!("{other:?}"),
             },
-            Phase::Out | Phase::Joined(_) | Phase::Settled(_) => {}
+            Phase::Unjoined | Phase::Joined(_) | Phase::Stable(_) => {}
         }
     }
 
@@ -200,7 +200,7 @@ impl World {
             }
             ErrorCode::MEMBER_ID_REQUIRED => {
                 self.clients[client].member_id = joined.member_id;
-                self.clients[client].phase = Phase::Out;
+                self.clients[client].phase = Phase::Unjoined;
                 self.join(client);
                 self.poll(client);
             }
@@ -218,12 +218,12 @@ impl World {
             let owner = *self.model.owners.entry((generation, partition)).or_insert(client);
             assert_eq!(owner, client, "two owners of partition {partition} in generation {generation}");
         }
-        self.model.settled = self.model.settled.max(generation);
-        self.clients[client].phase = Phase::Settled(generation);
+        self.model.stable_generation = self.model.stable_generation.max(generation);
+        self.clients[client].phase = Phase::Stable(generation);
     }
 
     fn on_error(&mut self, client: usize, error: ErrorCode) {
-        self.clients[client].phase = Phase::Out;
+        self.clients[client].phase = Phase::Unjoined;
         match error {
             ErrorCode::REBALANCE_IN_PROGRESS => {}
             ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::ILLEGAL_GENERATION | ErrorCode::FENCED_INSTANCE_ID => {
@@ -238,22 +238,24 @@ impl World {
         let ids: Vec<&str> = joined.members.iter().map(|member| member.member_id.as_str()).collect();
         let mut assignments = Vec::new();
         for (index, id) in ids.iter().enumerate() {
-            let mine = |partition: &i32| usize::try_from(*partition).expect("small") % ids.len() == index;
-            let part: String = (0..PARTITIONS).filter(mine).map(|one| char::from(one as u8)).collect();
-            assignments.push((*id, part));
+            let is_assigned =
+                |partition: &i32| usize::try_from(*partition).expect("small") % ids.len() == index;
+            let assignment: String =
+                (0..PARTITIONS).filter(is_assigned).map(|partition| char::from(partition as u8)).collect();
+            assignments.push((*id, assignment));
         }
         let assignments: Vec<(&str, &str)> =
-            assignments.iter().map(|(id, part)| (*id, part.as_str())).collect();
+            assignments.iter().map(|(id, assignment)| (*id, assignment.as_str())).collect();
         let request = SyncGroupRequest {
             group_instance_id: self.clients[client].instance_id.clone(),
-            ..super::sync(&joined, &assignments)
+            ..super::sync_request(&joined, &assignments)
         };
         let request_id = self.broker.send(GroupCall::Sync(request), 5);
         self.clients[client].phase = Phase::Syncing(request_id, joined.generation_id);
     }
 
     fn heartbeat(&mut self, client: usize) {
-        let Phase::Settled(generation) = self.clients[client].phase else { return };
+        let Phase::Stable(generation) = self.clients[client].phase else { return };
         let error = self.broker.heartbeat_with(HeartbeatRequest {
             group_id: GROUP.to_owned(),
             generation_id: generation,
@@ -266,20 +268,23 @@ impl World {
     }
 
     fn commit(&mut self, client: usize, partition: i32) {
-        let Phase::Settled(generation) = self.clients[client].phase else { return };
+        let Phase::Stable(generation) = self.clients[client].phase else { return };
         self.next_offset += 1;
         let request = OffsetCommitRequest {
             member_id: self.clients[client].member_id.clone(),
             group_instance_id: self.clients[client].instance_id.clone(),
             generation_id_or_member_epoch: generation,
-            ..super::commit(partition, self.next_offset)
+            ..super::commit_request(partition, self.next_offset)
         };
         match self.broker.commit(request) {
             ErrorCode::NONE => {
-                assert_eq!(generation, self.model.settled, "a commit from a generation that was replaced");
+                assert_eq!(
+                    generation, self.model.stable_generation,
+                    "a commit from a generation that was replaced"
+                );
                 self.model.commits += 1;
                 self.model.offsets.insert(partition, self.next_offset);
-                self.model.decided.insert(partition, self.model.commits);
+                self.model.commit_sequences.insert(partition, self.model.commits);
             }
             error => self.on_error(client, error),
         }
@@ -287,20 +292,26 @@ impl World {
 
     fn commit_in_transaction(&mut self, producer: i64, partition: i32) {
         self.next_offset += 1;
-        let error = self.broker.commit_in(transactional(producer, 0, partition, self.next_offset));
+        let error =
+            self.broker.commit_in_transaction(txn_commit_request(producer, 0, partition, self.next_offset));
         assert_eq!(error, ErrorCode::NONE);
         self.model.commits += 1;
         let commit = (self.next_offset, self.model.commits);
-        self.model.open.entry(producer).or_default().insert(partition, commit);
+        self.model.pending_offsets.entry(producer).or_default().insert(partition, commit);
     }
 
-    fn marker(&mut self, producer: i64, committed: bool) {
-        self.broker.marker(producer, 0, committed);
-        let open = self.model.open.remove(&producer).unwrap_or_default();
-        for (partition, (offset, number)) in open.into_iter().filter(|_| committed) {
-            if self.model.decided.get(&partition).is_none_or(|decided| *decided < number) {
+    fn write_marker(&mut self, producer: i64, committed: bool) {
+        self.broker.write_marker(producer, 0, committed);
+        let pending_offsets = self.model.pending_offsets.remove(&producer).unwrap_or_default();
+        for (partition, (offset, sequence)) in pending_offsets.into_iter().filter(|_| committed) {
+            if self
+                .model
+                .commit_sequences
+                .get(&partition)
+                .is_none_or(|commit_sequences| *commit_sequences < sequence)
+            {
                 self.model.offsets.insert(partition, offset);
-                self.model.decided.insert(partition, number);
+                self.model.commit_sequences.insert(partition, sequence);
             }
         }
     }
@@ -308,7 +319,7 @@ impl World {
     fn fetch(&mut self, partition: i32) {
         let expected = self.model.offsets.get(&partition).copied().unwrap_or(-1);
         assert_eq!(self.broker.fetch(partition, false), (expected, ErrorCode::NONE));
-        let unstable = self.model.open.values().any(|offsets| offsets.contains_key(&partition));
+        let unstable = self.model.pending_offsets.values().any(|offsets| offsets.contains_key(&partition));
         let (_, error) = self.broker.fetch(partition, true);
         assert_eq!(error == ErrorCode::UNSTABLE_OFFSET_COMMIT, unstable);
     }
@@ -316,7 +327,7 @@ impl World {
 
 /// What happens to clients of the newer protocol.
 #[derive(Debug, Clone)]
-enum Heartbeat {
+enum ConsumerEvent {
     Heartbeat(usize),
     /// The coordinator hears, the client does not.
     ResponseLost(usize),
@@ -324,90 +335,90 @@ enum Heartbeat {
     /// The client forgets everything and comes back with its id.
     Restart(usize),
     Subscribe(usize, usize),
-    Topics(usize),
+    ChangeTopics(usize),
     FailOver,
 }
 
 const SUBSCRIPTIONS: &[&[&str]] = &[&["t"], &["u"], &["t", "u"], &["t", "u", "later"]];
-const CLUSTERS: &[&[(&str, u128, usize)]] = &[
+const TOPIC_SETS: &[&[(&str, u128, usize)]] = &[
     &[("t", 1, 4), ("u", 2, 2)],
     &[("t", 1, 6), ("u", 2, 2)],
     &[("t", 1, 6), ("later", 3, 3)],
     &[("t", 1, 6), ("u", 4, 3), ("later", 3, 3)],
 ];
 
-fn heartbeats() -> impl Strategy<Value = Vec<Heartbeat>> {
+fn consumer_events() -> impl Strategy<Value = Vec<ConsumerEvent>> {
     let client = || 0..CLIENTS;
-    let heartbeat = prop_oneof![
-        12 => client().prop_map(Heartbeat::Heartbeat),
-        3 => client().prop_map(Heartbeat::ResponseLost),
-        1 => client().prop_map(Heartbeat::Leave),
-        1 => client().prop_map(Heartbeat::Restart),
-        1 => (client(), 0..SUBSCRIPTIONS.len()).prop_map(|(client, topics)| Heartbeat::Subscribe(client, topics)),
-        1 => (0..CLUSTERS.len()).prop_map(Heartbeat::Topics),
-        1 => Just(Heartbeat::FailOver),
+    let event = prop_oneof![
+        12 => client().prop_map(ConsumerEvent::Heartbeat),
+        3 => client().prop_map(ConsumerEvent::ResponseLost),
+        1 => client().prop_map(ConsumerEvent::Leave),
+        1 => client().prop_map(ConsumerEvent::Restart),
+        1 => (client(), 0..SUBSCRIPTIONS.len()).prop_map(|(client, topics)| ConsumerEvent::Subscribe(client, topics)),
+        1 => (0..TOPIC_SETS.len()).prop_map(ConsumerEvent::ChangeTopics),
+        1 => Just(ConsumerEvent::FailOver),
     ];
-    proptest::collection::vec(heartbeat, 1..150)
+    proptest::collection::vec(event, 1..150)
 }
 
-struct Consumers {
+struct ConsumerSimulation {
     broker: TestBroker,
     clients: Vec<Consumer>,
-    clusters: i64,
+    image_offset: i64,
 }
 
-impl Consumers {
-    fn run(&mut self, heartbeat: &Heartbeat) {
-        match *heartbeat {
-            Heartbeat::Heartbeat(client) => {
+impl ConsumerSimulation {
+    fn run(&mut self, event: &ConsumerEvent) {
+        match *event {
+            ConsumerEvent::Heartbeat(client) => {
                 let client = &mut self.clients[client];
                 if client.send_heartbeat(&mut self.broker) != ErrorCode::NONE {
                     (client.epoch, client.owned) = (0, Vec::new());
                 }
             }
-            Heartbeat::ResponseLost(client) => {
+            ConsumerEvent::ResponseLost(client) => {
                 self.broker.consumer_heartbeat(self.clients[client].heartbeat());
             }
-            Heartbeat::Leave(client) => {
+            ConsumerEvent::Leave(client) => {
                 let client = &mut self.clients[client];
                 let leave = ConsumerGroupHeartbeatRequest { member_epoch: -1, ..client.heartbeat() };
                 self.broker.consumer_heartbeat(leave);
                 (client.epoch, client.owned) = (0, Vec::new());
             }
-            Heartbeat::Restart(client) => {
+            ConsumerEvent::Restart(client) => {
                 let client = &mut self.clients[client];
                 (client.epoch, client.owned) = (0, Vec::new());
             }
-            Heartbeat::Subscribe(client, topics) => {
+            ConsumerEvent::Subscribe(client, topics) => {
                 let topics = SUBSCRIPTIONS[topics].iter().map(|topic| (*topic).to_owned()).collect();
                 self.clients[client].base_request.subscribed_topic_names = Some(topics);
             }
-            Heartbeat::Topics(cluster) => {
-                self.clusters += 1;
-                let mut image = MetaImage::clone(&topics(CLUSTERS[cluster]));
-                image.offset = Offset(self.clusters);
+            ConsumerEvent::ChangeTopics(topic_set) => {
+                self.image_offset += 1;
+                let mut image = MetaImage::clone(&topics(TOPIC_SETS[topic_set]));
+                image.offset = Offset(self.image_offset);
                 self.broker.configure(GroupsConfig { topics: Arc::new(image), ..self.broker.config.clone() });
             }
-            Heartbeat::FailOver => self.broker.fail_over(),
+            ConsumerEvent::FailOver => self.broker.fail_over(),
         }
-        self.check();
+        self.assert_exclusive_ownership();
     }
 
     /// Nobody has what another has, neither in the clients' minds nor in the coordinator's.
-    fn check(&self) {
+    fn assert_exclusive_ownership(&self) {
         let mut owners: BTreeMap<(u128, i32), &str> = BTreeMap::new();
         for client in &self.clients {
-            for at in &client.owned {
-                let other = owners.insert(*at, &client.id);
-                assert_eq!(other, None, "{at:?} is {}'s as well", client.id);
+            for partition in &client.owned {
+                let other = owners.insert(*partition, &client.id);
+                assert_eq!(other, None, "{partition:?} is {}'s as well", client.id);
             }
         }
         let Some(group) = self.broker.log.consumer(GROUP) else { return };
         let mut owners: BTreeMap<(TopicId, i32), &str> = BTreeMap::new();
         for (id, member) in &group.members {
-            for at in member.assigned.iter().chain(member.revoking.iter()) {
-                assert_eq!(owners.insert(at, id), None, "{at:?} is {id}'s as well");
-                assert_eq!(group.owner(at.0, at.1), Some(id));
+            for partition in member.assigned.iter().chain(member.revoking.iter()) {
+                assert_eq!(owners.insert(partition, id), None, "{partition:?} is {id}'s as well");
+                assert_eq!(group.owner(partition.0, partition.1), Some(id));
             }
         }
     }
@@ -417,39 +428,39 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn classic_clients_agree(events in events(), delayed in any::<bool>()) {
-        let mut world = World::new(if delayed { "3000" } else { "0" });
+    fn classic_group_matches_model(events in classic_events(), delayed in any::<bool>()) {
+        let mut simulation = ClassicSimulation::new(if delayed { "3000" } else { "0" });
         for event in &events {
-            world.run(event);
+            simulation.run(event);
         }
         for partition in 0..PARTITIONS {
-            world.fetch(partition);
+            simulation.fetch(partition);
         }
     }
 
     #[test]
-    fn consumers_never_share_a_partition_and_converge_when_left_alone(
-        heartbeats in heartbeats(),
+    fn consumers_never_share_a_partition_and_eventually_converge(
+        events in consumer_events(),
         range in any::<bool>(),
     ) {
         let assignors = if range { "range" } else { "uniform" };
-        let mut consumers = Consumers {
+        let mut simulation = ConsumerSimulation {
             broker: TestBroker::with_config(config(&[("group.consumer.assignors", assignors)])),
             clients: (0..CLIENTS).map(|index| consumer(&format!("m{index}"), &["t"])).collect(),
-            clusters: 0,
+            image_offset: 0,
         };
-        for heartbeat in &heartbeats {
-            consumers.run(heartbeat);
+        for event in &events {
+            simulation.run(event);
         }
         for round in 0..20 {
             for client in 0..CLIENTS {
-                consumers.run(&Heartbeat::Heartbeat(client));
+                simulation.run(&ConsumerEvent::Heartbeat(client));
             }
-            if round > 3 && consumers.broker.describe_consumers().group_state == "Stable" {
+            if round > 3 && simulation.broker.describe_consumers().group_state == "Stable" {
                 break;
             }
         }
-        let Consumers { mut broker, clients, .. } = consumers;
+        let ConsumerSimulation { mut broker, clients, .. } = simulation;
         prop_assert_eq!(broker.describe_consumers().group_state, "Stable");
         let owned: BTreeSet<_> = clients.iter().flat_map(|client| client.owned.iter().copied()).collect();
         for topic in broker.config.topics.topics() {

@@ -5,7 +5,7 @@ use chronik_wire::messages::group_records::ShareTopicPartitions;
 use super::*;
 
 /// What a heartbeat led to.
-type ShareHeartbeatResult = (ShareGroupHeartbeatResponse, Option<ShareBeginning>);
+type ShareHeartbeatResult = (ShareGroupHeartbeatResponse, Option<ShareInitRequest>);
 
 fn heartbeat(id: &str, epoch: i32, topics: Option<&[&str]>) -> ShareGroupHeartbeatRequest {
     ShareGroupHeartbeatRequest {
@@ -13,54 +13,60 @@ fn heartbeat(id: &str, epoch: i32, topics: Option<&[&str]>) -> ShareGroupHeartbe
         member_id: id.to_owned(),
         member_epoch: epoch,
         rack_id: None,
-        subscribed_topic_names: topics.map(|topics| topics.iter().map(|one| (*one).to_owned()).collect()),
+        subscribed_topic_names: topics.map(|topics| topics.iter().map(|item| (*item).to_owned()).collect()),
     }
 }
 
 fn assigned_partitions(response: &ShareGroupHeartbeatResponse) -> Vec<(u128, i32)> {
     let assignment = response.assignment.as_ref().expect("told what it has");
     let lists = &assignment.topic_partitions;
-    lists.iter().flat_map(|list| list.partitions.iter().map(|one| (list.topic_id.0, *one))).collect()
+    lists.iter().flat_map(|list| list.partitions.iter().map(|item| (list.topic_id.0, *item))).collect()
 }
 
-fn all_of(topics: &[ShareTopicPartitions]) -> Vec<(u128, i32)> {
-    topics.iter().flat_map(|list| list.partitions.iter().map(|one| (list.topic_id.0, *one))).collect()
+fn flatten_topics(topics: &[ShareTopicPartitions]) -> Vec<(u128, i32)> {
+    topics.iter().flat_map(|list| list.partitions.iter().map(|item| (list.topic_id.0, *item))).collect()
 }
 
-fn t(partitions: std::ops::Range<i32>) -> Vec<(u128, i32)> {
+fn t_partitions(partitions: std::ops::Range<i32>) -> Vec<(u128, i32)> {
     partitions.map(|partition| (1, partition)).collect()
 }
 
 impl TestBroker {
     fn share_heartbeat(&mut self, request: ShareGroupHeartbeatRequest) -> ShareHeartbeatResult {
         match self.call(GroupCall::ShareHeartbeat(request), 1) {
-            GroupReply::ShareHeartbeat { response, begin } => (response, begin),
+            GroupReply::ShareHeartbeat { response, initialize } => (response, initialize),
             other => panic!("{other:?}"),
         }
     }
 
     fn share_error(&mut self, request: ShareGroupHeartbeatRequest) -> ErrorCode {
-        let (response, begin) = self.share_heartbeat(request);
-        assert_eq!((response.assignment, begin), (None, None));
+        let (response, initialize) = self.share_heartbeat(request);
+        assert_eq!((response.assignment, initialize), (None, None));
         assert!(response.error_message.is_some());
         response.error_code
     }
 
-    fn report(&mut self, id: &str, begun: &ShareBeginning, ok: bool) -> ShareGroupHeartbeatResponse {
-        let (done, failed) = if ok { (begun.topics.clone(), vec![]) } else { (vec![], begun.topics.clone()) };
+    fn report_initialization(
+        &mut self,
+        id: &str,
+        initialize: &ShareInitRequest,
+        ok: bool,
+    ) -> ShareGroupHeartbeatResponse {
+        let (initialized, failed) =
+            if ok { (initialize.topics.clone(), vec![]) } else { (vec![], initialize.topics.clone()) };
         let member_id = Some(id.to_owned());
-        let report = ShareReport { group_id: GROUP.to_owned(), member_id, begun: done, failed };
-        match self.call(GroupCall::ShareBegun(report), 1) {
-            GroupReply::ShareHeartbeat { response, begin: None } => response,
+        let report = ShareInitReport { group_id: GROUP.to_owned(), member_id, initialized, failed };
+        match self.call(GroupCall::ShareInitDone(report), 1) {
+            GroupReply::ShareHeartbeat { response, initialize: None } => response,
             other => panic!("{other:?}"),
         }
     }
 
     /// Joins, and has the states begun that this takes.
     fn share_join(&mut self, id: &str, topics: &[&str]) -> ShareGroupHeartbeatResponse {
-        let (response, begin) = self.share_heartbeat(heartbeat(id, 0, Some(topics)));
+        let (response, initialize) = self.share_heartbeat(heartbeat(id, 0, Some(topics)));
         assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");
-        begin.map_or(response, |begin| self.report(id, &begin, true))
+        initialize.map_or(response, |initialize| self.report_initialization(id, &initialize, true))
     }
 
     fn describe_share(&mut self) -> share_group_describe::DescribedGroup {
@@ -70,28 +76,28 @@ impl TestBroker {
         }
     }
 
-    fn states(&mut self) -> Vec<(u128, i32)> {
-        match self.call(GroupCall::ShareInitialized { group_id: GROUP.to_owned() }, 1) {
-            GroupReply::ShareInitialized(Ok(topics)) => all_of(&topics),
+    fn initialized_partitions(&mut self) -> Vec<(u128, i32)> {
+        match self.call(GroupCall::ShareListInitialized { group_id: GROUP.to_owned() }, 1) {
+            GroupReply::ShareListInitialized(Ok(topics)) => flatten_topics(&topics),
             other => panic!("{other:?}"),
         }
     }
 
-    fn forget(&mut self, topics: Option<Vec<TopicId>>) -> Result<Vec<(u128, i32)>, ErrorCode> {
-        match self.call(GroupCall::ShareForget { group_id: GROUP.to_owned(), topics }, 0) {
-            GroupReply::ShareForget(result) => result.map(|topics| all_of(&topics)),
+    fn delete_states(&mut self, topics: Option<Vec<TopicId>>) -> Result<Vec<(u128, i32)>, ErrorCode> {
+        match self.call(GroupCall::ShareDeleteStates { group_id: GROUP.to_owned(), topics }, 0) {
+            GroupReply::ShareDeleteStates(result) => result.map(|topics| flatten_topics(&topics)),
             other => panic!("{other:?}"),
         }
     }
 
-    fn move_to(&mut self, topic: u128, name: &str, partitions: &[i32]) -> Result<i32, ErrorCode> {
+    fn reset_states(&mut self, topic: u128, name: &str, partitions: &[i32]) -> Result<i32, ErrorCode> {
         let topics = vec![ShareTopicPartitions {
             topic_id: TopicId(topic),
             topic_name: name.to_owned(),
             partitions: partitions.to_vec(),
         }];
-        match self.call(GroupCall::ShareMove { group_id: GROUP.to_owned(), topics }, 0) {
-            GroupReply::ShareMove(result) => result,
+        match self.call(GroupCall::ShareResetStates { group_id: GROUP.to_owned(), topics }, 0) {
+            GroupReply::ShareResetStates(result) => result,
             other => panic!("{other:?}"),
         }
     }
@@ -107,27 +113,27 @@ impl TestBroker {
 #[test]
 fn partitions_are_initialized_before_members_get_them() {
     let mut broker = TestBroker::new();
-    let (response, begin) = broker.share_heartbeat(heartbeat("a", 0, Some(&["t", "does not exist"])));
+    let (response, initialize) = broker.share_heartbeat(heartbeat("a", 0, Some(&["t", "does not exist"])));
     assert_eq!((response.error_code, response.member_epoch), (ErrorCode::NONE, 1));
     assert_eq!(response.heartbeat_interval_ms, 5_000);
     assert_eq!(assigned_partitions(&response), [], "nothing has a state yet");
-    let begin = begin.expect("states to begin");
-    assert_eq!((begin.state_epoch, all_of(&begin.topics)), (1, t(0..4)));
-    assert_eq!(broker.states(), []);
-    let response = broker.report("a", &begin, true);
-    assert_eq!((response.member_epoch, assigned_partitions(&response)), (2, t(0..4)));
-    assert_eq!(broker.states(), t(0..4));
+    let initialize = initialize.expect("states to begin");
+    assert_eq!((initialize.state_epoch, flatten_topics(&initialize.topics)), (1, t_partitions(0..4)));
+    assert_eq!(broker.initialized_partitions(), []);
+    let response = broker.report_initialization("a", &initialize, true);
+    assert_eq!((response.member_epoch, assigned_partitions(&response)), (2, t_partitions(0..4)));
+    assert_eq!(broker.initialized_partitions(), t_partitions(0..4));
     let batches = broker.batches;
-    let (response, begin) = broker.share_heartbeat(heartbeat("a", 2, None));
-    assert_eq!((response.member_epoch, response.assignment, begin), (2, None, None));
+    let (response, initialize) = broker.share_heartbeat(heartbeat("a", 2, None));
+    assert_eq!((response.member_epoch, response.assignment, initialize), (2, None, None));
     assert_eq!(broker.batches, batches, "a heartbeat that changes nothing writes nothing");
     assert!(broker.share_heartbeat(heartbeat("a", 2, Some(&["t", "does not exist"]))).0.assignment.is_some());
 }
 
 #[test]
-fn members_divide_and_share() {
+fn partitions_are_divided_and_shared_when_members_outnumber_them() {
     let mut broker = TestBroker::new();
-    assert_eq!(assigned_partitions(&broker.share_join("a", &["t"])), t(0..4));
+    assert_eq!(assigned_partitions(&broker.share_join("a", &["t"])), t_partitions(0..4));
     let b = broker.share_join("b", &["t"]);
     assert_eq!((b.member_epoch, assigned_partitions(&b).len()), (3, 2));
     let (a, _) = broker.share_heartbeat(heartbeat("a", 2, None));
@@ -143,37 +149,41 @@ fn members_divide_and_share() {
 }
 
 #[test]
-fn states_that_nobody_reports_are_ordered_again() {
+fn initialization_is_retried_after_timeout_or_failure() {
     let mut broker = TestBroker::new();
-    let (_, begin) = broker.share_heartbeat(heartbeat("a", 0, Some(&["t"])));
-    assert!(begin.is_some());
+    let (_, initialize) = broker.share_heartbeat(heartbeat("a", 0, Some(&["t"])));
+    assert!(initialize.is_some());
     let (_, other) = broker.share_heartbeat(heartbeat("b", 0, Some(&["t", "u"])));
     let other = other.expect("u has no state");
-    assert_eq!(all_of(&other.topics), [(2, 0), (2, 1)], "those of t are under way");
+    assert_eq!(flatten_topics(&other.topics), [(2, 0), (2, 1)], "those of t are under way");
     broker.advance(29_999);
-    let (a, begin) = broker.share_heartbeat(heartbeat("a", 1, None));
-    assert_eq!((a.member_epoch, begin), (2, None));
+    let (a, initialize) = broker.share_heartbeat(heartbeat("a", 1, None));
+    assert_eq!((a.member_epoch, initialize), (2, None));
     broker.advance(1);
-    let again = broker.share_heartbeat(heartbeat("a", 2, None)).1.expect("ordered again");
-    assert_eq!(all_of(&again.topics).len(), 6);
-    let failed = broker.report("a", &again, false);
+    let retry = broker.share_heartbeat(heartbeat("a", 2, None)).1.expect("ordered again");
+    assert_eq!(flatten_topics(&retry.topics).len(), 6);
+    let failed = broker.report_initialization("a", &retry, false);
     assert_eq!((failed.error_code, assigned_partitions(&failed)), (ErrorCode::NONE, vec![]));
-    let once_more =
+    let second_retry =
         broker.share_heartbeat(heartbeat("a", failed.member_epoch, None)).1.expect("at once after a failure");
-    assert_eq!(assigned_partitions(&broker.report("a", &once_more, true)).len(), 2, "half of what both want");
+    assert_eq!(
+        assigned_partitions(&broker.report_initialization("a", &second_retry, true)).len(),
+        2,
+        "half of what both want"
+    );
 }
 
 #[test]
-fn a_new_leader_orders_what_was_not_reported_and_keeps_the_rest() {
+fn failover_retries_pending_initialization_and_keeps_members() {
     let mut broker = TestBroker::new();
     broker.share_join("a", &["u"]);
-    let (b, begin) = broker.share_heartbeat(heartbeat("b", 0, Some(&["t"])));
-    assert!(begin.is_some());
+    let (b, initialize) = broker.share_heartbeat(heartbeat("b", 0, Some(&["t"])));
+    assert!(initialize.is_some());
     broker.fail_over();
-    let (b, begin) = broker.share_heartbeat(heartbeat("b", b.member_epoch, None));
-    assert_eq!(all_of(&begin.expect("ordered anew").topics), t(0..4));
+    let (b, initialize) = broker.share_heartbeat(heartbeat("b", b.member_epoch, None));
+    assert_eq!(flatten_topics(&initialize.expect("ordered anew").topics), t_partitions(0..4));
     assert_eq!(b.error_code, ErrorCode::NONE, "the member is known");
-    assert_eq!(broker.states(), [(2, 0), (2, 1)]);
+    assert_eq!(broker.initialized_partitions(), [(2, 0), (2, 1)]);
     broker.advance(44_999);
     assert_eq!(broker.describe_share().members.len(), 2, "a full session under the new leader");
     broker.advance(1);
@@ -182,7 +192,7 @@ fn a_new_leader_orders_what_was_not_reported_and_keeps_the_rest() {
 }
 
 #[test]
-fn a_topic_that_comes_later_is_read_and_one_that_goes_is_forgotten() {
+fn assignment_follows_created_grown_and_deleted_topics() {
     let mut broker = TestBroker::new();
     assert_eq!(assigned_partitions(&broker.share_join("a", &["late", "u"])), [(2, 0), (2, 1)]);
     let image = |topics_now: &[(&str, u128, usize)], offset| {
@@ -191,31 +201,31 @@ fn a_topic_that_comes_later_is_read_and_one_that_goes_is_forgotten() {
         GroupsConfig { topics: Arc::new(image), ..config(&[]) }
     };
     broker.configure(image(&[("late", 7, 2), ("u", 2, 3)], 5));
-    let (response, begin) = broker.share_heartbeat(heartbeat("a", 2, None));
-    let begin = begin.expect("new partitions");
-    assert_eq!(all_of(&begin.topics), [(2, 2), (7, 0), (7, 1)], "of grown topics too");
-    let response = broker.report("a", &begin, response.error_code.is_none());
+    let (response, initialize) = broker.share_heartbeat(heartbeat("a", 2, None));
+    let initialize = initialize.expect("new partitions");
+    assert_eq!(flatten_topics(&initialize.topics), [(2, 2), (7, 0), (7, 1)], "of grown topics too");
+    let response = broker.report_initialization("a", &initialize, response.error_code.is_none());
     assert_eq!(assigned_partitions(&response), [(2, 0), (2, 1), (2, 2), (7, 0), (7, 1)]);
     broker.configure(image(&[("late", 7, 2)], 9));
     let (response, _) = broker.share_heartbeat(heartbeat("a", response.member_epoch, None));
     assert_eq!(assigned_partitions(&response), [(7, 0), (7, 1)]);
     broker.advance(limits::DELETED_TOPICS_DELAY_MS);
-    assert_eq!(broker.states(), [(7, 0), (7, 1)], "a topic that is gone has no states");
+    assert_eq!(broker.initialized_partitions(), [(7, 0), (7, 1)], "a topic that is gone has no states");
 }
 
 #[test]
-fn sessions_and_heartbeats_are_the_groups_own_at_once() {
+fn group_session_and_heartbeat_overrides_apply_at_next_heartbeat() {
     let mut broker = TestBroker::new();
     broker.share_join("a", &["t"]);
-    let statics =
+    let static_configs =
         [("group.share.min.session.timeout.ms", "1"), ("group.share.min.heartbeat.interval.ms", "1")];
-    let mut own = config(&statics);
-    let mut image = MetaImage::clone(&own.topics);
+    let mut overridden = config(&static_configs);
+    let mut image = MetaImage::clone(&overridden.topics);
     let overrides = [("share.session.timeout.ms", "700"), ("share.heartbeat.interval.ms", "50")];
     let overrides = overrides.map(|(name, value)| (name.to_owned(), value.to_owned()));
     image.set_group_overrides(GROUP.to_owned(), overrides.into());
-    own.topics = Arc::new(image);
-    broker.configure(own);
+    overridden.topics = Arc::new(image);
+    broker.configure(overridden);
     assert_eq!(broker.share_heartbeat(heartbeat("a", 2, None)).0.heartbeat_interval_ms, 50);
     broker.advance(699);
     assert_eq!(broker.describe_share().members.len(), 1);
@@ -225,7 +235,7 @@ fn sessions_and_heartbeats_are_the_groups_own_at_once() {
 }
 
 #[test]
-fn bad_heartbeats_get_kafkas_codes() {
+fn invalid_heartbeats_are_rejected_with_kafka_error_codes() {
     let mut broker = TestBroker::new();
     let bad = ErrorCode::INVALID_REQUEST;
     assert_eq!(broker.share_error(heartbeat("", 0, Some(&["t"]))), bad);
@@ -262,7 +272,7 @@ fn bad_heartbeats_get_kafkas_codes() {
 }
 
 #[test]
-fn a_group_has_as_many_members_as_it_may() {
+fn full_group_rejects_new_members_but_allows_rejoin() {
     let mut broker = TestBroker::with_config(config(&[("group.share.max.size", "2")]));
     broker.share_join("a", &["t"]);
     broker.share_join("b", &["t"]);
@@ -271,10 +281,10 @@ fn a_group_has_as_many_members_as_it_may() {
 }
 
 #[test]
-fn a_group_is_of_one_kind() {
+fn requests_for_another_group_type_are_rejected() {
     let mut broker = TestBroker::new();
     broker.share_join("a", &["t"]);
-    let joined = broker.join(join());
+    let joined = broker.join(join_request());
     assert_eq!(joined.error_code, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     assert_eq!(broker.heartbeat("a", 1), ErrorCode::UNKNOWN_MEMBER_ID);
     let consumer = consumer("b", &["t"]).heartbeat();
@@ -282,17 +292,17 @@ fn a_group_is_of_one_kind() {
     let other = broker.describe_consumers();
     assert_eq!(other.error_code, ErrorCode::GROUP_ID_NOT_FOUND);
     assert!(other.error_message.is_some_and(|message| message.contains("is not a consumer group")));
-    assert_eq!(broker.commit(commit(0, 5)), ErrorCode::GROUP_ID_NOT_FOUND);
-    assert_eq!(broker.commit_in(transactional(3, 0, 0, 5)), ErrorCode::GROUP_ID_NOT_FOUND);
+    assert_eq!(broker.commit(commit_request(0, 5)), ErrorCode::GROUP_ID_NOT_FOUND);
+    assert_eq!(broker.commit_in_transaction(txn_commit_request(3, 0, 0, 5)), ErrorCode::GROUP_ID_NOT_FOUND);
     assert_eq!(broker.fetch(0, false), (-1, ErrorCode::NONE));
     let mut broker = TestBroker::new();
-    broker.alone();
+    broker.create_single_member_group();
     assert_eq!(broker.share_error(heartbeat("a", 0, Some(&["t"]))), ErrorCode::GROUP_ID_NOT_FOUND);
     let mut broker = TestBroker::new();
-    broker.commit(commit(0, 5));
+    broker.commit(commit_request(0, 5));
     assert_eq!(broker.share_error(heartbeat("a", 0, Some(&["t"]))), ErrorCode::GROUP_ID_NOT_FOUND);
-    assert_eq!(broker.forget(None), Err(ErrorCode::GROUP_ID_NOT_FOUND));
-    assert_eq!(broker.move_to(1, "t", &[0]), Err(ErrorCode::GROUP_ID_NOT_FOUND));
+    assert_eq!(broker.delete_states(None), Err(ErrorCode::GROUP_ID_NOT_FOUND));
+    assert_eq!(broker.reset_states(1, "t", &[0]), Err(ErrorCode::GROUP_ID_NOT_FOUND));
 }
 
 #[test]
@@ -300,7 +310,7 @@ fn a_group_is_listed_described_and_deleted() {
     let mut broker = TestBroker::new();
     broker.share_join("a", &["t", "u"]);
     let list = |broker: &mut TestBroker, types: &[&str]| {
-        let types_filter = types.iter().map(|one| (*one).to_owned()).collect();
+        let types_filter = types.iter().map(|item| (*item).to_owned()).collect();
         match broker.call(GroupCall::List { states_filter: Vec::new(), types_filter }, 5) {
             GroupReply::List(listed) => listed,
             other => panic!("{other:?}"),
@@ -317,48 +327,52 @@ fn a_group_is_listed_described_and_deleted() {
     let names: Vec<_> = member.assignment.topic_partitions.iter().map(|list| &*list.topic_name).collect();
     assert_eq!(names, ["t", "u"]);
     assert_eq!(broker.delete_group(), ErrorCode::NON_EMPTY_GROUP);
-    assert_eq!(broker.forget(None), Err(ErrorCode::NON_EMPTY_GROUP));
+    assert_eq!(broker.delete_states(None), Err(ErrorCode::NON_EMPTY_GROUP));
     let (left, _) = broker.share_heartbeat(heartbeat("a", -1, None));
     assert_eq!((left.error_code, left.member_epoch), (ErrorCode::NONE, -1));
     broker.advance(8 * 24 * 3_600_000);
     assert_eq!(broker.describe_share().group_state, "Empty", "it stays until somebody deletes it");
-    assert_eq!(broker.forget(None), Ok([t(0..4), vec![(2, 0), (2, 1)]].concat()));
+    assert_eq!(broker.delete_states(None), Ok([t_partitions(0..4), vec![(2, 0), (2, 1)]].concat()));
     assert_eq!(broker.delete_group(), ErrorCode::NONE);
     assert_eq!(list(&mut broker, &[]), []);
     assert_eq!(broker.log, GroupsState::default(), "nothing is left of it");
 }
 
 #[test]
-fn states_are_moved_and_deleted_while_nobody_reads() {
+fn states_can_be_reset_and_deleted_while_group_is_empty() {
     let mut broker = TestBroker::new();
-    assert_eq!(broker.move_to(1, "t", &[]), Ok(0));
+    assert_eq!(broker.reset_states(1, "t", &[]), Ok(0));
     assert_eq!(broker.describe_share().error_code, ErrorCode::GROUP_ID_NOT_FOUND, "nothing makes no group");
-    assert_eq!(broker.move_to(1, "t", &[0, 1]), Ok(1), "a group that did not exist is made");
+    assert_eq!(broker.reset_states(1, "t", &[0, 1]), Ok(1), "a group that did not exist is made");
     let report = |broker: &mut TestBroker| {
         let topics = vec![ShareTopicPartitions {
             topic_id: TopicId(1),
             topic_name: "t".to_owned(),
             partitions: vec![0, 1],
         }];
-        let report =
-            ShareReport { group_id: GROUP.to_owned(), member_id: None, begun: topics, failed: vec![] };
-        broker.call(GroupCall::ShareBegun(report), 0);
+        let report = ShareInitReport {
+            group_id: GROUP.to_owned(),
+            member_id: None,
+            initialized: topics,
+            failed: vec![],
+        };
+        broker.call(GroupCall::ShareInitDone(report), 0);
     };
     report(&mut broker);
-    assert_eq!(broker.states(), t(0..2));
-    assert_eq!(broker.move_to(1, "t", &[1]), Ok(2), "a higher epoch each time");
-    assert_eq!(broker.states(), t(0..1));
+    assert_eq!(broker.initialized_partitions(), t_partitions(0..2));
+    assert_eq!(broker.reset_states(1, "t", &[1]), Ok(2), "a higher epoch each time");
+    assert_eq!(broker.initialized_partitions(), t_partitions(0..1));
     report(&mut broker);
-    assert_eq!(assigned_partitions(&broker.share_join("a", &["t"])), t(0..4));
-    assert_eq!(broker.move_to(1, "t", &[0]), Err(ErrorCode::NON_EMPTY_GROUP));
+    assert_eq!(assigned_partitions(&broker.share_join("a", &["t"])), t_partitions(0..4));
+    assert_eq!(broker.reset_states(1, "t", &[0]), Err(ErrorCode::NON_EMPTY_GROUP));
     broker.share_heartbeat(heartbeat("a", -1, None));
-    assert_eq!(broker.forget(Some(vec![TopicId(2)])), Ok(vec![]));
-    assert_eq!(broker.forget(Some(vec![TopicId(1)])), Ok(t(0..4)));
-    assert_eq!(broker.states(), []);
-    assert_eq!(broker.forget(Some(vec![TopicId(1)])), Ok(t(0..4)), "it was not reported");
-    let call = GroupCall::ShareForgotten { group_id: GROUP.to_owned(), topics: vec![TopicId(1)] };
-    assert_eq!(broker.call(call, 0), GroupReply::ShareForget(Ok(vec![])));
-    assert_eq!(broker.forget(Some(vec![TopicId(1)])), Ok(vec![]));
-    let (_, begin) = broker.share_heartbeat(heartbeat("a", 0, Some(&["t"])));
-    assert_eq!(all_of(&begin.expect("anew").topics), t(0..4));
+    assert_eq!(broker.delete_states(Some(vec![TopicId(2)])), Ok(vec![]));
+    assert_eq!(broker.delete_states(Some(vec![TopicId(1)])), Ok(t_partitions(0..4)));
+    assert_eq!(broker.initialized_partitions(), []);
+    assert_eq!(broker.delete_states(Some(vec![TopicId(1)])), Ok(t_partitions(0..4)), "it was not reported");
+    let call = GroupCall::ShareStatesDeleted { group_id: GROUP.to_owned(), topics: vec![TopicId(1)] };
+    assert_eq!(broker.call(call, 0), GroupReply::ShareDeleteStates(Ok(vec![])));
+    assert_eq!(broker.delete_states(Some(vec![TopicId(1)])), Ok(vec![]));
+    let (_, initialize) = broker.share_heartbeat(heartbeat("a", 0, Some(&["t"])));
+    assert_eq!(flatten_topics(&initialize.expect("anew").topics), t_partitions(0..4));
 }

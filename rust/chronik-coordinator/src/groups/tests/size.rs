@@ -7,27 +7,27 @@ use super::*;
 const LIMIT: usize = 3_500;
 const FULL: ErrorCode = ErrorCode::INVALID_COMMIT_OFFSET_SIZE;
 
-fn with_metadata(partition: i32, bytes: usize) -> OffsetCommitRequest {
-    let mut request = commit(partition, 1 + bytes as i64);
+fn commit_with_metadata(partition: i32, bytes: usize) -> OffsetCommitRequest {
+    let mut request = commit_request(partition, 1 + bytes as i64);
     request.topics[0].partitions[0].committed_metadata = Some("m".repeat(bytes));
     request
 }
 
 /// Three offsets of 1,000 bytes; a fourth does not fit.
-fn nearly_full() -> TestBroker {
+fn nearly_full_broker() -> TestBroker {
     let mut broker = TestBroker::with_config(GroupsConfig { state_bytes_max: LIMIT, ..config(&[]) });
     for partition in 0..3 {
-        assert_eq!(broker.commit(with_metadata(partition, 1_000)), ErrorCode::NONE);
+        assert_eq!(broker.commit(commit_with_metadata(partition, 1_000)), ErrorCode::NONE);
     }
     broker
 }
 
 #[test]
 fn new_offsets_are_rejected_at_the_limit_by_every_leader() {
-    let mut broker = nearly_full();
+    let mut broker = nearly_full_broker();
     for _ in 0..2 {
-        assert_eq!(broker.commit(with_metadata(3, 1_000)), FULL);
-        assert_eq!(broker.commit(with_metadata(0, 2_000)), FULL);
+        assert_eq!(broker.commit(commit_with_metadata(3, 1_000)), FULL);
+        assert_eq!(broker.commit(commit_with_metadata(0, 2_000)), FULL);
         assert_eq!(broker.machine.take_rejection().map(|full| full.limit), Some(LIMIT));
         broker.fail_over();
     }
@@ -36,27 +36,27 @@ fn new_offsets_are_rejected_at_the_limit_by_every_leader() {
 }
 
 #[test]
-fn above_the_limit_offsets_are_replaced_and_deleted() {
-    let mut broker = nearly_full();
+fn offsets_can_be_replaced_and_deleted_above_the_limit() {
+    let mut broker = nearly_full_broker();
     broker.configure(GroupsConfig { state_bytes_max: 1_500, ..broker.config.clone() });
-    assert_eq!(broker.commit(with_metadata(3, 0)), FULL);
-    assert_eq!(broker.commit_in(transactional(7, 0, 3, 5)), FULL);
-    assert_eq!(broker.commit(with_metadata(0, 1_000)), ErrorCode::NONE);
-    assert_eq!(broker.commit_in(transactional(7, 0, 1, 5)), ErrorCode::NONE);
-    broker.marker(7, 0, true);
+    assert_eq!(broker.commit(commit_with_metadata(3, 0)), FULL);
+    assert_eq!(broker.commit_in_transaction(txn_commit_request(7, 0, 3, 5)), FULL);
+    assert_eq!(broker.commit(commit_with_metadata(0, 1_000)), ErrorCode::NONE);
+    assert_eq!(broker.commit_in_transaction(txn_commit_request(7, 0, 1, 5)), ErrorCode::NONE);
+    broker.write_marker(7, 0, true);
     let partitions = vec![OffsetDeleteRequestPartition { partition_index: 2 }];
     let topics = vec![OffsetDeleteRequestTopic { name: "t".to_owned(), partitions }];
     broker.call(GroupCall::OffsetDelete(OffsetDeleteRequest { group_id: GROUP.to_owned(), topics }), 0);
     assert_eq!(
-        broker.commit(with_metadata(3, 0)),
+        broker.commit(commit_with_metadata(3, 0)),
         ErrorCode::NONE,
         "the marker and the deletion freed space"
     );
 }
 
 #[test]
-fn existing_groups_take_members_after_new_groups_are_rejected() {
-    let mut broker = nearly_full();
+fn existing_groups_accept_members_after_new_groups_are_rejected() {
+    let mut broker = nearly_full_broker();
     broker.configure(GroupsConfig { state_bytes_max: 3_000, ..broker.config.clone() });
     let mut join = |group_id: &str, metadata_bytes: usize| {
         let protocol =

@@ -10,14 +10,14 @@ use super::*;
 /// Tasks as `(subtopology, partition)`.
 pub(super) type TaskList = Vec<(String, i32)>;
 
-pub(super) fn internal(name: &str, partitions: i32) -> TopicInfo {
+pub(super) fn internal_topic(name: &str, partitions: i32) -> TopicInfo {
     let topic_configs = vec![KeyValue { key: "cleanup.policy".into(), value: "compact".into() }];
     TopicInfo { name: name.into(), partitions, replication_factor: 0, topic_configs }
 }
 
 /// An application that reads `t` (4 partitions) and, where it has written it anew, `r`; what it counts there is kept in
 /// `c`.
-pub(super) fn counting() -> Topology {
+pub(super) fn stateful_topology() -> Topology {
     let first = Subtopology {
         subtopology_id: "0".into(),
         source_topics: vec!["t".into()],
@@ -26,21 +26,21 @@ pub(super) fn counting() -> Topology {
     };
     let second = Subtopology {
         subtopology_id: "1".into(),
-        repartition_source_topics: vec![internal("r", 0)],
-        state_changelog_topics: vec![internal("c", 0)],
+        repartition_source_topics: vec![internal_topic("r", 0)],
+        state_changelog_topics: vec![internal_topic("c", 0)],
         ..Default::default()
     };
     Topology { epoch: 0, subtopologies: vec![first, second] }
 }
 
 /// An application that reads some topics and keeps nothing.
-fn reading(topics: &[&str]) -> Topology {
+fn stateless_topology(topics: &[&str]) -> Topology {
     let source_topics = topics.iter().map(|topic| (*topic).to_owned()).collect();
-    let part = Subtopology { subtopology_id: "0".into(), source_topics, ..Default::default() };
-    Topology { epoch: 0, subtopologies: vec![part] }
+    let subtopology = Subtopology { subtopology_id: "0".into(), source_topics, ..Default::default() };
+    Topology { epoch: 0, subtopologies: vec![subtopology] }
 }
 
-pub(super) fn joining(id: &str, topology: Topology) -> StreamsGroupHeartbeatRequest {
+pub(super) fn join_heartbeat(id: &str, topology: Topology) -> StreamsGroupHeartbeatRequest {
     StreamsGroupHeartbeatRequest {
         group_id: GROUP.into(),
         member_id: id.into(),
@@ -63,7 +63,7 @@ pub(super) fn heartbeat(id: &str, epoch: i32) -> StreamsGroupHeartbeatRequest {
     }
 }
 
-fn owning(id: &str, epoch: i32, active: &[TaskIds]) -> StreamsGroupHeartbeatRequest {
+fn heartbeat_with_tasks(id: &str, epoch: i32, active: &[TaskIds]) -> StreamsGroupHeartbeatRequest {
     StreamsGroupHeartbeatRequest {
         active_tasks: Some(active.to_vec()),
         standby_tasks: Some(vec![]),
@@ -74,11 +74,13 @@ fn owning(id: &str, epoch: i32, active: &[TaskIds]) -> StreamsGroupHeartbeatRequ
 
 pub(super) fn flatten_tasks(tasks: Option<&Vec<TaskIds>>) -> TaskList {
     let lists = tasks.into_iter().flatten();
-    lists.flat_map(|list| list.partitions.iter().map(|one| (list.subtopology_id.clone(), *one))).collect()
+    lists
+        .flat_map(|list| list.partitions.iter().map(|partition| (list.subtopology_id.clone(), *partition)))
+        .collect()
 }
 
-fn tasks(of: &str, partitions: std::ops::Range<i32>) -> TaskList {
-    partitions.map(|partition| (of.to_owned(), partition)).collect()
+fn tasks(subtopology_id: &str, partitions: std::ops::Range<i32>) -> TaskList {
+    partitions.map(|partition| (subtopology_id.to_owned(), partition)).collect()
 }
 
 fn status_codes(response: &StreamsGroupHeartbeatResponse) -> Vec<i8> {
@@ -86,15 +88,15 @@ fn status_codes(response: &StreamsGroupHeartbeatResponse) -> Vec<i8> {
 }
 
 /// The settings of a test cluster, but for these, with the topics of `counting` there.
-pub(super) fn settings(statics: &[(&str, &str)], counting: bool) -> GroupsConfig {
+pub(super) fn streams_config(static_configs: &[(&str, &str)], with_internal_topics: bool) -> GroupsConfig {
     let mut all = vec![
         ("group.streams.initial.rebalance.delay.ms", "0"),
         ("group.streams.assignment.interval.ms", "0"),
         ("group.streams.min.session.timeout.ms", "1"),
     ];
-    all.extend(statics);
+    all.extend(static_configs);
     let mut config = config(&all);
-    if counting {
+    if with_internal_topics {
         config.topics = topics(&[("t", 1, 4), ("u", 2, 2), ("r", 3, 4), ("c", 4, 4)]);
     }
     config
@@ -104,11 +106,11 @@ impl TestBroker {
     fn call_streams_heartbeat(
         &mut self,
         request: StreamsGroupHeartbeatRequest,
-        creation: Option<&str>,
+        creation_errors: Option<&str>,
     ) -> (StreamsGroupHeartbeatResponse, Option<Vec<TopicInfo>>) {
-        let creation = creation.map(str::to_owned);
-        match self.call(GroupCall::StreamsHeartbeat { request, creation }, 0) {
-            GroupReply::StreamsHeartbeat { response, create } => (response, create),
+        let creation_errors = creation_errors.map(str::to_owned);
+        match self.call(GroupCall::StreamsHeartbeat { request, creation_errors }, 0) {
+            GroupReply::StreamsHeartbeat { response, topics_to_create } => (response, topics_to_create),
             other => panic!("{other:?}"),
         }
     }
@@ -119,8 +121,8 @@ impl TestBroker {
         request: StreamsGroupHeartbeatRequest,
     ) -> StreamsGroupHeartbeatResponse {
         let before = self.batches;
-        let (mut response, create) = self.call_streams_heartbeat(request.clone(), None);
-        if create.is_some() {
+        let (mut response, topics_to_create) = self.call_streams_heartbeat(request.clone(), None);
+        if topics_to_create.is_some() {
             assert_eq!((self.batches, &response), (before, &StreamsGroupHeartbeatResponse::default()));
             response = self.call_streams_heartbeat(request, Some("")).0;
         }
@@ -130,8 +132,8 @@ impl TestBroker {
 
     fn streams_error(&mut self, request: StreamsGroupHeartbeatRequest) -> ErrorCode {
         let before = self.batches;
-        let (response, create) = self.call_streams_heartbeat(request, None);
-        assert_eq!((self.batches, create), (before, None), "a refusal changes nothing");
+        let (response, topics_to_create) = self.call_streams_heartbeat(request, None);
+        assert_eq!((self.batches, topics_to_create), (before, None), "a refusal changes nothing");
         assert!(response.error_message.is_some(), "{response:?}");
         response.error_code
     }
@@ -145,21 +147,23 @@ impl TestBroker {
 }
 
 #[test]
-fn internal_topics_come_before_tasks() {
-    let mut broker = TestBroker::with_config(settings(&[], false));
-    let (response, create) = broker.call_streams_heartbeat(joining("a", counting()), None);
+fn tasks_are_assigned_only_after_internal_topics_exist() {
+    let mut broker = TestBroker::with_config(streams_config(&[], false));
+    let (response, topics_to_create) =
+        broker.call_streams_heartbeat(join_heartbeat("a", stateful_topology()), None);
     assert_eq!(response, StreamsGroupHeartbeatResponse::default());
-    assert_eq!(create, Some(vec![internal("c", 4), internal("r", 4)]));
+    assert_eq!(topics_to_create, Some(vec![internal_topic("c", 4), internal_topic("r", 4)]));
     assert_eq!((broker.batches, broker.log.group(GROUP)), (0, None), "nothing happens before they are there");
     // They cannot be created: the member is told, and has no tasks.
-    let (response, create) = broker.call_streams_heartbeat(joining("a", counting()), Some("c: no room"));
-    assert_eq!((status_codes(&response), create), (vec![status::MISSING_INTERNAL_TOPICS], None));
+    let (response, topics_to_create) =
+        broker.call_streams_heartbeat(join_heartbeat("a", stateful_topology()), Some("c: no room"));
+    assert_eq!((status_codes(&response), topics_to_create), (vec![status::MISSING_INTERNAL_TOPICS], None));
     let detail = &response.status.as_ref().unwrap()[0].status_detail;
     assert_eq!(detail, "Internal topics are missing: c, r; creation errors: c: no room");
     assert_eq!((response.member_epoch, flatten_tasks(response.active_tasks.as_ref())), (2, vec![]));
     assert_eq!(broker.describe_streams().group_state, "NotReady");
     // Now they are there, and the next heartbeat finds them.
-    broker.configure(settings(&[], true));
+    broker.configure(streams_config(&[], true));
     let response = broker.streams_heartbeat(heartbeat("a", 2));
     assert_eq!((status_codes(&response), response.member_epoch), (vec![], 3));
     let all = [tasks("0", 0..4), tasks("1", 0..4)].concat();
@@ -173,8 +177,8 @@ fn internal_topics_come_before_tasks() {
         (described.group_state.as_str(), described.group_epoch, described.assignment_epoch),
         ("Stable", 3, 3)
     );
-    let parts = described.topology.unwrap().subtopologies.unwrap();
-    assert_eq!(parts[1].state_changelog_topics, [internal("c", 4)], "with the size it has");
+    let subtopologies = described.topology.unwrap().subtopologies.unwrap();
+    assert_eq!(subtopologies[1].state_changelog_topics, [internal_topic("c", 4)], "with the size it has");
     let member = &described.members[0];
     assert_eq!(
         (member.process_id.as_str(), flatten_tasks(Some(&member.assignment.active_tasks))),
@@ -184,70 +188,80 @@ fn internal_topics_come_before_tasks() {
 }
 
 #[test]
-fn topics_that_are_missing_or_do_not_fit_are_told_until_they_do() {
-    let mut broker = TestBroker::with_config(settings(&[], false));
-    let response = broker.streams_heartbeat(joining("a", reading(&["t", "z"])));
+fn missing_or_mispartitioned_source_topics_are_reported_in_status() {
+    let mut broker = TestBroker::with_config(streams_config(&[], false));
+    let response = broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t", "z"])));
     assert_eq!(status_codes(&response), [status::MISSING_SOURCE_TOPICS]);
     let detail = &response.status.as_ref().unwrap()[0].status_detail;
     assert_eq!(detail, "Source topics z are missing.");
-    let mut there = settings(&[], false);
-    there.topics = topics(&[("t", 1, 4), ("z", 9, 6)]);
-    broker.configure(there.clone());
+    let mut new_config = streams_config(&[], false);
+    new_config.topics = topics(&[("t", 1, 4), ("z", 9, 6)]);
+    broker.configure(new_config.clone());
     let response = broker.streams_heartbeat(heartbeat("a", response.member_epoch));
     assert_eq!(
         (status_codes(&response), flatten_tasks(response.active_tasks.as_ref())),
         (vec![], tasks("0", 0..6))
     );
     // One is deleted: its readers stop, and go on when it is back.
-    there.topics = topics(&[("t", 1, 4)]);
-    broker.configure(there);
+    new_config.topics = topics(&[("t", 1, 4)]);
+    broker.configure(new_config);
     let response = broker.streams_heartbeat(heartbeat("a", response.member_epoch));
     assert_eq!(status_codes(&response), [status::MISSING_SOURCE_TOPICS]);
     assert_eq!(flatten_tasks(response.active_tasks.as_ref()), []);
 
-    let mut broker = TestBroker::with_config(settings(&[], false));
-    let mut joined = reading(&["t", "u"]);
-    joined.subtopologies[0].copartition_groups =
+    let mut broker = TestBroker::with_config(streams_config(&[], false));
+    let mut copartitioned = stateless_topology(&["t", "u"]);
+    copartitioned.subtopologies[0].copartition_groups =
         vec![CopartitionGroup { source_topics: vec![0, 1], ..Default::default() }];
-    let response = broker.streams_heartbeat(joining("a", joined));
+    let response = broker.streams_heartbeat(join_heartbeat("a", copartitioned));
     assert_eq!(status_codes(&response), [status::INCORRECTLY_PARTITIONED_TOPICS], "4 and 2 partitions");
 }
 
 #[test]
-fn a_task_moves_when_its_former_member_has_given_it_up() {
-    let mut broker = TestBroker::with_config(settings(&[], true));
-    let first = broker.streams_heartbeat(joining("a", reading(&["t"])));
+fn task_moves_only_after_previous_owner_revokes_it() {
+    let mut broker = TestBroker::with_config(streams_config(&[], true));
+    let first = broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t"])));
     assert_eq!(flatten_tasks(first.active_tasks.as_ref()), tasks("0", 0..4));
-    let second = broker.streams_heartbeat(joining("b", reading(&["t"])));
+    let second = broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
     assert_eq!(
         (second.member_epoch, flatten_tasks(second.active_tasks.as_ref())),
         (3, vec![]),
         "all are taken"
     );
-    let revoking =
-        broker.streams_heartbeat(owning("a", first.member_epoch, first.active_tasks.as_ref().unwrap()));
+    let revoking = broker.streams_heartbeat(heartbeat_with_tasks(
+        "a",
+        first.member_epoch,
+        first.active_tasks.as_ref().unwrap(),
+    ));
     let kept = revoking.active_tasks.clone().expect("has to give up two");
     assert_eq!((revoking.member_epoch, flatten_tasks(Some(&kept)).len()), (first.member_epoch, 2));
-    let waits = broker.streams_heartbeat(heartbeat("b", 3));
-    assert_eq!(waits.active_tasks, None, "not given up yet");
+    let waiting = broker.streams_heartbeat(heartbeat("b", 3));
+    assert_eq!(waiting.active_tasks, None, "not given up yet");
     assert_eq!(broker.describe_streams().group_state, "Reconciling");
-    let done = broker.streams_heartbeat(owning("a", revoking.member_epoch, &kept));
-    assert_eq!((done.member_epoch, done.active_tasks), (3, None));
-    let gets = broker.streams_heartbeat(heartbeat("b", 3));
-    let mut all = [flatten_tasks(Some(&kept)), flatten_tasks(gets.active_tasks.as_ref())].concat();
+    let revoked = broker.streams_heartbeat(heartbeat_with_tasks("a", revoking.member_epoch, &kept));
+    assert_eq!((revoked.member_epoch, revoked.active_tasks), (3, None));
+    let reassigned = broker.streams_heartbeat(heartbeat("b", 3));
+    let mut all = [flatten_tasks(Some(&kept)), flatten_tasks(reassigned.active_tasks.as_ref())].concat();
     all.sort();
     assert_eq!(all, tasks("0", 0..4));
     assert_eq!(broker.describe_streams().group_state, "Stable");
 }
 
 #[test]
-fn who_does_not_give_up_its_tasks_in_time_is_out() {
+fn member_is_removed_on_revocation_or_session_timeout() {
     let mut broker =
-        TestBroker::with_config(settings(&[("group.streams.session.timeout.ms", "60000")], true));
-    let short = StreamsGroupHeartbeatRequest { rebalance_timeout_ms: 1_000, ..joining("a", reading(&["t"])) };
+        TestBroker::with_config(streams_config(&[("group.streams.session.timeout.ms", "60000")], true));
+    let short = StreamsGroupHeartbeatRequest {
+        rebalance_timeout_ms: 1_000,
+        ..join_heartbeat("a", stateless_topology(&["t"]))
+    };
     let first = broker.streams_heartbeat(short);
-    broker.streams_heartbeat(joining("b", reading(&["t"])));
-    broker.streams_heartbeat(owning("a", first.member_epoch, first.active_tasks.as_ref().unwrap()));
+    broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
+    broker.streams_heartbeat(heartbeat_with_tasks(
+        "a",
+        first.member_epoch,
+        first.active_tasks.as_ref().unwrap(),
+    ));
     broker.advance(1_000);
     assert_eq!(broker.streams_error(heartbeat("a", first.member_epoch)), ErrorCode::UNKNOWN_MEMBER_ID);
     let response = broker.streams_heartbeat(heartbeat("b", 3));
@@ -258,13 +272,15 @@ fn who_does_not_give_up_its_tasks_in_time_is_out() {
 }
 
 #[test]
-fn an_empty_group_waits_for_more_members() {
-    let mut broker =
-        TestBroker::with_config(settings(&[("group.streams.initial.rebalance.delay.ms", "3000")], true));
-    let first = broker.streams_heartbeat(joining("a", reading(&["t"])));
+fn first_assignment_waits_for_initial_rebalance_delay() {
+    let mut broker = TestBroker::with_config(streams_config(
+        &[("group.streams.initial.rebalance.delay.ms", "3000")],
+        true,
+    ));
+    let first = broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t"])));
     assert_eq!((status_codes(&first), first.member_epoch), (vec![status::ASSIGNMENT_DELAYED], 1));
     assert_eq!(flatten_tasks(first.active_tasks.as_ref()), []);
-    let second = broker.streams_heartbeat(joining("b", reading(&["t"])));
+    let second = broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
     assert_eq!(status_codes(&second), [status::ASSIGNMENT_DELAYED]);
     broker.advance(2_999);
     assert_eq!(status_codes(&broker.streams_heartbeat(heartbeat("a", 1))), [status::ASSIGNMENT_DELAYED]);
@@ -283,11 +299,11 @@ fn an_empty_group_waits_for_more_members() {
 }
 
 #[test]
-fn assignments_keep_their_distance() {
+fn reassignment_waits_for_assignment_interval() {
     let mut broker =
-        TestBroker::with_config(settings(&[("group.streams.assignment.interval.ms", "1000")], true));
-    broker.streams_heartbeat(joining("a", reading(&["t"])));
-    let second = broker.streams_heartbeat(joining("b", reading(&["t"])));
+        TestBroker::with_config(streams_config(&[("group.streams.assignment.interval.ms", "1000")], true));
+    broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t"])));
+    let second = broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
     assert_eq!((status_codes(&second), second.member_epoch), (vec![status::ASSIGNMENT_DELAYED], 2));
     broker.advance(1_000);
     assert_eq!(
@@ -300,14 +316,16 @@ fn assignments_keep_their_distance() {
 }
 
 #[test]
-fn standby_tasks_are_in_other_processes() {
-    let mut broker = TestBroker::with_config(settings(&[("group.streams.num.standby.replicas", "1")], true));
-    let mut first = broker.streams_heartbeat(joining("a", counting()));
+fn standby_tasks_are_assigned_to_other_processes() {
+    let mut broker =
+        TestBroker::with_config(streams_config(&[("group.streams.num.standby.replicas", "1")], true));
+    let mut first = broker.streams_heartbeat(join_heartbeat("a", stateful_topology()));
     assert_eq!(flatten_tasks(first.standby_tasks.as_ref()), [], "nobody else could have them");
-    broker.streams_heartbeat(joining("b", counting()));
+    broker.streams_heartbeat(join_heartbeat("b", stateful_topology()));
     for _ in 0..4 {
         let epoch = first.member_epoch;
-        let response = broker.streams_heartbeat(owning("a", epoch, first.active_tasks.as_ref().unwrap()));
+        let response =
+            broker.streams_heartbeat(heartbeat_with_tasks("a", epoch, first.active_tasks.as_ref().unwrap()));
         first = StreamsGroupHeartbeatResponse {
             active_tasks: response.active_tasks.clone().or(first.active_tasks),
             ..response
@@ -317,23 +335,26 @@ fn standby_tasks_are_in_other_processes() {
     let described = broker.describe_streams();
     assert_eq!(described.group_state, "Stable");
     let [a, b] = &described.members[..] else { panic!("two members") };
-    for (one, other) in [(a, b), (b, a)] {
-        let with_state = |tasks: &Vec<TaskIds>| {
-            flatten_tasks(Some(tasks)).into_iter().filter(|(part, _)| part == "1").collect::<Vec<_>>()
+    for (member, other) in [(a, b), (b, a)] {
+        let stateful_tasks = |tasks: &Vec<TaskIds>| {
+            flatten_tasks(Some(tasks))
+                .into_iter()
+                .filter(|(subtopology_id, _)| subtopology_id == "1")
+                .collect::<Vec<_>>()
         };
-        let copies = flatten_tasks(Some(&one.assignment.standby_tasks));
-        assert_eq!(copies, with_state(&other.assignment.active_tasks));
-        assert!(!copies.is_empty());
+        let standbys = flatten_tasks(Some(&member.assignment.standby_tasks));
+        assert_eq!(standbys, stateful_tasks(&other.assignment.active_tasks));
+        assert!(!standbys.is_empty());
     }
 }
 
 #[test]
-fn endpoints_are_told_when_they_change() {
-    let mut broker = TestBroker::with_config(settings(&[], true));
+fn endpoints_are_sent_only_if_endpoint_epoch_is_stale() {
+    let mut broker = TestBroker::with_config(streams_config(&[], true));
     let endpoint = Endpoint { host: "h".into(), port: 9 };
     let request = StreamsGroupHeartbeatRequest {
         user_endpoint: Some(endpoint.clone()),
-        ..joining("a", reading(&["t", "u"]))
+        ..join_heartbeat("a", stateless_topology(&["t", "u"]))
     };
     let response = broker.streams_heartbeat(request);
     let all = response.partitions_by_user_endpoint.expect("news");
@@ -351,27 +372,27 @@ fn endpoints_are_told_when_they_change() {
 }
 
 #[test]
-fn one_member_can_stop_the_application() {
-    let mut broker = TestBroker::with_config(settings(&[], true));
-    broker.streams_heartbeat(joining("a", reading(&["t"])));
-    broker.streams_heartbeat(joining("b", reading(&["t"])));
+fn shutdown_request_is_sent_to_members_until_group_is_empty() {
+    let mut broker = TestBroker::with_config(streams_config(&[], true));
+    broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t"])));
+    broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
     let leaving = StreamsGroupHeartbeatRequest { shutdown_application: true, ..heartbeat("a", -1) };
     let response = broker.streams_heartbeat(leaving);
     assert_eq!((response.member_id.as_str(), response.member_epoch), ("a", -1));
     assert_eq!(status_codes(&broker.streams_heartbeat(heartbeat("b", 3))), [status::SHUTDOWN_APPLICATION]);
     broker.streams_heartbeat(heartbeat("b", -1));
-    let response = broker.streams_heartbeat(joining("c", reading(&["t"])));
+    let response = broker.streams_heartbeat(join_heartbeat("c", stateless_topology(&["t"])));
     assert_eq!(status_codes(&response), [], "the next start is a new one");
 }
 
 #[test]
-fn heartbeats_that_make_no_sense_are_refused() {
+fn invalid_heartbeats_are_rejected() {
     type Request = StreamsGroupHeartbeatRequest;
-    let good = || joining("a", counting());
-    let part = |change: &dyn Fn(&mut Subtopology)| {
-        let mut topology = counting();
+    let good = || join_heartbeat("a", stateful_topology());
+    let subtopology = |change: &dyn Fn(&mut Subtopology)| {
+        let mut topology = stateful_topology();
         change(&mut topology.subtopologies[1]);
-        joining("a", topology)
+        join_heartbeat("a", topology)
     };
     let invalid = [
         Request { member_id: String::new(), ..good() },
@@ -388,26 +409,28 @@ fn heartbeats_that_make_no_sense_are_refused() {
         Request { member_epoch: -2, ..good() },
         Request { member_epoch: -3, ..good() },
         Request { member_epoch: 1, ..good() },
-        part(&|part| part.source_topic_regex = vec!["x.*".into()]),
+        subtopology(&|subtopology| subtopology.source_topic_regex = vec!["x.*".into()]),
         // More than a record can hold, and small parts that take more memory than a replica gives one.
-        part(&|part| part.state_changelog_topics[0].name = "x".repeat(limits::RECORD_BYTES_MAX)),
+        subtopology(&|subtopology| {
+            subtopology.state_changelog_topics[0].name = "x".repeat(limits::RECORD_BYTES_MAX)
+        }),
         Request { client_tags: Some(vec![KeyValue::default(); 6_000]), ..good() },
     ];
     let topologies = [
-        part(&|part| part.subtopology_id = "0".into()),
-        part(&|part| part.state_changelog_topics[0].partitions = 3),
-        part(&|part| part.repartition_source_topics[0].partitions = -3),
-        part(&|part| part.repartition_source_topics[0].name = "nobody writes it".into()),
-        part(&|part| part.repartition_source_topics.clear()),
-        part(&|part| {
-            part.copartition_groups =
+        subtopology(&|subtopology| subtopology.subtopology_id = "0".into()),
+        subtopology(&|subtopology| subtopology.state_changelog_topics[0].partitions = 3),
+        subtopology(&|subtopology| subtopology.repartition_source_topics[0].partitions = -3),
+        subtopology(&|subtopology| subtopology.repartition_source_topics[0].name = "nobody writes it".into()),
+        subtopology(&|subtopology| subtopology.repartition_source_topics.clear()),
+        subtopology(&|subtopology| {
+            subtopology.copartition_groups =
                 vec![CopartitionGroup { repartition_source_topics: vec![7], ..Default::default() }];
         }),
-        part(&|part| part.repartition_source_topics[0].partitions = i32::MAX),
-        joining("a", Topology { epoch: -1, ..counting() }),
-        joining("a", Topology { epoch: 0, subtopologies: vec![Subtopology::default(); 2_000] }),
+        subtopology(&|subtopology| subtopology.repartition_source_topics[0].partitions = i32::MAX),
+        join_heartbeat("a", Topology { epoch: -1, ..stateful_topology() }),
+        join_heartbeat("a", Topology { epoch: 0, subtopologies: vec![Subtopology::default(); 2_000] }),
     ];
-    let mut broker = TestBroker::with_config(settings(&[], false));
+    let mut broker = TestBroker::with_config(streams_config(&[], false));
     for request in invalid {
         assert_eq!(broker.streams_error(request.clone()), ErrorCode::INVALID_REQUEST, "{request:?}");
     }
@@ -416,42 +439,52 @@ fn heartbeats_that_make_no_sense_are_refused() {
     }
     assert_eq!(broker.streams_error(heartbeat("a", 1)), ErrorCode::GROUP_ID_NOT_FOUND);
     assert_eq!(broker.streams_error(heartbeat("a", -1)), ErrorCode::GROUP_ID_NOT_FOUND);
-    broker.configure(settings(&[("group.streams.max.size", "1")], true));
+    broker.configure(streams_config(&[("group.streams.max.size", "1")], true));
     broker.streams_heartbeat(good());
-    assert_eq!(broker.streams_error(joining("b", counting())), ErrorCode::GROUP_MAX_SIZE_REACHED);
+    assert_eq!(
+        broker.streams_error(join_heartbeat("b", stateful_topology())),
+        ErrorCode::GROUP_MAX_SIZE_REACHED
+    );
     assert_eq!(broker.streams_error(heartbeat("b", 2)), ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(broker.streams_error(heartbeat("b", -1)), ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(broker.streams_error(heartbeat("a", 7)), ErrorCode::FENCED_MEMBER_EPOCH);
-    let no_such = [TaskIds { subtopology_id: "1".into(), partitions: vec![4] }];
-    assert_eq!(broker.streams_error(owning("a", 2, &no_such)), ErrorCode::INVALID_REQUEST);
+    let unknown_tasks = [TaskIds { subtopology_id: "1".into(), partitions: vec![4] }];
     assert_eq!(
-        broker.streams_error(joining("a", reading(&["t"]))),
+        broker.streams_error(heartbeat_with_tasks("a", 2, &unknown_tasks)),
+        ErrorCode::INVALID_REQUEST
+    );
+    assert_eq!(
+        broker.streams_error(join_heartbeat("a", stateless_topology(&["t"]))),
         ErrorCode::INVALID_REQUEST,
         "built differently"
     );
-    broker.configure(settings(&[("group.coordinator.rebalance.protocols", "classic")], true));
+    broker.configure(streams_config(&[("group.coordinator.rebalance.protocols", "classic")], true));
     assert_eq!(broker.streams_error(good()), ErrorCode::UNSUPPORTED_VERSION);
 }
 
 #[test]
-fn a_lost_answer_is_healed() {
-    let mut broker = TestBroker::with_config(settings(&[], true));
-    broker.streams_heartbeat(joining("a", reading(&["t"])));
-    broker.streams_heartbeat(joining("b", reading(&["t"])));
+fn member_recovers_from_lost_heartbeat_response() {
+    let mut broker = TestBroker::with_config(streams_config(&[], true));
+    broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t"])));
+    broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
     broker.streams_heartbeat(heartbeat("a", -1));
     let lost = broker.streams_heartbeat(heartbeat("b", 3));
     assert_eq!((lost.member_epoch, flatten_tasks(lost.active_tasks.as_ref()).len()), (4, 4));
-    assert_eq!(broker.streams_heartbeat(owning("b", 3, &[])).member_epoch, 4, "it never heard of 4");
+    assert_eq!(
+        broker.streams_heartbeat(heartbeat_with_tasks("b", 3, &[])).member_epoch,
+        4,
+        "it never heard of 4"
+    );
     let fenced = StreamsGroupHeartbeatRequest { active_tasks: None, ..heartbeat("b", 3) };
     assert_eq!(broker.streams_error(fenced), ErrorCode::FENCED_MEMBER_EPOCH, "it does not say what it has");
-    let again = broker.streams_heartbeat(joining("b", reading(&["t"])));
-    assert_eq!(flatten_tasks(again.active_tasks.as_ref()).len(), 4, "told in full to who joins again");
+    let rejoined = broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
+    assert_eq!(flatten_tasks(rejoined.active_tasks.as_ref()).len(), 4, "told in full to who joins again");
 }
 
 #[test]
-fn offsets_belong_to_tasks() {
-    let mut broker = TestBroker::with_config(settings(&[], true));
-    broker.streams_heartbeat(joining("a", reading(&["t"])));
+fn commit_is_validated_against_assignment_epoch_of_task() {
+    let mut broker = TestBroker::with_config(streams_config(&[], true));
+    broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t"])));
     let commit = |id: &str, epoch| OffsetCommitRequest {
         group_id: GROUP.into(),
         member_id: id.into(),
@@ -463,24 +496,28 @@ fn offsets_belong_to_tasks() {
         }],
         ..Default::default()
     };
-    assert_eq!(broker.commit_as(commit("a", 2), 9), ErrorCode::NONE);
-    assert_eq!(broker.commit_as(commit("a", 2), 8), ErrorCode::UNSUPPORTED_VERSION);
-    assert_eq!(broker.commit_as(commit("a", 3), 9), ErrorCode::STALE_MEMBER_EPOCH);
-    assert_eq!(broker.commit_as(commit("b", 2), 9), ErrorCode::UNKNOWN_MEMBER_ID);
-    assert_eq!(broker.commit_as(commit("", -1), 9), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(broker.commit_with_version(commit("a", 2), 9), ErrorCode::NONE);
+    assert_eq!(broker.commit_with_version(commit("a", 2), 8), ErrorCode::UNSUPPORTED_VERSION);
+    assert_eq!(broker.commit_with_version(commit("a", 3), 9), ErrorCode::STALE_MEMBER_EPOCH);
+    assert_eq!(broker.commit_with_version(commit("b", 2), 9), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(broker.commit_with_version(commit("", -1), 9), ErrorCode::UNKNOWN_MEMBER_ID);
     // Another joins and leaves: the epoch rises, and the member may commit what it has had all along.
-    broker.streams_heartbeat(joining("b", reading(&["t"])));
+    broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
     broker.streams_heartbeat(heartbeat("b", -1));
     broker.streams_heartbeat(heartbeat("a", 2));
-    assert_eq!(broker.commit_as(commit("a", 2), 9), ErrorCode::NONE);
-    assert_eq!(broker.commit_as(commit("a", 1), 9), ErrorCode::STALE_MEMBER_EPOCH, "before it had it");
+    assert_eq!(broker.commit_with_version(commit("a", 2), 9), ErrorCode::NONE);
+    assert_eq!(
+        broker.commit_with_version(commit("a", 1), 9),
+        ErrorCode::STALE_MEMBER_EPOCH,
+        "before it had it"
+    );
     broker.streams_heartbeat(heartbeat("a", -1));
-    assert_eq!(broker.commit_as(commit("", -1), 9), ErrorCode::NONE, "nobody is there");
+    assert_eq!(broker.commit_with_version(commit("", -1), 9), ErrorCode::NONE, "nobody is there");
 }
 
 #[test]
-fn an_empty_classic_group_and_a_streams_group_take_each_others_place() {
-    let mut broker = TestBroker::with_config(settings(&[], true));
+fn empty_classic_and_streams_groups_can_replace_each_other() {
+    let mut broker = TestBroker::with_config(streams_config(&[], true));
     let join = || JoinGroupRequest {
         group_id: GROUP.into(),
         session_timeout_ms: 10_000,
@@ -495,10 +532,13 @@ fn an_empty_classic_group_and_a_streams_group_take_each_others_place() {
     };
     let (error, member_id) = joined(broker.call(GroupCall::Join(join()), 2));
     assert_eq!(error, ErrorCode::NONE);
-    assert_eq!(broker.streams_error(joining("a", reading(&["t"]))), ErrorCode::GROUP_ID_NOT_FOUND);
+    assert_eq!(
+        broker.streams_error(join_heartbeat("a", stateless_topology(&["t"]))),
+        ErrorCode::GROUP_ID_NOT_FOUND
+    );
     let leave = LeaveGroupRequest { group_id: GROUP.into(), member_id, ..Default::default() };
     broker.call(GroupCall::Leave(leave), 2);
-    broker.streams_heartbeat(joining("a", reading(&["t"])));
+    broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t"])));
     assert_eq!(joined(broker.call(GroupCall::Join(join()), 2)).0, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     let listed = |broker: &mut TestBroker| match broker
         .call(GroupCall::List { states_filter: vec![], types_filter: vec!["Streams".into()] }, 5)
@@ -520,8 +560,8 @@ fn an_empty_classic_group_and_a_streams_group_take_each_others_place() {
     assert_eq!(joined(broker.call(GroupCall::Join(join()), 2)).0, ErrorCode::NONE);
     assert_eq!(listed(&mut broker), Vec::<String>::new());
 
-    let mut broker = TestBroker::with_config(settings(&[], true));
-    broker.streams_heartbeat(joining("a", reading(&["t"])));
+    let mut broker = TestBroker::with_config(streams_config(&[], true));
+    broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t"])));
     broker.streams_heartbeat(heartbeat("a", -1));
     assert_eq!(broker.call(delete(), 2), GroupReply::DeleteGroup(ErrorCode::NONE));
     assert_eq!(broker.log.group(GROUP), None);

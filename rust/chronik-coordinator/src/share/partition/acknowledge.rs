@@ -7,7 +7,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::Offset;
 
 use super::DeliveryRules;
-use super::window::{Hold, Lock, Run, Saved, Window};
+use super::window::{AcquisitionLock, InFlightWindow, Persisted, RecordRun, RecordState};
 use crate::share::delivery::DeliveryState;
 use crate::share::limits;
 
@@ -53,67 +53,74 @@ pub struct Acknowledgement {
 
 /// How a call was taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Accepted {
+pub enum AcknowledgeOutcome {
     /// Nothing has to be written down for it.
     Done,
     /// It counts with the write of this number.
-    WithWrite(u64),
+    AwaitingWrite(u64),
 }
 
 /// Takes what a member says. What has to be written down for it counts with write number `number`.
 pub(super) fn acknowledge(
-    window: &mut Window,
-    number: u64,
+    window: &mut InFlightWindow,
+    write_number: u64,
     member: &str,
     acknowledgements: &[Acknowledgement],
     rules: &DeliveryRules,
     now_ms: i64,
-) -> Result<Accepted, ErrorCode> {
+) -> Result<AcknowledgeOutcome, ErrorCode> {
     validate(window, member, acknowledgements)?;
-    let mut written = false;
-    for one in acknowledgements {
-        for (first, end, kind) in one.spans() {
+    let mut needs_write = false;
+    for ack in acknowledgements {
+        for (first, end, kind) in ack.spans() {
             window.update(first..end, |run| {
-                let Hold::Held(lock) = &run.hold else { return None };
-                let settled = rules.settled(kind, run.delivery_count);
-                written |= settled.is_some();
-                let hold = match settled {
-                    Some(to) => Hold::Settling { lock: lock.clone(), to, write: number },
-                    None => Hold::Held(Lock {
-                        until_ms: now_ms.saturating_add(rules.lock_duration_ms),
+                let RecordState::Acquired(lock) = &run.state else { return None };
+                let target_state = rules.target_state(kind, run.delivery_count);
+                needs_write |= target_state.is_some();
+                let state = match target_state {
+                    Some(target) => {
+                        RecordState::Acknowledging { lock: lock.clone(), target, write: write_number }
+                    }
+                    None => RecordState::Acquired(AcquisitionLock {
+                        expires_ms: now_ms.saturating_add(rules.lock_duration_ms),
                         ..lock.clone()
                     }),
                 };
-                Some(Run { hold, ..run.clone() })
+                Some(RecordRun { state, ..run.clone() })
             });
         }
     }
-    Ok(if written { Accepted::WithWrite(number) } else { Accepted::Done })
+    Ok(if needs_write { AcknowledgeOutcome::AwaitingWrite(write_number) } else { AcknowledgeOutcome::Done })
 }
 
 /// Whether a member may say that.
-fn validate(window: &Window, member: &str, acknowledgements: &[Acknowledgement]) -> Result<(), ErrorCode> {
-    let mut spoken_of = i64::MIN;
+fn validate(
+    window: &InFlightWindow,
+    member: &str,
+    acknowledgements: &[Acknowledgement],
+) -> Result<(), ErrorCode> {
+    let mut previous_last = i64::MIN;
     let mut more_runs = 0;
-    for one in acknowledgements {
-        let length = one.last.0.saturating_sub(one.first.0).saturating_add(1);
-        let fits = one.types.len() == 1 || i64::try_from(one.types.len()) == Ok(length);
-        if length <= 0 || !fits {
+    for ack in acknowledgements {
+        let length = ack.last.0.saturating_sub(ack.first.0).saturating_add(1);
+        let has_matching_types = ack.types.len() == 1 || i64::try_from(ack.types.len()) == Ok(length);
+        if length <= 0 || !has_matching_types {
             return Err(ErrorCode::INVALID_REQUEST);
         }
-        if one.last.0 < window.start() {
+        if ack.last.0 < window.start() {
             continue;
         }
-        if one.last.0 >= window.end() {
+        if ack.last.0 >= window.end() {
             return Err(ErrorCode::INVALID_REQUEST);
         }
-        let held = |run: &Run| matches!(&run.hold, Hold::Held(lock) if *lock.member == *member);
-        let records = one.first.0..one.last.0 + 1;
-        if one.first.0 <= spoken_of || !window.runs_in(records).all(|(_, run)| held(run)) {
+        let is_owned =
+            |run: &RecordRun| matches!(&run.state, RecordState::Acquired(lock) if *lock.member == *member);
+        let records = ack.first.0..ack.last.0 + 1;
+        if ack.first.0 <= previous_last || !window.runs_in(records).all(|(_, run)| is_owned(run)) {
             return Err(ErrorCode::INVALID_RECORD_STATE);
         }
-        spoken_of = one.last.0;
-        more_runs += 2 + one.types.windows(2).filter(|pair| pair.first() != pair.last()).count();
+        previous_last = ack.last.0;
+        more_runs += 2 + ack.types.windows(2).filter(|pair| pair.first() != pair.last()).count();
     }
     if window.run_count() + more_runs > limits::RUNS_MAX {
         return Err(ErrorCode::INVALID_REQUEST);
@@ -122,36 +129,40 @@ fn validate(window: &Window, member: &str, acknowledgements: &[Acknowledgement])
 }
 
 /// When the first member has held records for too long, on the broker clock.
-pub(super) fn next_deadline_ms(window: &Window) -> Option<i64> {
-    let locks = window.runs().filter_map(|(_, run)| match &run.hold {
-        Hold::Held(lock) => Some(lock.until_ms),
+pub(super) fn next_deadline_ms(window: &InFlightWindow) -> Option<i64> {
+    let locks = window.runs().filter_map(|(_, run)| match &run.state {
+        RecordState::Acquired(lock) => Some(lock.expires_ms),
         _ => None,
     });
     locks.min()
 }
 
 /// Takes back what those members have whose locks are meant. Says whether there was anything.
-pub(super) fn give_back(window: &mut Window, rules: &DeliveryRules, from: impl Fn(&Lock) -> bool) -> bool {
-    let mut any = false;
-    window.update(window.start()..window.end(), |run| match &run.hold {
-        Hold::Held(lock) if from(lock) => {
-            any = true;
-            let hold = Hold::of(rules.given_back(run.delivery_count));
-            Some(Run { hold, saved: Saved::No, ..*run })
+pub(super) fn release_locks(
+    window: &mut InFlightWindow,
+    rules: &DeliveryRules,
+    should_release: impl Fn(&AcquisitionLock) -> bool,
+) -> bool {
+    let mut released_any = false;
+    window.update(window.start()..window.end(), |run| match &run.state {
+        RecordState::Acquired(lock) if should_release(lock) => {
+            released_any = true;
+            let state = RecordState::from_delivery_state(rules.state_after_release(run.delivery_count));
+            Some(RecordRun { state, persisted: Persisted::No, ..*run })
         }
         _ => None,
     });
-    if any {
-        window.cut_done();
+    if released_any {
+        window.drop_complete_prefix();
     }
-    any
+    released_any
 }
 
 impl Acknowledgement {
     /// Neighbours of which the same is said: first, exclusive end, what.
     fn spans(&self) -> Vec<(i64, i64, AcknowledgeType)> {
-        if let [of_all] = self.types[..] {
-            return vec![(self.first.0, self.last.0 + 1, of_all)];
+        if let [only] = self.types[..] {
+            return vec![(self.first.0, self.last.0 + 1, only)];
         }
         let mut spans: Vec<(i64, i64, AcknowledgeType)> = Vec::new();
         for (offset, kind) in (self.first.0..).zip(&self.types) {
@@ -166,17 +177,17 @@ impl Acknowledgement {
 
 impl DeliveryRules {
     /// What becomes of a record; `None` if it stays with its member.
-    fn settled(&self, kind: AcknowledgeType, delivery_count: i16) -> Option<DeliveryState> {
+    fn target_state(&self, kind: AcknowledgeType, delivery_count: i16) -> Option<DeliveryState> {
         match kind {
             AcknowledgeType::Accept => Some(DeliveryState::Acknowledged),
             AcknowledgeType::Gap | AcknowledgeType::Reject => Some(DeliveryState::Archived),
-            AcknowledgeType::Release => Some(self.given_back(delivery_count)),
+            AcknowledgeType::Release => Some(self.state_after_release(delivery_count)),
             AcknowledgeType::Renew => None,
         }
     }
 
     /// What becomes of a record that nobody is done with.
-    fn given_back(&self, delivery_count: i16) -> DeliveryState {
+    fn state_after_release(&self, delivery_count: i16) -> DeliveryState {
         if delivery_count >= self.delivery_count_max {
             DeliveryState::Archived
         } else {

@@ -17,12 +17,12 @@ mod write;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::Offset;
 
-pub use self::acknowledge::{Accepted, AcknowledgeType, Acknowledgement};
+pub use self::acknowledge::{AcknowledgeOutcome, AcknowledgeType, Acknowledgement};
 use self::acquire::Acquisition;
-pub use self::acquire::{AcquireMode, AcquireRequest, AcquiredRange, ReadRange};
-use self::window::{Hold, Run, Saved, Window};
+pub use self::acquire::{AcquireMode, AcquireRequest, AcquiredRange, LogBatchRange};
+use self::window::{InFlightWindow, Persisted, RecordRun, RecordState};
 pub use self::write::StateWrite;
-use self::write::Writes;
+use self::write::WriteTracker;
 use super::delivery::{self, StateBatch};
 
 /// The rules of a group, as they are configured now.
@@ -39,22 +39,23 @@ pub struct DeliveryRules {
 /// The deliveries of one partition to one group.
 #[derive(Debug, Clone)]
 pub struct SharePartition {
-    window: Window,
-    writes: Writes,
+    window: InFlightWindow,
+    writes: WriteTracker,
 }
 
 impl SharePartition {
     /// Takes over where the coordinator's state ends. Records it says nothing of between others were handed out and
     /// came to no end; nobody has them now.
     pub fn load(start: Offset, batches: &[StateBatch]) -> SharePartition {
-        let mut window = Window::new(start.0);
-        for batch in delivery::join(&[], batches, start) {
-            window.extend(batch.first.0, Run::NEW);
-            let (hold, delivery_count) = (Hold::of(batch.state), batch.delivery_count);
-            window.extend(batch.last.0 + 1, Run { hold, delivery_count, saved: Saved::Yes });
+        let mut window = InFlightWindow::new(start.0);
+        for batch in delivery::merge_batches(&[], batches, start) {
+            window.extend(batch.first.0, RecordRun::NEW);
+            let (state, delivery_count) =
+                (RecordState::from_delivery_state(batch.state), batch.delivery_count);
+            window.extend(batch.last.0 + 1, RecordRun { state, delivery_count, persisted: Persisted::Yes });
         }
-        window.cut_done();
-        SharePartition { window, writes: Writes::new(start.0) }
+        window.drop_complete_prefix();
+        SharePartition { window, writes: WriteTracker::new(start.0) }
     }
 
     /// The first record that is not done.
@@ -69,7 +70,7 @@ impl SharePartition {
 
     /// Records that were handed out and are not done, those that may be had again included.
     pub fn in_flight_records(&self) -> i64 {
-        self.window.open_records()
+        self.window.incomplete_records()
     }
 
     /// How many different things are remembered: the measure of memory.
@@ -78,14 +79,16 @@ impl SharePartition {
     }
 
     /// Whether a member has any record.
-    pub fn is_held(&self) -> bool {
-        self.window.runs().any(|(_, run)| matches!(run.hold, Hold::Held(_) | Hold::Settling { .. }))
+    pub fn has_acquired_records(&self) -> bool {
+        self.window
+            .runs()
+            .any(|(_, run)| matches!(run.state, RecordState::Acquired(_) | RecordState::Acknowledging { .. }))
     }
 
     /// The log begins at `log_start` now: what was before it is gone, whoever had it.
     pub fn on_log_start(&mut self, log_start: Offset) {
-        self.window.cut_below(log_start.0);
-        self.window.cut_done();
+        self.window.advance_start(log_start.0);
+        self.window.drop_complete_prefix();
     }
 
     /// Where a fetch would have to read; `None` if there is nothing to be had: every record under way is with somebody,
@@ -100,16 +103,16 @@ impl SharePartition {
         &mut self,
         request: &AcquireRequest,
         from: Offset,
-        read: &[ReadRange],
+        batches: &[LogBatchRange],
         rules: &DeliveryRules,
         now_ms: i64,
     ) -> Vec<AcquiredRange> {
-        Acquisition::new(&mut self.window, rules, request, now_ms).take_all(from, read)
+        Acquisition::new(&mut self.window, rules, request, now_ms).acquire_batches(from, batches)
     }
 
     /// The member was never given what it acquired: it may be had by others, and this time does not count.
-    pub fn take_back(&mut self, member: &str, ranges: &[AcquiredRange]) {
-        acquire::take_back(&mut self.window, member, ranges);
+    pub fn undo_acquire(&mut self, member: &str, ranges: &[AcquiredRange]) {
+        acquire::undo_acquire(&mut self.window, member, ranges);
     }
 
     /// Takes what a member says. The calls' ranges must be in order.
@@ -123,7 +126,7 @@ impl SharePartition {
         acknowledgements: &[Acknowledgement],
         rules: &DeliveryRules,
         now_ms: i64,
-    ) -> Result<Accepted, ErrorCode> {
+    ) -> Result<AcknowledgeOutcome, ErrorCode> {
         acknowledge::acknowledge(
             &mut self.window,
             self.writes.next_number(),
@@ -136,15 +139,15 @@ impl SharePartition {
 
     /// The member has gone: what it has may be had again. Says whether it had anything.
     pub fn release(&mut self, member: &str, rules: &DeliveryRules) -> bool {
-        acknowledge::give_back(&mut self.window, rules, |lock| *lock.member == *member)
+        acknowledge::release_locks(&mut self.window, rules, |lock| *lock.member == *member)
     }
 
     /// Time has passed: takes back what members have held for too long. Says whether there was anything.
-    pub fn on_time(&mut self, rules: &DeliveryRules, now_ms: i64) -> bool {
-        acknowledge::give_back(&mut self.window, rules, |lock| lock.until_ms <= now_ms)
+    pub fn expire_locks(&mut self, rules: &DeliveryRules, now_ms: i64) -> bool {
+        acknowledge::release_locks(&mut self.window, rules, |lock| lock.expires_ms <= now_ms)
     }
 
-    /// When [`SharePartition::on_time`] has something to do next, on the broker clock.
+    /// When [`SharePartition::expire_locks`] has something to do next, on the broker clock.
     pub fn next_deadline_ms(&self) -> Option<i64> {
         acknowledge::next_deadline_ms(&self.window)
     }
@@ -156,8 +159,8 @@ impl SharePartition {
 
     /// The write under way is done, or could not be done. What was to count with it counts, or is with its members
     /// again; their time goes on. Says whether there may be more to be had than before.
-    pub fn on_write_complete(&mut self, written: bool) -> bool {
-        self.writes.on_write_complete(&mut self.window, written)
+    pub fn on_write_complete(&mut self, succeeded: bool) -> bool {
+        self.writes.on_write_complete(&mut self.window, succeeded)
     }
 
     /// The number of the write under way.
@@ -166,7 +169,7 @@ impl SharePartition {
     }
 
     /// Whether there is anything the coordinator does not know and no write under way tells it.
-    pub fn has_unwritten(&self) -> bool {
-        self.writes.has_unwritten(&self.window)
+    pub fn has_unwritten_changes(&self) -> bool {
+        self.writes.has_unwritten_changes(&self.window)
     }
 }

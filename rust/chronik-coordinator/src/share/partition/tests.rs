@@ -7,7 +7,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::Offset;
 use proptest::prelude::*;
 
-use super::window::{Hold, Saved};
+use super::window::{Persisted, RecordState};
 use super::*;
 use crate::share::delivery::DeliveryState;
 use crate::share::limits;
@@ -19,20 +19,20 @@ fn request(member: &str, records_max: i64) -> AcquireRequest {
     AcquireRequest {
         member: Arc::from(member),
         records_max,
-        batch_records: 500,
+        batch_size: 500,
         mode: AcquireMode::BatchOptimized,
     }
 }
 
-fn read(first: i64, last: i64) -> ReadRange {
-    ReadRange { first: Offset(first), last: Offset(last), deliverable: true }
+fn log_batch(first: i64, last: i64) -> LogBatchRange {
+    LogBatchRange { first: Offset(first), last: Offset(last), deliverable: true }
 }
 
 fn acquired(first: i64, last: i64, delivery_count: i16) -> AcquiredRange {
     AcquiredRange { first: Offset(first), last: Offset(last), delivery_count }
 }
 
-fn all(first: i64, last: i64, kind: AcknowledgeType) -> Acknowledgement {
+fn ack_range(first: i64, last: i64, kind: AcknowledgeType) -> Acknowledgement {
     Acknowledgement { first: Offset(first), last: Offset(last), types: vec![kind] }
 }
 
@@ -45,8 +45,8 @@ impl SharePartition {
     fn fetch(&mut self, member: &str, records_max: i64, now_ms: i64) -> Vec<AcquiredRange> {
         let Some(from) = self.next_fetch_offset(&RULES) else { return Vec::new() };
         let first = from.0 / 10 * 10;
-        let log: Vec<ReadRange> =
-            (0..5).map(|batch| read(first + batch * 10, first + batch * 10 + 9)).collect();
+        let log: Vec<LogBatchRange> =
+            (0..5).map(|batch| log_batch(first + batch * 10, first + batch * 10 + 9)).collect();
         self.acquire(&request(member, records_max), from, &log, &RULES, now_ms)
     }
 
@@ -55,12 +55,12 @@ impl SharePartition {
         member: &str,
         acknowledgement: Acknowledgement,
         now_ms: i64,
-    ) -> Result<Accepted, ErrorCode> {
+    ) -> Result<AcknowledgeOutcome, ErrorCode> {
         self.acknowledge(member, &[acknowledgement], &RULES, now_ms)
     }
 
     /// Writes what there is to write.
-    fn write(&mut self) -> StateWrite {
+    fn flush(&mut self) -> StateWrite {
         let write = self.take_write().expect("something to write");
         self.on_write_complete(true);
         write
@@ -68,12 +68,12 @@ impl SharePartition {
 }
 
 #[test]
-fn members_get_different_records_and_batches_stay_whole() {
+fn members_acquire_disjoint_records_in_whole_batches_unless_limited() {
     let mut share = SharePartition::load(Offset(0), &[]);
     assert_eq!(share.fetch("one", 5, 0), [acquired(0, 9, 1)]);
     assert_eq!(share.fetch("two", 15, 0), [acquired(10, 29, 1)]);
     let strict = AcquireRequest { mode: AcquireMode::RecordLimit, ..request("three", 3) };
-    let log = [read(30, 39)];
+    let log = [log_batch(30, 39)];
     assert_eq!(share.acquire(&strict, Offset(30), &log, &RULES, 0), [acquired(30, 32, 1)]);
     assert_eq!(share.acquire(&strict, Offset(33), &log, &RULES, 0), [acquired(33, 35, 1)]);
     assert_eq!((share.start(), share.end(), share.in_flight_records()), (Offset(0), Offset(36), 36));
@@ -82,37 +82,46 @@ fn members_get_different_records_and_batches_stay_whole() {
 }
 
 #[test]
-fn long_answers_are_cut_at_batches() {
+fn acquired_ranges_are_split_at_batch_boundaries() {
     let mut share = SharePartition::load(Offset(0), &[]);
-    let sized_request = AcquireRequest { batch_records: 20, ..request("one", 50) };
-    let log: Vec<ReadRange> = (0..5).map(|batch| read(batch * 10, batch * 10 + 9)).collect();
+    let sized_request = AcquireRequest { batch_size: 20, ..request("one", 50) };
+    let log: Vec<LogBatchRange> = (0..5).map(|batch| log_batch(batch * 10, batch * 10 + 9)).collect();
     let ranges = share.acquire(&sized_request, Offset(0), &log, &RULES, 0);
     assert_eq!(ranges, [acquired(0, 19, 1), acquired(20, 39, 1), acquired(40, 49, 1)]);
 }
 
 #[test]
-fn what_is_accepted_counts_once_it_is_written_and_moves_the_start() {
+fn accepted_records_advance_the_start_offset_once_persisted() {
     let mut share = SharePartition::load(Offset(0), &[]);
     share.fetch("one", 10, 0);
-    assert_eq!(share.ack("one", all(0, 4, AcknowledgeType::Accept), 0), Ok(Accepted::WithWrite(1)));
+    assert_eq!(
+        share.ack("one", ack_range(0, 4, AcknowledgeType::Accept), 0),
+        Ok(AcknowledgeOutcome::AwaitingWrite(1))
+    );
     let write = share.take_write().expect("the acknowledgement");
     assert_eq!(write, StateWrite { number: 1, start: Offset(5), complete_count: 0, batches: vec![] });
     assert_eq!(share.start(), Offset(0), "not before it is written");
     // Said again, or of a record of somebody else, it is refused; what gathers meanwhile has the next number.
-    let again = share.ack("one", all(0, 4, AcknowledgeType::Accept), 0);
+    let again = share.ack("one", ack_range(0, 4, AcknowledgeType::Accept), 0);
     assert_eq!(again, Err(ErrorCode::INVALID_RECORD_STATE));
-    let of_another = share.ack("two", all(5, 5, AcknowledgeType::Accept), 0);
-    assert_eq!(of_another, Err(ErrorCode::INVALID_RECORD_STATE));
-    assert_eq!(share.ack("one", all(7, 8, AcknowledgeType::Reject), 0), Ok(Accepted::WithWrite(2)));
+    let by_other_member = share.ack("two", ack_range(5, 5, AcknowledgeType::Accept), 0);
+    assert_eq!(by_other_member, Err(ErrorCode::INVALID_RECORD_STATE));
+    assert_eq!(
+        share.ack("one", ack_range(7, 8, AcknowledgeType::Reject), 0),
+        Ok(AcknowledgeOutcome::AwaitingWrite(2))
+    );
     assert_eq!(share.take_write(), None, "one write at a time");
     share.on_write_complete(true);
     assert_eq!(share.start(), Offset(5));
-    let write = share.write();
+    let write = share.flush();
     let rejected = batch(7, 8, DeliveryState::Archived, 1);
     assert_eq!(write, StateWrite { number: 2, start: Offset(5), complete_count: 2, batches: vec![rejected] });
     // Of what lies before the start nothing is to be said any more, and nobody minds if it is.
-    assert_eq!(share.ack("one", all(0, 4, AcknowledgeType::Accept), 0), Ok(Accepted::Done));
-    assert_eq!(share.ack("one", all(9, 10, AcknowledgeType::Accept), 0), Err(ErrorCode::INVALID_REQUEST));
+    assert_eq!(share.ack("one", ack_range(0, 4, AcknowledgeType::Accept), 0), Ok(AcknowledgeOutcome::Done));
+    assert_eq!(
+        share.ack("one", ack_range(9, 10, AcknowledgeType::Accept), 0),
+        Err(ErrorCode::INVALID_REQUEST)
+    );
 }
 
 #[test]
@@ -124,10 +133,10 @@ fn released_records_go_to_the_next_member_with_a_higher_count_up_to_the_limit() 
         .collect();
     let acknowledgement = Acknowledgement { first: Offset(0), last: Offset(9), types };
     share.ack("one", acknowledgement, 0).expect("its own");
-    let write = share.write();
+    let write = share.flush();
     let batches = [batch(0, 1, DeliveryState::Available, 1), batch(2, 9, DeliveryState::Acknowledged, 1)];
     assert_eq!((write.complete_count, &write.batches[..]), (8, &batches[..]));
-    let log = [read(0, 9)];
+    let log = [log_batch(0, 9)];
     for count in 2..=5_i16 {
         // From the third delivery on they come one by one.
         for range in if count <= 3 { vec![(0, 1)] } else { vec![(0, 0), (1, 1)] } {
@@ -137,44 +146,47 @@ fn released_records_go_to_the_next_member_with_a_higher_count_up_to_the_limit() 
                 if count == 3 { vec![acquired(0, 1, 3)] } else { vec![acquired(range.0, range.1, count)] };
             assert_eq!(got, expected);
         }
-        share.ack("two", all(0, 1, AcknowledgeType::Release), 0).expect("its own");
-        share.write();
+        share.ack("two", ack_range(0, 1, AcknowledgeType::Release), 0).expect("its own");
+        share.flush();
     }
     assert_eq!((share.start(), share.in_flight_records()), (Offset(10), 0), "delivered five times: given up");
 }
 
 #[test]
-fn a_lock_runs_out_unless_it_is_renewed() {
+fn lock_expires_unless_renewed() {
     let mut share = SharePartition::load(Offset(0), &[]);
     share.fetch("one", 10, 0);
-    assert_eq!(share.ack("one", all(0, 4, AcknowledgeType::Renew), 20_000), Ok(Accepted::Done));
+    assert_eq!(
+        share.ack("one", ack_range(0, 4, AcknowledgeType::Renew), 20_000),
+        Ok(AcknowledgeOutcome::Done)
+    );
     assert_eq!(share.next_deadline_ms(), Some(30_000));
-    assert!(!share.on_time(&RULES, 29_999));
-    assert!(share.on_time(&RULES, 30_000));
+    assert!(!share.expire_locks(&RULES, 29_999));
+    assert!(share.expire_locks(&RULES, 30_000));
     assert_eq!(share.next_deadline_ms(), Some(50_000));
-    let late = share.ack("one", all(5, 9, AcknowledgeType::Accept), 30_000);
+    let late = share.ack("one", ack_range(5, 9, AcknowledgeType::Accept), 30_000);
     assert_eq!(late, Err(ErrorCode::INVALID_RECORD_STATE));
-    assert_eq!(share.write().batches, [batch(5, 9, DeliveryState::Available, 1)]);
+    assert_eq!(share.flush().batches, [batch(5, 9, DeliveryState::Available, 1)]);
     assert_eq!(share.fetch("two", 5, 30_000), [acquired(5, 9, 2)]);
 }
 
 #[test]
-fn what_could_not_be_written_is_with_its_member_again() {
+fn failed_write_returns_records_to_their_member() {
     let mut share = SharePartition::load(Offset(0), &[]);
     share.fetch("one", 10, 0);
-    share.ack("one", all(0, 9, AcknowledgeType::Accept), 0).expect("its own");
+    share.ack("one", ack_range(0, 9, AcknowledgeType::Accept), 0).expect("its own");
     share.take_write().expect("the acknowledgement");
     // Its time runs on, and has no effect while the write is under way.
-    assert!(!share.on_time(&RULES, 30_000));
+    assert!(!share.expire_locks(&RULES, 30_000));
     share.on_write_complete(false);
     assert_eq!((share.start(), share.take_write()), (Offset(0), None));
     assert_eq!(share.next_deadline_ms(), Some(30_000));
-    assert!(share.on_time(&RULES, 30_000));
+    assert!(share.expire_locks(&RULES, 30_000));
     assert_eq!(share.fetch("two", 10, 30_000), [acquired(0, 9, 2)]);
 }
 
 #[test]
-fn a_member_that_goes_leaves_its_records() {
+fn records_of_a_departed_member_are_redelivered() {
     let mut share = SharePartition::load(Offset(0), &[]);
     share.fetch("one", 10, 0);
     share.fetch("two", 10, 0);
@@ -185,46 +197,49 @@ fn a_member_that_goes_leaves_its_records() {
 }
 
 #[test]
-fn what_never_arrived_does_not_count() {
+fn undone_acquisition_does_not_count_as_a_delivery() {
     let mut share = SharePartition::load(Offset(0), &[]);
     let got = share.fetch("one", 10, 0);
-    share.take_back("two", &got);
-    assert!(share.is_held(), "it is another's");
-    share.take_back("one", &got);
-    assert_eq!((share.is_held(), share.take_write()), (false, None));
+    share.undo_acquire("two", &got);
+    assert!(share.has_acquired_records(), "it is another's");
+    share.undo_acquire("one", &got);
+    assert_eq!((share.has_acquired_records(), share.take_write()), (false, None));
     assert_eq!(share.fetch("two", 10, 0), [acquired(0, 9, 1)]);
 }
 
 #[test]
-fn markers_aborted_records_and_what_was_compacted_away_are_nobodys() {
+fn undeliverable_batches_and_compaction_gaps_are_archived() {
     let mut share = SharePartition::load(Offset(0), &[]);
-    let marker = ReadRange { deliverable: false, ..read(15, 15) };
-    let log = [read(5, 9), marker, read(20, 24)];
+    let marker = LogBatchRange { deliverable: false, ..log_batch(15, 15) };
+    let log = [log_batch(5, 9), marker, log_batch(20, 24)];
     let got = share.acquire(&request("one", 100), Offset(0), &log, &RULES, 0);
     assert_eq!(got, [acquired(5, 9, 1), acquired(20, 24, 1)]);
     assert_eq!(share.start(), Offset(5));
-    let write = share.write();
+    let write = share.flush();
     assert_eq!((write.start, write.complete_count), (Offset(5), 10));
     // Compacted after they were handed out: whoever has them says so, or the next one who reads finds it out.
     share.release("one", &RULES);
-    share.acquire(&request("two", 100), Offset(5), &[read(22, 24)], &RULES, 0);
+    share.acquire(&request("two", 100), Offset(5), &[log_batch(22, 24)], &RULES, 0);
     assert_eq!((share.start(), share.end()), (Offset(22), Offset(25)));
 }
 
 #[test]
-fn the_log_start_moves_the_start() {
+fn log_start_offset_advances_the_share_start_offset() {
     let mut share = SharePartition::load(Offset(0), &[]);
     share.fetch("one", 20, 0);
     share.on_log_start(Offset(12));
     assert_eq!(share.start(), Offset(12));
-    assert_eq!(share.ack("one", all(0, 19, AcknowledgeType::Accept), 0), Ok(Accepted::WithWrite(1)));
-    assert_eq!(share.write().start, Offset(20));
+    assert_eq!(
+        share.ack("one", ack_range(0, 19, AcknowledgeType::Accept), 0),
+        Ok(AcknowledgeOutcome::AwaitingWrite(1))
+    );
+    assert_eq!(share.flush().start, Offset(20));
     share.on_log_start(Offset(50));
-    assert_eq!((share.start(), share.end(), share.write().start), (Offset(50), Offset(50), Offset(50)));
+    assert_eq!((share.start(), share.end(), share.flush().start), (Offset(50), Offset(50), Offset(50)));
 }
 
 #[test]
-fn a_new_leader_hands_out_what_came_to_no_end() {
+fn new_leader_redelivers_incomplete_records() {
     let persisted = [batch(3, 4, DeliveryState::Acknowledged, 1), batch(8, 9, DeliveryState::Available, 2)];
     let mut share = SharePartition::load(Offset(0), &persisted);
     assert_eq!((share.start(), share.end(), share.take_write()), (Offset(0), Offset(10), None));
@@ -235,26 +250,26 @@ fn a_new_leader_hands_out_what_came_to_no_end() {
 }
 
 #[test]
-fn no_more_records_are_under_way_than_allowed() {
+fn in_flight_record_limit_is_enforced() {
     let mut share = SharePartition::load(Offset(0), &[]);
     assert_eq!(share.fetch("one", 50, 0), [acquired(0, 49, 1)]);
     assert_eq!(share.fetch("one", 50, 0), [acquired(50, 99, 1)]);
     assert_eq!(share.next_fetch_offset(&RULES), None);
-    share.ack("one", all(60, 69, AcknowledgeType::Release), 0).expect("its own");
-    share.write();
+    share.ack("one", ack_range(60, 69, AcknowledgeType::Release), 0).expect("its own");
+    share.flush();
     assert_eq!(share.next_fetch_offset(&RULES), Some(Offset(60)));
     assert_eq!(share.fetch("two", 100, 0), [acquired(60, 69, 2)], "no new ones");
-    share.ack("one", all(0, 9, AcknowledgeType::Accept), 0).expect("its own");
-    share.write();
+    share.ack("one", ack_range(0, 9, AcknowledgeType::Accept), 0).expect("its own");
+    share.flush();
     assert_eq!(share.fetch("two", 100, 0), [acquired(100, 109, 1)]);
 }
 
 #[test]
-fn memory_goes_with_what_differs_and_has_a_bound() {
+fn run_count_grows_with_state_changes_and_is_bounded() {
     let rules = DeliveryRules { in_flight_records_max: i64::MAX, ..RULES };
     let mut share = SharePartition::load(Offset(0), &[]);
     let runs = limits::RUNS_BEFORE_NEW_RECORDS_MAX as i64;
-    share.acquire(&request("one", i64::MAX), Offset(0), &[read(0, runs * 10)], &rules, 0);
+    share.acquire(&request("one", i64::MAX), Offset(0), &[log_batch(0, runs * 10)], &rules, 0);
     assert_eq!(share.run_count(), 1);
     let kind = |offset| if offset % 2 == 0 { AcknowledgeType::Accept } else { AcknowledgeType::Reject };
     let alternating_acks = |first: i64, count: i64| Acknowledgement {
@@ -266,13 +281,13 @@ fn memory_goes_with_what_differs_and_has_a_bound() {
     let too_many = share.acknowledge("one", &[alternating_acks(1, limits::RUNS_MAX as i64)], &rules, 0);
     assert_eq!(too_many, Err(ErrorCode::INVALID_REQUEST));
     share.acknowledge("one", &[alternating_acks(1, runs - 3)], &rules, 0).expect("few enough");
-    share.write();
+    share.flush();
     assert!(share.next_fetch_offset(&rules).is_some());
     share.acknowledge("one", &[alternating_acks(runs - 2, 2)], &rules, 0).expect("few enough");
-    share.write();
+    share.flush();
     assert_eq!((share.run_count() as i64, share.next_fetch_offset(&rules)), (runs + 1, None));
-    share.acknowledge("one", &[all(0, 0, AcknowledgeType::Accept)], &rules, 0).expect("its own");
-    share.write();
+    share.acknowledge("one", &[ack_range(0, 0, AcknowledgeType::Accept)], &rules, 0).expect("its own");
+    share.flush();
     assert_eq!(share.run_count(), 1);
 }
 
@@ -294,7 +309,7 @@ enum Event {
     Write,
     Written(bool),
     /// It is written, but nobody hears of it.
-    WrittenInVain,
+    WriteResponseLost,
     Leave(usize),
     Wait(i64),
     LogStart(i64),
@@ -311,7 +326,7 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
             .prop_map(|(member, position, length, kind)| Event::Acknowledge { member, position, length, kind }),
         4 => Just(Event::Write),
         4 => prop_oneof![4 => Just(true), 1 => Just(false)].prop_map(Event::Written),
-        1 => Just(Event::WrittenInVain),
+        1 => Just(Event::WriteResponseLost),
         1 => member().prop_map(Event::Leave),
         2 => prop_oneof![Just(1_i64), Just(15_000), Just(30_000)].prop_map(Event::Wait),
         1 => (0_i64..30).prop_map(Event::LogStart),
@@ -321,14 +336,14 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
 }
 
 /// A log of batches; those that are not deliverable are markers or aborted, what is between was compacted away.
-fn log() -> impl Strategy<Value = Vec<ReadRange>> {
+fn log() -> impl Strategy<Value = Vec<LogBatchRange>> {
     let batch = (0_i64..3, 1_i64..7, prop_oneof![5 => Just(true), 1 => Just(false)]);
     proptest::collection::vec(batch, 1..20).prop_map(|batches| {
         let mut next = 0;
         let ranges = batches.into_iter().map(|(gap, length, deliverable)| {
             let first = next + gap;
             next = first + length;
-            ReadRange { first: Offset(first), last: Offset(next - 1), deliverable }
+            LogBatchRange { first: Offset(first), last: Offset(next - 1), deliverable }
         });
         ranges.collect()
     })
@@ -342,31 +357,31 @@ const KINDS: [AcknowledgeType; 5] = [
     AcknowledgeType::Reject,
     AcknowledgeType::Renew,
 ];
-const FEW: DeliveryRules =
+const TIGHT_RULES: DeliveryRules =
     DeliveryRules { lock_duration_ms: 30_000, delivery_count_max: 3, in_flight_records_max: 20 };
 
 /// What a table of records says: who has each, and which are done for sure.
 #[derive(Debug, Default)]
-struct Table {
-    held: BTreeMap<i64, (usize, i64)>,
-    counts: BTreeMap<i64, i16>,
+struct Model {
+    locks: BTreeMap<i64, (usize, i64)>,
+    delivery_counts: BTreeMap<i64, i16>,
     /// Settled, with the number of the write and whether for good.
-    settling: BTreeMap<i64, (u64, bool, usize, i64)>,
+    acknowledging: BTreeMap<i64, (u64, bool, usize, i64)>,
     /// A member was told that it is done.
     confirmed: std::collections::BTreeSet<i64>,
 }
 
-struct Play {
-    log: Vec<ReadRange>,
+struct Simulation {
+    log: Vec<LogBatchRange>,
     share: SharePartition,
     /// The coordinator's state.
     persisted: (Offset, Vec<StateBatch>),
     in_flight_write: Option<StateWrite>,
-    table: Table,
+    model: Model,
     now_ms: i64,
 }
 
-impl Play {
+impl Simulation {
     fn step(&mut self, event: &Event) {
         match *event {
             Event::Fetch { member, records_max, strict, batches } => {
@@ -380,63 +395,66 @@ impl Play {
                 assert!(taken.is_none() || self.in_flight_write.is_none(), "one write at a time");
                 self.in_flight_write = taken.or(self.in_flight_write.take());
             }
-            Event::Written(written) => self.written(written, written),
-            Event::WrittenInVain => self.written(true, false),
+            Event::Written(written) => self.complete_write(written, written),
+            Event::WriteResponseLost => self.complete_write(true, false),
             Event::Leave(member) => {
-                self.share.release(MEMBERS[member], &FEW);
-                self.table.held.retain(|_, (holder, _)| *holder != member);
+                self.share.release(MEMBERS[member], &TIGHT_RULES);
+                self.model.locks.retain(|_, (holder, _)| *holder != member);
             }
             Event::Wait(ms) => {
                 self.now_ms += ms;
-                self.share.on_time(&FEW, self.now_ms);
+                self.share.expire_locks(&TIGHT_RULES, self.now_ms);
                 let now_ms = self.now_ms;
-                self.table.held.retain(|_, (_, until_ms)| *until_ms > now_ms);
+                self.model.locks.retain(|_, (_, until_ms)| *until_ms > now_ms);
             }
             Event::LogStart(start) => {
                 self.share.on_log_start(Offset(start));
-                self.table.held.retain(|offset, _| *offset >= start);
-                self.table.settling.retain(|offset, _| *offset >= start);
+                self.model.locks.retain(|offset, _| *offset >= start);
+                self.model.acknowledging.retain(|offset, _| *offset >= start);
             }
             Event::Crash => {
                 self.share = SharePartition::load(self.persisted.0, &self.persisted.1);
                 self.in_flight_write = None;
-                self.table.held.clear();
-                self.table.settling.clear();
-                self.table.counts.clear();
+                self.model.locks.clear();
+                self.model.acknowledging.clear();
+                self.model.delivery_counts.clear();
             }
         }
-        self.check();
+        self.check_invariants();
     }
 
     fn fetch(&mut self, member: usize, records_max: i64, strict: bool, batches: usize) {
-        let Some(from) = self.share.next_fetch_offset(&FEW) else { return };
-        let read: Vec<ReadRange> =
+        let Some(from) = self.share.next_fetch_offset(&TIGHT_RULES) else { return };
+        let batches_read: Vec<LogBatchRange> =
             self.log.iter().filter(|batch| batch.last >= from).take(batches).copied().collect();
         let mode = if strict { AcquireMode::RecordLimit } else { AcquireMode::BatchOptimized };
-        let request =
-            AcquireRequest { member: Arc::from(MEMBERS[member]), records_max, batch_records: 4, mode };
+        let request = AcquireRequest { member: Arc::from(MEMBERS[member]), records_max, batch_size: 4, mode };
         let before = self.share.clone();
-        let ranges = self.share.acquire(&request, from, &read, &FEW, self.now_ms);
+        let ranges = self.share.acquire(&request, from, &batches_read, &TIGHT_RULES, self.now_ms);
         let total: i64 = ranges.iter().map(|range| range.last.0 - range.first.0 + 1).sum();
         assert!(!strict || total <= records_max);
         assert!(
             total > 0
-                || read.iter().all(|batch| !batch.deliverable || self.share.start() > batch.last)
+                || batches_read.iter().all(|batch| !batch.deliverable || self.share.start() > batch.last)
                 || before.in_flight_records() > 0,
             "something was to be had"
         );
         for range in ranges {
             for offset in range.first.0..=range.last.0 {
-                let within = |batch: &ReadRange| (batch.first.0..=batch.last.0).contains(&offset);
-                assert!(read.iter().any(|batch| batch.deliverable && within(batch)), "{offset} is a record");
-                assert!(!self.table.confirmed.contains(&offset), "{offset} is done and was handed out again");
-                assert!(!self.table.settling.contains_key(&offset), "{offset} is being settled");
-                let held = self.table.held.insert(offset, (member, self.now_ms + FEW.lock_duration_ms));
-                assert_eq!(held, None, "{offset} is somebody's");
-                let count = self.table.counts.entry(offset).or_insert(range.delivery_count - 1);
+                let within = |batch: &LogBatchRange| (batch.first.0..=batch.last.0).contains(&offset);
+                assert!(
+                    batches_read.iter().any(|batch| batch.deliverable && within(batch)),
+                    "{offset} is a record"
+                );
+                assert!(!self.model.confirmed.contains(&offset), "{offset} is done and was handed out again");
+                assert!(!self.model.acknowledging.contains_key(&offset), "{offset} is being settled");
+                let previous_lock =
+                    self.model.locks.insert(offset, (member, self.now_ms + TIGHT_RULES.lock_duration_ms));
+                assert_eq!(previous_lock, None, "{offset} is somebody's");
+                let count = self.model.delivery_counts.entry(offset).or_insert(range.delivery_count - 1);
                 *count += 1;
                 assert_eq!(*count, range.delivery_count);
-                assert!(*count <= FEW.delivery_count_max);
+                assert!(*count <= TIGHT_RULES.delivery_count_max);
             }
         }
     }
@@ -444,31 +462,31 @@ impl Play {
     fn acknowledge(&mut self, member: usize, position: usize, length: i64, kind: usize) {
         let first = position as i64;
         let records = first.max(self.share.start().0)..first + length;
-        let owned = |offset: i64| self.table.held.get(&offset).is_some_and(|(holder, _)| *holder == member);
+        let owned = |offset: i64| self.model.locks.get(&offset).is_some_and(|(holder, _)| *holder == member);
         let legal = records.clone().all(owned) && (records.is_empty() || records.end <= self.share.end().0);
-        let acknowledgement = all(first, first + length - 1, KINDS[kind]);
-        let outcome = self.share.acknowledge(MEMBERS[member], &[acknowledgement], &FEW, self.now_ms);
+        let acknowledgement = ack_range(first, first + length - 1, KINDS[kind]);
+        let outcome = self.share.acknowledge(MEMBERS[member], &[acknowledgement], &TIGHT_RULES, self.now_ms);
         assert_eq!(outcome.is_ok(), legal, "{outcome:?}");
         let Ok(accepted) = outcome else { return };
         for offset in records {
             match accepted {
-                Accepted::Done => {
-                    self.table.held.insert(offset, (member, self.now_ms + FEW.lock_duration_ms));
+                AcknowledgeOutcome::Done => {
+                    self.model.locks.insert(offset, (member, self.now_ms + TIGHT_RULES.lock_duration_ms));
                 }
-                Accepted::WithWrite(number) => {
-                    let (_, until_ms) = self.table.held.remove(&offset).expect("owned");
-                    let for_good = KINDS[kind] != AcknowledgeType::Release;
-                    self.table.settling.insert(offset, (number, for_good, member, until_ms));
+                AcknowledgeOutcome::AwaitingWrite(number) => {
+                    let (_, until_ms) = self.model.locks.remove(&offset).expect("owned");
+                    let is_final = KINDS[kind] != AcknowledgeType::Release;
+                    self.model.acknowledging.insert(offset, (number, is_final, member, until_ms));
                 }
             }
         }
     }
 
-    fn written(&mut self, written: bool, success_reported: bool) {
+    fn complete_write(&mut self, is_persisted: bool, success_reported: bool) {
         let Some(write) = self.in_flight_write.take() else { return };
-        if written {
+        if is_persisted {
             let start = self.persisted.0.max(write.start);
-            self.persisted = (start, delivery::join(&self.persisted.1, &write.batches, start));
+            self.persisted = (start, delivery::merge_batches(&self.persisted.1, &write.batches, start));
             let done = delivery::complete_count(&self.persisted.1, start);
             assert!(
                 start > write.start || done >= write.complete_count,
@@ -476,64 +494,67 @@ impl Play {
             );
         }
         self.share.on_write_complete(success_reported);
-        let settled: Vec<i64> =
-            self.table.settling.iter().filter(|(_, of)| of.0 == write.number).map(|of| *of.0).collect();
+        let settled: Vec<i64> = self
+            .model
+            .acknowledging
+            .iter()
+            .filter(|(_, entry)| entry.0 == write.number)
+            .map(|entry| *entry.0)
+            .collect();
         for offset in settled {
-            let (_, for_good, member, until_ms) = self.table.settling.remove(&offset).expect("there");
-            match (success_reported, for_good) {
+            let (_, is_final, member, until_ms) = self.model.acknowledging.remove(&offset).expect("there");
+            match (success_reported, is_final) {
                 (true, true) => {
-                    self.table.confirmed.insert(offset);
+                    self.model.confirmed.insert(offset);
                 }
                 (true, false) => {}
                 (false, _) => {
-                    self.table.held.insert(offset, (member, until_ms));
+                    self.model.locks.insert(offset, (member, until_ms));
                 }
             }
         }
-        self.share.on_time(&FEW, self.now_ms);
+        self.share.expire_locks(&TIGHT_RULES, self.now_ms);
         let now_ms = self.now_ms;
-        self.table.held.retain(|_, (_, until_ms)| *until_ms > now_ms);
+        self.model.locks.retain(|_, (_, until_ms)| *until_ms > now_ms);
     }
 
     /// The table and the runs say the same of everybody who has something.
-    fn check(&self) {
-        let mut held = BTreeMap::new();
-        let mut previous: Option<(i64, super::window::Run)> = None;
+    fn check_invariants(&self) {
+        let mut locks = BTreeMap::new();
+        let mut previous: Option<(i64, super::window::RecordRun)> = None;
         for (range, run) in self.share.window.runs() {
             assert!(!range.is_empty());
             let expected_first = previous.as_ref().map_or(self.share.start().0, |(end, _)| *end);
             assert_eq!(range.start, expected_first, "no gap and no overlap");
             assert!(previous.as_ref().is_none_or(|(_, before)| before != run), "equal neighbours are one");
-            if let Hold::Held(lock) = &run.hold {
+            if let RecordState::Acquired(lock) = &run.state {
                 let member = MEMBERS.iter().position(|name| **name == *lock.member).expect("a member");
-                held.extend(range.clone().map(|offset| (offset, (member, lock.until_ms))));
+                locks.extend(range.clone().map(|offset| (offset, (member, lock.expires_ms))));
             }
-            if let Hold::Settling { write, .. } = &run.hold {
-                assert!(
-                    range.clone().all(|offset| self
-                        .table
-                        .settling
-                        .get(&offset)
-                        .is_some_and(|of| of.0 == *write))
-                );
+            if let RecordState::Acknowledging { write, .. } = &run.state {
+                assert!(range.clone().all(|offset| {
+                    self.model.acknowledging.get(&offset).is_some_and(|entry| entry.0 == *write)
+                }));
             }
-            if let (Hold::Free, Saved::Writing(number)) = (&run.hold, run.saved) {
+            if let (RecordState::Available, Persisted::Writing(number)) = (&run.state, run.persisted) {
                 assert_eq!(self.in_flight_write.as_ref().map(|write| write.number), Some(number));
             }
             previous = Some((range.end, run.clone()));
         }
         assert_eq!(previous.map_or(self.share.start().0, |(end, _)| end), self.share.end().0);
-        assert_eq!(held, self.table.held);
+        assert_eq!(locks, self.model.locks);
         let first = self.share.window.runs().next();
-        assert!(first.is_none_or(|(_, run)| !matches!(run.hold, Hold::Done(_))), "the start is not done");
+        assert!(
+            first.is_none_or(|(_, run)| !matches!(run.state, RecordState::Complete(_))),
+            "the start is not done"
+        );
         // Whatever a member was told is done is so in the coordinator's state.
-        for offset in &self.table.confirmed {
+        for offset in &self.model.confirmed {
             let done = *offset < self.persisted.0.0
-                || self
-                    .persisted
-                    .1
-                    .iter()
-                    .any(|one| one.state.is_final() && (one.first.0..=one.last.0).contains(offset));
+                || self.persisted.1.iter().any(|state_batch| {
+                    state_batch.state.is_final()
+                        && (state_batch.first.0..=state_batch.last.0).contains(offset)
+                });
             assert!(done, "{offset} was promised and is not written down");
         }
     }
@@ -545,27 +566,27 @@ proptest! {
     /// No record is with two members at a time, nobody is given what a member was told is done, whatever is written or
     /// lost; and in the end every record is delivered and done.
     #[test]
-    fn a_table_of_records_agrees(log in log(), events in events()) {
+    fn share_partition_matches_a_per_record_model(log in log(), events in events()) {
         let share = SharePartition::load(Offset(0), &[]);
         let persisted = (Offset(0), Vec::new());
-        let mut play = Play { log, share, persisted, in_flight_write: None, table: Table::default(), now_ms: 0 };
+        let mut simulation = Simulation { log, share, persisted, in_flight_write: None, model: Model::default(), now_ms: 0 };
         for event in &events {
-            play.step(event);
+            simulation.step(event);
         }
-        let end = play.log.last().map_or(0, |batch| batch.last.0 + 1);
+        let end = simulation.log.last().map_or(0, |batch| batch.last.0 + 1);
         for _ in 0..1_000 {
-            if play.share.start().0 >= end && play.persisted.0 == play.share.start() {
+            if simulation.share.start().0 >= end && simulation.persisted.0 == simulation.share.start() {
                 break;
             }
-            play.fetch(0, 100, false, 100);
-            for offset in play.table.held.keys().copied().collect::<Vec<_>>() {
-                let (member, _) = play.table.held[&offset];
-                play.acknowledge(member, usize::try_from(offset).expect("small"), 1, 1);
+            simulation.fetch(0, 100, false, 100);
+            for offset in simulation.model.locks.keys().copied().collect::<Vec<_>>() {
+                let (member, _) = simulation.model.locks[&offset];
+                simulation.acknowledge(member, usize::try_from(offset).expect("small"), 1, 1);
             }
-            play.step(&Event::Write);
-            play.step(&Event::Written(true));
+            simulation.step(&Event::Write);
+            simulation.step(&Event::Written(true));
         }
-        prop_assert!(play.share.start().0 >= end, "every record comes to an end");
-        prop_assert_eq!(play.persisted.0, play.share.start());
+        prop_assert!(simulation.share.start().0 >= end, "every record comes to an end");
+        prop_assert_eq!(simulation.persisted.0, simulation.share.start());
     }
 }

@@ -11,28 +11,28 @@ use crate::share::delivery::DeliveryState;
 
 /// A member's hold on records, until it is done with them or the time is over.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Lock {
+pub(super) struct AcquisitionLock {
     pub(super) member: Arc<str>,
     /// On the broker clock.
-    pub(super) until_ms: i64,
+    pub(super) expires_ms: i64,
 }
 
 /// What is so of a record now.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Hold {
+pub(super) enum RecordState {
     /// Nobody has it.
-    Free,
+    Available,
     /// A member has it.
-    Held(Lock),
+    Acquired(AcquisitionLock),
     /// Its member has said what is to become of it, which counts once write number `write` is done.
-    Settling { lock: Lock, to: DeliveryState, write: u64 },
+    Acknowledging { lock: AcquisitionLock, target: DeliveryState, write: u64 },
     /// Never to be delivered again.
-    Done(DeliveryState),
+    Complete(DeliveryState),
 }
 
 /// Whether the coordinator knows. Means nothing while a member has the record: that is not written down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Saved {
+pub(super) enum Persisted {
     No,
     /// Write number so and so says it.
     Writing(u64),
@@ -41,43 +41,49 @@ pub(super) enum Saved {
 
 /// Neighbours to which the same has happened.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Run {
-    pub(super) hold: Hold,
+pub(super) struct RecordRun {
+    pub(super) state: RecordState,
     pub(super) delivery_count: i16,
-    pub(super) saved: Saved,
+    pub(super) persisted: Persisted,
 }
 
-impl Run {
+impl RecordRun {
     /// Records that were never delivered, of which there is nothing to tell.
-    pub(super) const NEW: Run = Run { hold: Hold::Free, delivery_count: 0, saved: Saved::Yes };
+    pub(super) const NEW: RecordRun =
+        RecordRun { state: RecordState::Available, delivery_count: 0, persisted: Persisted::Yes };
 
     /// Records that are no more, or never were; the coordinator is to know.
-    pub(super) const NOTHING: Run =
-        Run { hold: Hold::Done(DeliveryState::Archived), delivery_count: 0, saved: Saved::No };
+    pub(super) const GAP: RecordRun = RecordRun {
+        state: RecordState::Complete(DeliveryState::Archived),
+        delivery_count: 0,
+        persisted: Persisted::No,
+    };
 
     /// Whether the records are done, or will be with write number `write`.
-    pub(super) fn is_done_with(&self, write: u64) -> bool {
-        match &self.hold {
-            Hold::Done(_) => true,
-            Hold::Settling { to, write: settling, .. } => to.is_final() && *settling <= write,
-            Hold::Free | Hold::Held(_) => false,
+    pub(super) fn is_complete_after_write(&self, write: u64) -> bool {
+        match &self.state {
+            RecordState::Complete(_) => true,
+            RecordState::Acknowledging { target, write: write_number, .. } => {
+                target.is_final() && *write_number <= write
+            }
+            RecordState::Available | RecordState::Acquired(_) => false,
         }
     }
 }
 
 /// The runs from `start` to `end`, which is exclusive.
 #[derive(Debug, Clone)]
-pub(super) struct Window {
+pub(super) struct InFlightWindow {
     start: i64,
     end: i64,
     /// By first offset, with the exclusive end.
-    runs: BTreeMap<i64, (i64, Run)>,
+    runs: BTreeMap<i64, (i64, RecordRun)>,
 }
 
-impl Window {
+impl InFlightWindow {
     /// An empty window.
-    pub(super) fn new(start: i64) -> Window {
-        Window { start, end: start, runs: BTreeMap::new() }
+    pub(super) fn new(start: i64) -> InFlightWindow {
+        InFlightWindow { start, end: start, runs: BTreeMap::new() }
     }
 
     pub(super) fn start(&self) -> i64 {
@@ -94,30 +100,34 @@ impl Window {
     }
 
     /// All runs in order.
-    pub(super) fn runs(&self) -> impl Iterator<Item = (Range<i64>, &Run)> {
+    pub(super) fn runs(&self) -> impl Iterator<Item = (Range<i64>, &RecordRun)> {
         self.runs.iter().map(|(first, (end, run))| (*first..*end, run))
     }
 
     /// The runs of records that are not done.
-    pub(super) fn open_runs(&self) -> impl Iterator<Item = (Range<i64>, &Run)> {
-        self.runs().filter(|(_, run)| !matches!(run.hold, Hold::Done(_)))
+    pub(super) fn incomplete_runs(&self) -> impl Iterator<Item = (Range<i64>, &RecordRun)> {
+        self.runs().filter(|(_, run)| !matches!(run.state, RecordState::Complete(_)))
     }
 
     /// How many records are not done.
-    pub(super) fn open_records(&self) -> i64 {
-        self.open_runs().map(|(range, _)| range.end - range.start).sum()
+    pub(super) fn incomplete_records(&self) -> i64 {
+        self.incomplete_runs().map(|(range, _)| range.end - range.start).sum()
     }
 
     /// The runs that have something in `range`, cut to it.
-    pub(super) fn runs_in(&self, range: Range<i64>) -> impl Iterator<Item = (Range<i64>, &Run)> {
+    pub(super) fn runs_in(&self, range: Range<i64>) -> impl Iterator<Item = (Range<i64>, &RecordRun)> {
         let before = self.runs.range(..range.start).next_back().filter(|(_, (end, _))| *end > range.start);
         let from = before.map_or(range.start, |(first, _)| *first);
-        let touched = self.runs.range(from..range.end.max(from));
-        touched.map(move |(first, (end, run))| ((*first).max(range.start)..(*end).min(range.end), run))
+        let overlapping = self.runs.range(from..range.end.max(from));
+        overlapping.map(move |(first, (end, run))| ((*first).max(range.start)..(*end).min(range.end), run))
     }
 
     /// Changes the runs in `range`, or leaves those alone for which there is nothing new.
-    pub(super) fn update(&mut self, range: Range<i64>, mut change: impl FnMut(&Run) -> Option<Run>) {
+    pub(super) fn update(
+        &mut self,
+        range: Range<i64>,
+        mut update: impl FnMut(&RecordRun) -> Option<RecordRun>,
+    ) {
         let range = range.start.max(self.start)..range.end.min(self.end);
         if range.is_empty() {
             return;
@@ -125,15 +135,15 @@ impl Window {
         self.split_at(range.start);
         self.split_at(range.end);
         for (_, (_, run)) in self.runs.range_mut(range.clone()) {
-            if let Some(changed) = change(run) {
-                *run = changed;
+            if let Some(updated) = update(run) {
+                *run = updated;
             }
         }
         self.merge_around(range);
     }
 
     /// Adds a run at the end.
-    pub(super) fn extend(&mut self, end: i64, run: Run) {
+    pub(super) fn extend(&mut self, end: i64, run: RecordRun) {
         if end > self.end {
             let first = std::mem::replace(&mut self.end, end);
             self.runs.insert(first, (end, run));
@@ -142,7 +152,7 @@ impl Window {
     }
 
     /// Forgets everything below `start`. A window that lies below it altogether begins there anew.
-    pub(super) fn cut_below(&mut self, start: i64) {
+    pub(super) fn advance_start(&mut self, start: i64) {
         if start <= self.start {
             return;
         }
@@ -153,9 +163,9 @@ impl Window {
     }
 
     /// Leaves behind what is done.
-    pub(super) fn cut_done(&mut self) {
-        let start = self.open_runs().next().map_or(self.end, |(range, _)| range.start);
-        self.cut_below(start);
+    pub(super) fn drop_complete_prefix(&mut self) {
+        let start = self.incomplete_runs().next().map_or(self.end, |(range, _)| range.start);
+        self.advance_start(start);
     }
 
     fn split_at(&mut self, at: i64) {
@@ -173,7 +183,7 @@ impl Window {
         let later: Vec<i64> = keys.collect();
         for first in later {
             let same = match (self.runs.get(&kept), self.runs.get(&first)) {
-                (Some((_, one)), Some((_, other))) => one == other,
+                (Some((_, left)), Some((_, right))) => left == right,
                 _ => false,
             };
             if !same {
@@ -191,31 +201,35 @@ impl Window {
 mod tests {
     use super::*;
 
-    fn done() -> Run {
-        Run { hold: Hold::Done(DeliveryState::Acknowledged), delivery_count: 1, saved: Saved::Yes }
+    fn complete_run() -> RecordRun {
+        RecordRun {
+            state: RecordState::Complete(DeliveryState::Acknowledged),
+            delivery_count: 1,
+            persisted: Persisted::Yes,
+        }
     }
 
-    fn ranges(window: &Window) -> Vec<(Range<i64>, bool)> {
-        window.runs().map(|(range, run)| (range, run.is_done_with(0))).collect()
+    fn ranges(window: &InFlightWindow) -> Vec<(Range<i64>, bool)> {
+        window.runs().map(|(range, run)| (range, run.is_complete_after_write(0))).collect()
     }
 
     #[test]
-    fn runs_split_where_they_differ_and_merge_where_they_do_not() {
-        let mut window = Window::new(5);
-        window.extend(15, Run::NEW);
-        window.extend(20, Run::NEW);
+    fn updates_split_runs_and_equal_adjacent_runs_merge() {
+        let mut window = InFlightWindow::new(5);
+        window.extend(15, RecordRun::NEW);
+        window.extend(20, RecordRun::NEW);
         assert_eq!(ranges(&window), [(5..20, false)]);
-        window.update(8..12, |_| Some(done()));
-        window.update(12..14, |_| Some(done()));
+        window.update(8..12, |_| Some(complete_run()));
+        window.update(12..14, |_| Some(complete_run()));
         window.update(0..100, |_| None);
         assert_eq!(ranges(&window), [(5..8, false), (8..14, true), (14..20, false)]);
         let cut: Vec<_> = window.runs_in(7..9).map(|(range, _)| range).collect();
         assert_eq!(cut, [7..8, 8..9]);
-        window.cut_below(10);
+        window.advance_start(10);
         assert_eq!(ranges(&window), [(10..14, true), (14..20, false)]);
-        window.update(10..14, |_| Some(Run::NEW));
+        window.update(10..14, |_| Some(RecordRun::NEW));
         assert_eq!((ranges(&window), window.run_count()), (vec![(10..20, false)], 1));
-        window.cut_below(30);
+        window.advance_start(30);
         assert_eq!((window.start(), window.end(), window.run_count()), (30, 30, 0));
     }
 }

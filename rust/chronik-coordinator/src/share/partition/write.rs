@@ -5,7 +5,7 @@
 
 use chronik_wire::types::Offset;
 
-use super::window::{Hold, Run, Saved, Window};
+use super::window::{InFlightWindow, Persisted, RecordRun, RecordState};
 use crate::share::delivery::{DeliveryState, StateBatch};
 
 /// One write.
@@ -23,19 +23,19 @@ pub struct StateWrite {
 
 /// What the coordinator knows and is being told.
 #[derive(Debug, Clone)]
-pub(super) struct Writes {
+pub(super) struct WriteTracker {
     /// The start that the coordinator knows.
-    saved_start: i64,
+    persisted_start: i64,
     /// The number that the next write will have.
     next: u64,
     /// The write under way, and the start it tells.
     in_flight: Option<(u64, i64)>,
 }
 
-impl Writes {
+impl WriteTracker {
     /// Begins with a start that the coordinator knows.
-    pub(super) fn new(saved_start: i64) -> Writes {
-        Writes { saved_start, next: 1, in_flight: None }
+    pub(super) fn new(persisted_start: i64) -> WriteTracker {
+        WriteTracker { persisted_start, next: 1, in_flight: None }
     }
 
     /// The number that the next write will have.
@@ -44,27 +44,28 @@ impl Writes {
     }
 
     /// What is to be written now; `None` if there is nothing, or a write is under way.
-    pub(super) fn take(&mut self, window: &mut Window) -> Option<StateWrite> {
-        if self.in_flight.is_some() || !self.has_unwritten(window) {
+    pub(super) fn take(&mut self, window: &mut InFlightWindow) -> Option<StateWrite> {
+        if self.in_flight.is_some() || !self.has_unwritten_changes(window) {
             return None;
         }
         let number = self.next;
         self.next += 1;
-        let first_open = window.runs().find(|(_, run)| !run.is_done_with(number));
-        let start = first_open.map_or(window.end(), |(range, _)| range.start);
+        let first_incomplete = window.runs().find(|(_, run)| !run.is_complete_after_write(number));
+        let start = first_incomplete.map_or(window.end(), |(range, _)| range.start);
         let (mut complete_count, mut batches) = (0, Vec::<StateBatch>::new());
         for (range, run) in window.runs_in(start..window.end()) {
-            if run.is_done_with(number) {
+            if run.is_complete_after_write(number) {
                 complete_count += range.end - range.start;
             }
-            if let Some(state) = run.to_be_written() {
+            if let Some(state) = run.state_to_persist() {
                 let (first, last) = (Offset(range.start), Offset(range.end - 1));
                 batches.push(StateBatch { first, last, state, delivery_count: run.delivery_count });
             }
         }
         window.update(window.start()..window.end(), |run| {
-            let unwritten = matches!(run.hold, Hold::Free | Hold::Done(_)) && run.saved == Saved::No;
-            unwritten.then(|| Run { saved: Saved::Writing(number), ..run.clone() })
+            let unwritten = matches!(run.state, RecordState::Available | RecordState::Complete(_))
+                && run.persisted == Persisted::No;
+            unwritten.then(|| RecordRun { persisted: Persisted::Writing(number), ..run.clone() })
         });
         self.in_flight = Some((number, start));
         Some(StateWrite { number, start: Offset(start), complete_count, batches })
@@ -72,28 +73,32 @@ impl Writes {
 
     /// The write under way is done, or could not be done. What was to count with it counts, or is with its members
     /// again; their time goes on. Says whether there may be more to be had than before.
-    pub(super) fn on_write_complete(&mut self, window: &mut Window, written: bool) -> bool {
+    pub(super) fn on_write_complete(&mut self, window: &mut InFlightWindow, succeeded: bool) -> bool {
         let Some((number, start)) = self.in_flight.take() else { return false };
-        let mut free = false;
-        window.update(window.start()..window.end(), |run| match (&run.hold, run.saved) {
-            (Hold::Settling { to, write, .. }, _) if *write == number && written => {
-                free |= *to == DeliveryState::Available;
-                Some(Run { hold: Hold::of(*to), saved: Saved::Yes, ..*run })
+        let mut released_any = false;
+        window.update(window.start()..window.end(), |run| match (&run.state, run.persisted) {
+            (RecordState::Acknowledging { target, write, .. }, _) if *write == number && succeeded => {
+                released_any |= *target == DeliveryState::Available;
+                Some(RecordRun {
+                    state: RecordState::from_delivery_state(*target),
+                    persisted: Persisted::Yes,
+                    ..*run
+                })
             }
-            (Hold::Settling { lock, write, .. }, _) if *write == number => {
-                Some(Run { hold: Hold::Held(lock.clone()), ..*run })
+            (RecordState::Acknowledging { lock, write, .. }, _) if *write == number => {
+                Some(RecordRun { state: RecordState::Acquired(lock.clone()), ..*run })
             }
-            (_, Saved::Writing(writing)) if writing == number => {
-                let saved = if written { Saved::Yes } else { Saved::No };
-                Some(Run { saved, ..run.clone() })
+            (_, Persisted::Writing(writing)) if writing == number => {
+                let persisted = if succeeded { Persisted::Yes } else { Persisted::No };
+                Some(RecordRun { persisted, ..run.clone() })
             }
             _ => None,
         });
-        if written {
-            self.saved_start = start;
-            window.cut_done();
+        if succeeded {
+            self.persisted_start = start;
+            window.drop_complete_prefix();
         }
-        free || written
+        released_any || succeeded
     }
 
     /// The number of the write under way.
@@ -102,33 +107,33 @@ impl Writes {
     }
 
     /// Whether there is anything the coordinator does not know and no write under way tells it.
-    pub(super) fn has_unwritten(&self, window: &Window) -> bool {
+    pub(super) fn has_unwritten_changes(&self, window: &InFlightWindow) -> bool {
         let number = self.next;
-        let sent_start = self.in_flight.map_or(self.saved_start, |(_, start)| start);
+        let sent_start = self.in_flight.map_or(self.persisted_start, |(_, start)| start);
         sent_start < window.start()
-            || window.runs().any(|(_, run)| match &run.hold {
-                Hold::Settling { write, .. } => *write == number,
-                Hold::Held(_) => false,
-                Hold::Free | Hold::Done(_) => run.saved == Saved::No,
+            || window.runs().any(|(_, run)| match &run.state {
+                RecordState::Acknowledging { write, .. } => *write == number,
+                RecordState::Acquired(_) => false,
+                RecordState::Available | RecordState::Complete(_) => run.persisted == Persisted::No,
             })
     }
 }
 
-impl Hold {
+impl RecordState {
     /// What is so of a record in that state that nobody has.
-    pub(super) fn of(state: DeliveryState) -> Hold {
-        if state.is_final() { Hold::Done(state) } else { Hold::Free }
+    pub(super) fn from_delivery_state(state: DeliveryState) -> RecordState {
+        if state.is_final() { RecordState::Complete(state) } else { RecordState::Available }
     }
 }
 
-impl Run {
+impl RecordRun {
     /// The state to be told, unless the coordinator knows it or there is none yet.
-    fn to_be_written(&self) -> Option<DeliveryState> {
-        match (&self.hold, self.saved) {
-            (Hold::Settling { to, .. }, _) => Some(*to),
-            (Hold::Free, Saved::No) => Some(DeliveryState::Available),
-            (Hold::Done(state), Saved::No) => Some(*state),
-            (Hold::Free | Hold::Done(_) | Hold::Held(_), _) => None,
+    fn state_to_persist(&self) -> Option<DeliveryState> {
+        match (&self.state, self.persisted) {
+            (RecordState::Acknowledging { target, .. }, _) => Some(*target),
+            (RecordState::Available, Persisted::No) => Some(DeliveryState::Available),
+            (RecordState::Complete(state), Persisted::No) => Some(*state),
+            (RecordState::Available | RecordState::Complete(_) | RecordState::Acquired(_), _) => None,
         }
     }
 }

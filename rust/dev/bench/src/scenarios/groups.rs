@@ -267,7 +267,7 @@ fn form(client: &mut Client, members: &mut [Member]) -> Result<(), BenchError> {
     }
     members.iter().try_for_each(|member| member.collect_sync(client).map(drop))?;
     let version = client.version::<OffsetCommitRequest>(COMMIT_VERSION_MAX)?;
-    members.iter().try_for_each(|member| client.post(version, &commit(member)))?;
+    members.iter().try_for_each(|member| client.post(version, &commit_request(member)))?;
     for _ in members.iter() {
         let response = client.collect::<OffsetCommitRequest>(version)?;
         let codes = response.topics.iter().flat_map(|topic| &topic.partitions);
@@ -280,7 +280,7 @@ fn form(client: &mut Client, members: &mut [Member]) -> Result<(), BenchError> {
     Ok(())
 }
 
-fn commit(member: &Member) -> OffsetCommitRequest {
+fn commit_request(member: &Member) -> OffsetCommitRequest {
     let partition = OffsetCommitRequestPartition { committed_offset: 0, ..Default::default() };
     OffsetCommitRequest {
         group_id: member.group.clone(),

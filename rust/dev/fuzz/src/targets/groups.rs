@@ -9,7 +9,7 @@ use chronik_coordinator::coordinator::{
     Coordinator, CoordinatorBatch, CoordinatorRecord, CoordinatorState, Inputs, OpenTransaction, RequestId,
 };
 use chronik_coordinator::groups::{
-    Caller, GroupCall, GroupRequest, Groups, GroupsConfig, GroupsState, ShareReport,
+    Caller, GroupCall, GroupRequest, Groups, GroupsConfig, GroupsState, ShareInitReport,
 };
 use chronik_metadata::MetaImage;
 use chronik_wire::messages::group_records::ShareTopicPartitions;
@@ -95,7 +95,7 @@ fn restores_to_itself(state: &GroupsState) {
 /// A coordinator begins with whatever the log says, and lets all sessions end.
 fn lead(state: &GroupsState) {
     let inputs = |now_ms: i64| Inputs { now_ms, wall_ms: now_ms, random: 1 };
-    let mut machine = Groups::lead(state.clone(), config(), inputs(0));
+    let mut machine = Groups::activate(state.clone(), config(), inputs(0));
     for round in 1..4 {
         machine.on_time(inputs(round * i64::from(i32::MAX)));
     }
@@ -110,7 +110,7 @@ fn config() -> GroupsConfig {
 /// and for offsets alone and in a transaction; and a snapshot of it all.
 pub fn seeds() -> Vec<Vec<u8>> {
     let inputs = Inputs { now_ms: 0, wall_ms: 1_000, random: 1 };
-    let mut machine = Groups::lead(GroupsState::default(), config(), inputs);
+    let mut machine = Groups::activate(GroupsState::default(), config(), inputs);
     let caller = Caller {
         version: 3,
         client_id: "c".to_owned(),
@@ -188,14 +188,14 @@ fn calls() -> Vec<GroupCall> {
         GroupCall::OffsetCommit(commit),
         GroupCall::TxnOffsetCommit(transactional),
         GroupCall::ConsumerHeartbeat(heartbeat),
-        GroupCall::ShareMove { group_id: "sharers".to_owned(), topics: shared() },
-        GroupCall::ShareBegun(ShareReport {
+        GroupCall::ShareResetStates { group_id: "sharers".to_owned(), topics: shared() },
+        GroupCall::ShareInitDone(ShareInitReport {
             group_id: "sharers".to_owned(),
             member_id: None,
-            begun: shared(),
+            initialized: shared(),
             failed: Vec::new(),
         }),
-        GroupCall::ShareForget { group_id: "sharers".to_owned(), topics: Some(vec![TopicId(1)]) },
+        GroupCall::ShareDeleteStates { group_id: "sharers".to_owned(), topics: Some(vec![TopicId(1)]) },
         GroupCall::ShareHeartbeat(ShareGroupHeartbeatRequest {
             group_id: "sharers".to_owned(),
             member_id: "m".to_owned(),
@@ -203,7 +203,7 @@ fn calls() -> Vec<GroupCall> {
             subscribed_topic_names: Some(vec!["t".to_owned()]),
             ..Default::default()
         }),
-        GroupCall::StreamsHeartbeat { request: application(), creation: Some(String::new()) },
+        GroupCall::StreamsHeartbeat { request: application(), creation_errors: Some(String::new()) },
     ]
 }
 

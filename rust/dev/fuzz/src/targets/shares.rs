@@ -8,9 +8,9 @@ use chronik_coordinator::coordinator::{
     Coordinator, CoordinatorRecord, CoordinatorState, Inputs, Output, RequestId,
 };
 use chronik_coordinator::share::{
-    AcknowledgeType, Acknowledgement, AcquireMode, AcquireRequest, DeliveryRules, DeliveryState, ReadRange,
-    ShareCall, ShareConfig, ShareCoordinator, ShareKey, SharePartition, ShareReply, ShareRequest,
-    ShareResponse, ShareStates, StateBatch,
+    AcknowledgeType, Acknowledgement, AcquireMode, AcquireRequest, DeliveryRules, DeliveryState,
+    LogBatchRange, ShareCall, ShareConfig, ShareCoordinator, ShareKey, SharePartition, ShareReply,
+    ShareRequest, ShareResponse, ShareStates, StateBatch,
 };
 use chronik_metadata::MetaImage;
 use chronik_wire::types::{LeaderEpoch, Offset, PartitionIndex, TopicId};
@@ -76,7 +76,7 @@ fn activate_coordinator(state: ShareStates) -> ShareCoordinator {
         updates_per_snapshot: 3,
         state_bytes_max: chronik_coordinator::limits::STATE_BYTES_MAX,
     };
-    ShareCoordinator::lead(state, config, inputs())
+    ShareCoordinator::activate(state, config, inputs())
 }
 
 fn put(machine: &mut ShareCoordinator, call: ShareCall) -> Output<ShareReply> {
@@ -141,13 +141,13 @@ fn go_on(mut share: SharePartition) {
     let request = AcquireRequest {
         member: Arc::from("m"),
         records_max: 10,
-        batch_records: 5,
+        batch_size: 5,
         mode: AcquireMode::BatchOptimized,
     };
     for round in 0..4 {
         let Some(from) = share.next_fetch_offset(&RULES) else { break };
         let last = Offset(from.0.saturating_add(3));
-        let read = [ReadRange { first: from, last, deliverable: round != 1 }];
+        let read = [LogBatchRange { first: from, last, deliverable: round != 1 }];
         let ranges = share.acquire(&request, from, &read, &RULES, round);
         for range in ranges {
             let kind = [AcknowledgeType::Accept, AcknowledgeType::Release][round as usize % 2];
@@ -160,7 +160,7 @@ fn go_on(mut share: SharePartition) {
         }
     }
     share.on_log_start(Offset(7));
-    share.on_time(&RULES, i64::MAX);
+    share.expire_locks(&RULES, i64::MAX);
 }
 
 /// What a coordinator writes for a state that is begun, read, written, written whole and deleted; and a snapshot of it.

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use chronik_coordinator::coordinator::{
-    Coordinator, CoordinatorBatch, CoordinatorRecord, CoordinatorState, Inputs, MarkerOrder, OpenTransaction,
-    RequestId,
+    Coordinator, CoordinatorBatch, CoordinatorRecord, CoordinatorState, Inputs, MarkerRequest,
+    OpenTransaction, RequestId,
 };
 use chronik_coordinator::transactions::{
-    TransactionRequest, TransactionStatus, Transactions, TransactionsConfig, TransactionsState,
+    TransactionCoordinator, TransactionRequest, TransactionStatus, TransactionsConfig, TransactionsState,
 };
 use chronik_wire::messages::add_partitions_to_txn::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use chronik_wire::messages::end_txn::EndTxnRequest;
@@ -75,7 +75,8 @@ fn restores_to_itself(state: &TransactionsState) {
 fn lead(state: &TransactionsState) {
     let inputs = |now_ms: i64| Inputs { now_ms, wall_ms: now_ms, random: 1 };
     let mut follower = state.clone();
-    let mut machine = Transactions::lead(state.clone(), TransactionsConfig::default(), inputs(0));
+    let mut machine =
+        TransactionCoordinator::activate(state.clone(), TransactionsConfig::default(), inputs(0));
     let mut request_id = 0;
     for day in 0..DAYS {
         let now = inputs(day * DAY_MS);
@@ -92,7 +93,7 @@ fn lead(state: &TransactionsState) {
     assert_eq!(open, 0, "what is over its time is decided, and what is decided is complete");
 }
 
-fn written(order: MarkerOrder) -> TransactionRequest {
+fn written(order: MarkerRequest) -> TransactionRequest {
     TransactionRequest::MarkersWritten {
         transactional_id: order.transactional_id.to_string(),
         producer_id: order.producer_id,
@@ -112,7 +113,7 @@ fn follow(follower: &mut TransactionsState, batches: &[CoordinatorBatch]) {
 pub fn seeds() -> Vec<Vec<u8>> {
     let inputs = Inputs { now_ms: 0, wall_ms: 1_000, random: 1 };
     let config = TransactionsConfig::default();
-    let mut machine = Transactions::lead(TransactionsState::default(), config, inputs);
+    let mut machine = TransactionCoordinator::activate(TransactionsState::default(), config, inputs);
     let (mut log, mut state, mut seeds) = (Vec::new(), TransactionsState::default(), Vec::new());
     for (request_id, request) in requests().into_iter().enumerate() {
         let mut batches = machine.handle(RequestId(request_id as u64), request, inputs).batches;

@@ -28,7 +28,7 @@ pub(crate) struct MemberSubscription {
     /// The topics it wants.
     pub(crate) topics: BTreeSet<TopicId>,
     /// Its former target.
-    pub(crate) former: Partitions,
+    pub(crate) previous_target: Partitions,
 }
 
 /// What each member shall have. Every partition that somebody wants has exactly one owner.
@@ -79,17 +79,17 @@ mod tests {
     use proptest::prelude::*;
 
     /// A member's id, the topics it wants and the partitions it had.
-    type Row<'a> = (&'a str, &'a [u128], &'a [(u128, i32)]);
+    type MemberRow<'a> = (&'a str, &'a [u128], &'a [(u128, i32)]);
 
-    pub(super) fn build_input(members: &[Row<'_>], counts: &[(u128, i32)]) -> AssignorInput {
+    pub(super) fn build_input(members: &[MemberRow<'_>], counts: &[(u128, i32)]) -> AssignorInput {
         AssignorInput {
             members: members
                 .iter()
-                .map(|&(id, topics, former)| {
+                .map(|&(id, topics, previous_target)| {
                     let subscription = MemberSubscription {
                         instance_id: None,
                         topics: topics.iter().map(|topic| TopicId(*topic)).collect(),
-                        former: former
+                        previous_target: previous_target
                             .iter()
                             .map(|&(topic, partition)| (TopicId(topic), partition))
                             .collect(),
@@ -109,12 +109,15 @@ mod tests {
         (proptest::collection::vec(member, 0..8), proptest::collection::vec(0_i32..10, 5)).prop_map(
             |(members, counts)| {
                 let mut taken = BTreeSet::new();
-                let members = members.into_iter().enumerate().map(|(index, (topics, former))| {
-                    let former = former.into_iter().filter(|one| taken.insert(*one));
+                let members = members.into_iter().enumerate().map(|(index, (topics, previous_target))| {
+                    let previous_target =
+                        previous_target.into_iter().filter(|partition| taken.insert(*partition));
                     let subscription = MemberSubscription {
                         instance_id: None,
                         topics: topics.into_iter().map(TopicId).collect(),
-                        former: former.map(|(topic, partition)| (TopicId(topic), partition)).collect(),
+                        previous_target: previous_target
+                            .map(|(topic, partition)| (TopicId(topic), partition))
+                            .collect(),
                     };
                     (Arc::from(format!("m{index}")), subscription)
                 });
@@ -127,7 +130,7 @@ mod tests {
     }
 
     /// Every partition somebody wants has one owner, who wants it.
-    fn check(input: &AssignorInput, targets: &Targets) {
+    fn assert_valid_assignment(input: &AssignorInput, targets: &Targets) {
         let mut owners: BTreeMap<(TopicId, i32), usize> = BTreeMap::new();
         assert_eq!(targets.keys().collect::<Vec<_>>(), input.members.keys().collect::<Vec<_>>());
         for (id, target) in targets {
@@ -136,22 +139,26 @@ mod tests {
                 *owners.entry((topic, partition)).or_default() += 1;
             }
         }
-        for at in input.partitions() {
-            let is_subscribed = input.subscribers(at.0).next().is_some();
-            assert_eq!(owners.get(&at).copied().unwrap_or(0), usize::from(is_subscribed), "{at:?}");
+        for partition in input.partitions() {
+            let is_subscribed = input.subscribers(partition.0).next().is_some();
+            assert_eq!(
+                owners.get(&partition).copied().unwrap_or(0),
+                usize::from(is_subscribed),
+                "{partition:?}"
+            );
         }
     }
 
     proptest! {
         #[test]
-        fn every_partition_that_is_wanted_has_one_owner_who_wants_it(input in any_input()) {
+        fn each_subscribed_partition_is_assigned_to_exactly_one_subscriber(input in any_input()) {
             for name in ["range", "uniform"] {
-                check(&input, &by_name(name).expect("known")(&input));
+                assert_valid_assignment(&input, &by_name(name).expect("known")(&input));
             }
         }
 
         #[test]
-        fn uniform_cannot_be_improved_by_moving_one_partition_and_then_stays(mut input in any_input()) {
+        fn uniform_assignment_is_balanced_and_sticky(mut input in any_input()) {
             let targets = uniform::assign(&input);
             for (id, target) in &targets {
                 for (topic, _) in target.iter() {
@@ -161,7 +168,7 @@ mod tests {
                 }
             }
             for (id, subscription) in &mut input.members {
-                subscription.former = targets[id].clone();
+                subscription.previous_target = targets[id].clone();
             }
             prop_assert_eq!(uniform::assign(&input), targets, "nothing moves without a reason");
         }

@@ -21,10 +21,10 @@ pub(super) fn assign(input: &AssignorInput) -> Targets {
             .filter(|(_, subscription)| subscription.topics.contains(&topic))
             .map(|(id, _)| *id)
             .collect();
-        let Ok(runs) = i32::try_from(subscribers.len()) else { continue };
+        let Ok(range_count) = i32::try_from(subscribers.len()) else { continue };
         let mut next = 0;
-        for (run, id) in (0..runs).zip(subscribers) {
-            let length = count / runs + i32::from(run < count % runs);
+        for (range_index, id) in (0..range_count).zip(subscribers) {
+            let length = count / range_count + i32::from(range_index < count % range_count);
             let Some(target) = targets.get_mut(id) else { continue };
             (next..next + length).for_each(|partition| target.insert(topic, partition));
             next += length;
@@ -40,14 +40,16 @@ mod tests {
     use chronik_wire::types::TopicId;
 
     #[test]
-    fn runs_differ_by_one_and_static_members_come_first() {
+    fn range_sizes_differ_by_at_most_one_and_static_members_come_first() {
         let mut input =
             build_input(&[("a", &[1, 2], &[]), ("b", &[1, 2], &[]), ("c", &[1], &[])], &[(1, 5), (2, 3)]);
         input.members.get_mut("c").expect("c").instance_id = Some("first".to_owned());
         let targets = assign(&input);
-        let of = |id: &str| targets[id].iter().map(|(TopicId(topic), at)| (topic, at)).collect::<Vec<_>>();
-        assert_eq!(of("c"), [(1, 0), (1, 1)]);
-        assert_eq!(of("a"), [(1, 2), (1, 3), (2, 0), (2, 1)]);
-        assert_eq!(of("b"), [(1, 4), (2, 2)]);
+        let target_of = |id: &str| {
+            targets[id].iter().map(|(TopicId(topic), partition)| (topic, partition)).collect::<Vec<_>>()
+        };
+        assert_eq!(target_of("c"), [(1, 0), (1, 1)]);
+        assert_eq!(target_of("a"), [(1, 2), (1, 3), (2, 0), (2, 1)]);
+        assert_eq!(target_of("b"), [(1, 4), (2, 2)]);
     }
 }

@@ -15,22 +15,22 @@ const ROUNDS_MAX: usize = 64;
 
 /// Assigns evenly.
 pub(super) fn assign(input: &AssignorInput) -> Targets {
-    let mut targets = kept(input);
+    let mut targets = retain_previous_targets(input);
     if input.is_homogeneous() {
-        fill_in_turn(input, &mut targets);
+        assign_homogeneous(input, &mut targets);
     } else {
-        hand_out(input, &mut targets);
-        even_out(input, &mut targets);
+        assign_unowned(input, &mut targets);
+        balance(input, &mut targets);
     }
     targets
 }
 
 /// What each member may keep of its former target. A partition that two had is the first one's.
-fn kept(input: &AssignorInput) -> Targets {
+fn retain_previous_targets(input: &AssignorInput) -> Targets {
     let mut taken = BTreeSet::new();
     let mut targets = Targets::new();
     for (id, subscription) in &input.members {
-        let keep = subscription.former.filtered(|&topic, partition| {
+        let keep = subscription.previous_target.filtered(|&topic, partition| {
             input.may_keep(subscription, topic, partition) && taken.insert((topic, partition))
         });
         targets.insert(id.clone(), keep);
@@ -41,28 +41,29 @@ fn kept(input: &AssignorInput) -> Targets {
 /// Members that all want the same: each in turn gives up what it has above its share, then each in turn is filled up to
 /// it. Where the division leaves partitions over, those who already have one more keep it, and else the last get it. So
 /// does Apache Kafka, whose assignments tests may expect.
-fn fill_in_turn(input: &AssignorInput, targets: &mut Targets) {
+fn assign_homogeneous(input: &AssignorInput, targets: &mut Targets) {
     let Some(topics) = input.members.values().next().map(|subscription| &subscription.topics) else { return };
     let subscribed: Vec<_> = input.partitions().filter(|(topic, _)| topics.contains(topic)).collect();
     let taken: BTreeSet<_> = targets.values().flat_map(Partitions::iter).collect();
-    let mut free: Vec<_> = subscribed.iter().copied().filter(|at| !taken.contains(at)).collect();
-    let share = subscribed.len() / input.members.len();
+    let mut free: Vec<_> =
+        subscribed.iter().copied().filter(|partition| !taken.contains(partition)).collect();
+    let min_quota = subscribed.len() / input.members.len();
     let mut extra = subscribed.len() % input.members.len();
-    let mut rooms = Vec::new();
+    let mut below_quota = Vec::new();
     for (index, (id, target)) in targets.iter_mut().enumerate() {
         let members_left = input.members.len() - index;
-        let takes_extra = extra > 0 && (target.len() > share || members_left <= extra);
+        let takes_extra = extra > 0 && (target.len() > min_quota || members_left <= extra);
         extra -= usize::from(takes_extra);
-        let quota = share + usize::from(takes_extra);
+        let quota = min_quota + usize::from(takes_extra);
         free.extend(target.iter().skip(quota));
         if target.len() < quota {
-            rooms.push((id.clone(), quota - target.len()));
+            below_quota.push((id.clone(), quota - target.len()));
         } else {
             *target = target.iter().take(quota).collect();
         }
     }
     let mut free = free.into_iter();
-    for (id, missing) in rooms {
+    for (id, missing) in below_quota {
         if let Some(target) = targets.get_mut(&id) {
             *target = target.iter().chain(free.by_ref().take(missing)).collect();
         }
@@ -70,7 +71,7 @@ fn fill_in_turn(input: &AssignorInput, targets: &mut Targets) {
 }
 
 /// Gives every partition that nobody has to the subscriber with the fewest, rare topics first.
-fn hand_out(input: &AssignorInput, targets: &mut Targets) {
+fn assign_unowned(input: &AssignorInput, targets: &mut Targets) {
     let mut taken: BTreeSet<(TopicId, i32)> = BTreeSet::new();
     for target in targets.values() {
         taken.extend(target.iter());
@@ -83,7 +84,7 @@ fn hand_out(input: &AssignorInput, targets: &mut Targets) {
         .collect();
     topics.sort();
     for (_, topic) in topics {
-        let mut by_load = loads(input, targets, topic);
+        let mut by_load = subscribers_by_load(input, targets, topic);
         let count = input.partition_counts.get(&topic).copied().unwrap_or(0);
         for partition in (0..count).filter(|partition| !taken.contains(&(topic, *partition))) {
             let Some((load, id)) = by_load.pop_first() else { break };
@@ -96,11 +97,11 @@ fn hand_out(input: &AssignorInput, targets: &mut Targets) {
 }
 
 /// Moves partitions from members with many to subscribers with few, until nothing can be gained.
-fn even_out(input: &AssignorInput, targets: &mut Targets) {
+fn balance(input: &AssignorInput, targets: &mut Targets) {
     for _ in 0..ROUNDS_MAX {
         let mut moved = false;
         for topic in input.partition_counts.keys() {
-            while move_one(input, targets, *topic) {
+            while move_one_partition(input, targets, *topic) {
                 moved = true;
             }
         }
@@ -110,27 +111,31 @@ fn even_out(input: &AssignorInput, targets: &mut Targets) {
     }
 }
 
-fn move_one(input: &AssignorInput, targets: &mut Targets, topic: TopicId) -> bool {
-    let by_load = loads(input, targets, topic);
+fn move_one_partition(input: &AssignorInput, targets: &mut Targets, topic: TopicId) -> bool {
+    let by_load = subscribers_by_load(input, targets, topic);
     let Some((fewest, receiver)) = by_load.first().cloned() else { return false };
-    let of_topic = |target: &Partitions| target.iter().filter(|(of, _)| *of == topic).last();
-    let giver = by_load
+    let last_of_topic = |target: &Partitions| target.iter().filter(|(topic_id, _)| *topic_id == topic).last();
+    let donor = by_load
         .iter()
         .rev()
         .take_while(|(load, _)| *load >= fewest + 2)
-        .find_map(|(_, id)| targets.get(id).and_then(of_topic).map(|at| (id.clone(), at)));
-    let Some((giver, at)) = giver else { return false };
+        .find_map(|(_, id)| targets.get(id).and_then(last_of_topic).map(|moved| (id.clone(), moved)));
+    let Some((donor, moved)) = donor else { return false };
     let mut update: BTreeMap<Arc<str>, Partitions> = BTreeMap::new();
-    if let (Some(from), Some(to)) = (targets.get(&giver), targets.get(&receiver)) {
-        update.insert(giver, from.filtered(|topic, partition| (*topic, partition) != at));
-        update.insert(receiver, to.iter().chain([at]).collect());
+    if let (Some(from), Some(to)) = (targets.get(&donor), targets.get(&receiver)) {
+        update.insert(donor, from.filtered(|topic, partition| (*topic, partition) != moved));
+        update.insert(receiver, to.iter().chain([moved]).collect());
     }
     targets.extend(update);
     true
 }
 
 /// The subscribers of a topic by how many partitions they have.
-fn loads(input: &AssignorInput, targets: &Targets, topic: TopicId) -> BTreeSet<(usize, Arc<str>)> {
+fn subscribers_by_load(
+    input: &AssignorInput,
+    targets: &Targets,
+    topic: TopicId,
+) -> BTreeSet<(usize, Arc<str>)> {
     let load = |id: &Arc<str>| targets.get(id).map_or(0, Partitions::len);
     input.subscribers(topic).map(|id| (load(id), id.clone())).collect()
 }
@@ -142,31 +147,33 @@ mod tests {
 
     #[test]
     fn a_new_member_takes_only_its_share() {
-        let former: Vec<(u128, i32)> = (0..6).map(|partition| (1, partition)).collect();
-        let input =
-            build_input(&[("a", &[1], &former[..3]), ("b", &[1], &former[3..]), ("c", &[1], &[])], &[(1, 6)]);
+        let previous: Vec<(u128, i32)> = (0..6).map(|partition| (1, partition)).collect();
+        let input = build_input(
+            &[("a", &[1], &previous[..3]), ("b", &[1], &previous[3..]), ("c", &[1], &[])],
+            &[(1, 6)],
+        );
         let targets = assign(&input);
         assert_eq!(targets.values().map(Partitions::len).collect::<Vec<_>>(), [2, 2, 2]);
         for id in ["a", "b"] {
-            assert!(targets[id].is_subset(&input.members[id].former), "{id} got nothing new");
+            assert!(targets[id].is_subset(&input.members[id].previous_target), "{id} got nothing new");
         }
     }
 
     #[test]
-    fn members_of_one_mind_get_what_kafka_gives_them() {
-        let given = |members: &[&str], partitions: i32| {
+    fn homogeneous_assignment_matches_kafka() {
+        let assigned = |members: &[&str], partitions: i32| {
             let members: Vec<_> = members.iter().map(|id| (*id, &[1][..], &[][..])).collect();
             let targets = assign(&build_input(&members, &[(1, partitions)]));
             let list = |target: &Partitions| target.iter().map(|at| at.1).collect::<Vec<_>>();
             targets.values().map(list).collect::<Vec<_>>()
         };
-        assert_eq!(given(&["a", "b", "c"], 6), [[0, 1], [2, 3], [4, 5]]);
-        assert_eq!(given(&["a", "b", "c", "d"], 6), [&[0][..], &[1], &[2, 3], &[4, 5]]);
-        assert_eq!(given(&["a", "b", "c"], 2), [&[][..], &[0], &[1]]);
+        assert_eq!(assigned(&["a", "b", "c"], 6), [[0, 1], [2, 3], [4, 5]]);
+        assert_eq!(assigned(&["a", "b", "c", "d"], 6), [&[0][..], &[1], &[2, 3], &[4, 5]]);
+        assert_eq!(assigned(&["a", "b", "c"], 2), [&[][..], &[0], &[1]]);
     }
 
     #[test]
-    fn members_with_different_wishes_even_out() {
+    fn heterogeneous_subscriptions_are_balanced() {
         let input =
             build_input(&[("a", &[1, 2], &[]), ("b", &[1], &[]), ("c", &[2], &[])], &[(1, 4), (2, 2)]);
         let targets = assign(&input);

@@ -9,30 +9,30 @@ use chronik_wire::error_code::ErrorCode;
 use super::harness::*;
 
 #[test]
-fn a_transaction_that_lasts_too_long_is_aborted_and_its_producer_fenced() {
+fn timed_out_transaction_is_aborted_and_its_producer_fenced() {
     let mut broker = TestBroker::new();
     let producer = broker.init();
     broker.add(producer);
     broker.advance(i64::from(TIMEOUT_MS) / 2);
     // More partitions do not give more time.
-    broker.call(add(ID, producer, &[("t", 1)], 3));
+    broker.call(add_request(ID, producer, &[("t", 1)], 3));
     broker.advance(i64::from(TIMEOUT_MS) / 2 - 1);
     assert_eq!(broker.status(), Some(TransactionStatus::Ongoing));
     broker.advance(1);
     assert_eq!(broker.status(), Some(TransactionStatus::PrepareAbort));
-    let order = &broker.marker_requests[0];
-    assert_eq!((order.producer_epoch, order.commit, order.partitions.len()), (1, false, 2));
-    assert_eq!(error_code(broker.end(producer, true, KEEPING)), ErrorCode::PRODUCER_FENCED);
+    let markers = &broker.marker_requests[0];
+    assert_eq!((markers.producer_epoch, markers.commit, markers.partitions.len()), (1, false, 2));
+    assert_eq!(error_code(broker.end(producer, true, END_TXN_V4)), ErrorCode::PRODUCER_FENCED);
     broker.write_markers();
-    assert_eq!(error_code(broker.end(producer, true, KEEPING)), ErrorCode::PRODUCER_FENCED);
-    assert_eq!(error_code(broker.end(producer, true, RAISING)), ErrorCode::INVALID_TXN_STATE);
+    assert_eq!(error_code(broker.end(producer, true, END_TXN_V4)), ErrorCode::PRODUCER_FENCED);
+    assert_eq!(error_code(broker.end(producer, true, END_TXN_V5)), ErrorCode::INVALID_TXN_STATE);
     // From version 5 on the producer can make the abort its own, and goes on with the epoch that fenced it.
-    assert_eq!(initialised(broker.end(producer, false, RAISING)), Ok((producer.0, 1)));
+    assert_eq!(producer_from(broker.end(producer, false, END_TXN_V5)), Ok((producer.0, 1)));
     assert_eq!(broker.add((producer.0, 1)), ErrorCode::NONE);
 }
 
 #[test]
-fn a_new_coordinator_gives_an_open_transaction_its_whole_time() {
+fn failover_restarts_transaction_timeout() {
     let mut broker = TestBroker::new();
     let producer = broker.init();
     broker.add(producer);
@@ -45,13 +45,13 @@ fn a_new_coordinator_gives_an_open_transaction_its_whole_time() {
 }
 
 #[test]
-fn an_idle_transactional_id_is_forgotten() {
+fn idle_transactional_id_expires() {
     for used in [false, true] {
         let mut broker = TestBroker::new();
         let producer = broker.init();
         if used {
             broker.add(producer);
-            broker.end(producer, true, KEEPING);
+            broker.end(producer, true, END_TXN_V4);
         }
         let expiration_ms = broker.config.id_expiration_ms;
         broker.advance(expiration_ms - 1);
@@ -66,13 +66,13 @@ fn an_idle_transactional_id_is_forgotten() {
 }
 
 #[test]
-fn nothing_open_or_decided_is_forgotten() {
-    for decided in [false, true] {
+fn id_with_ongoing_or_prepared_transaction_does_not_expire() {
+    for prepared in [false, true] {
         let mut broker = TestBroker::new();
         let producer = broker.init();
         broker.add(producer);
-        if decided {
-            broker.send(end(ID, producer, true, KEEPING));
+        if prepared {
+            broker.send(end_request(ID, producer, true, END_TXN_V4));
         }
         broker.advance(2 * broker.config.id_expiration_ms);
         assert!(broker.status().is_some_and(TransactionStatus::is_prepared));
@@ -80,7 +80,7 @@ fn nothing_open_or_decided_is_forgotten() {
 }
 
 #[test]
-fn use_begins_the_expiry_anew() {
+fn init_resets_transactional_id_expiry() {
     let mut broker = TestBroker::new();
     broker.init();
     broker.advance(broker.config.id_expiration_ms - 1);
@@ -90,7 +90,7 @@ fn use_begins_the_expiry_anew() {
 }
 
 #[test]
-fn a_new_setting_moves_the_expiry() {
+fn changed_expiration_setting_applies_to_existing_ids() {
     let mut broker = TestBroker::new();
     broker.init();
     let config = TransactionsConfig { id_expiration_ms: 10_000, ..broker.config };
@@ -102,12 +102,15 @@ fn a_new_setting_moves_the_expiry() {
 }
 
 #[test]
-fn a_wall_clock_set_back_makes_no_record_older() {
+fn timestamps_do_not_decrease_when_wall_clock_goes_back() {
     let mut broker = TestBroker::new();
     let producer = broker.init();
     let began_ms = inputs(broker.now_ms).wall_ms;
     broker.now_ms += 1;
-    broker.send_at(add(ID, producer, &[("t", 0)], 3), Inputs { wall_ms: 5, ..inputs(broker.now_ms) });
+    broker.send_with_inputs(
+        add_request(ID, producer, &[("t", 0)], 3),
+        Inputs { wall_ms: 5, ..inputs(broker.now_ms) },
+    );
     let TransactionReply::Describe(described) =
         broker.call(TransactionRequest::Describe { transactional_id: ID.to_owned() })
     else {

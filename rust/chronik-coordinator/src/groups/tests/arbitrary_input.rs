@@ -9,32 +9,34 @@ use proptest::prelude::*;
 /// Raw choices, from which a call is made.
 type Choice = (u8, u8, i32, u8);
 
-struct Anarchy {
+struct RandomClients {
     broker: TestBroker,
-    ids: Vec<String>,
-    open: Vec<RequestId>,
+    member_ids: Vec<String>,
+    parked: Vec<RequestId>,
 }
 
-impl Anarchy {
-    fn id(&self, choice: u8) -> String {
+impl RandomClients {
+    fn pick_member_id(&self, choice: u8) -> String {
         match usize::from(choice).checked_sub(2) {
             None => String::new(),
             Some(0) => "ghost".to_owned(),
-            Some(index) => self.ids.get(index % self.ids.len().max(1)).cloned().unwrap_or_default(),
+            Some(index) => {
+                self.member_ids.get(index % self.member_ids.len().max(1)).cloned().unwrap_or_default()
+            }
         }
     }
 
-    fn instance(choice: u8) -> Option<String> {
+    fn pick_instance_id(choice: u8) -> Option<String> {
         [None, None, Some("s"), Some("r"), Some("")][usize::from(choice) % 5].map(str::to_owned)
     }
 
-    fn group(choice: u8) -> String {
+    fn pick_group_id(choice: u8) -> String {
         ["g", "g", "g", "h", ""][usize::from(choice) % 5].to_owned()
     }
 
-    fn call(&self, (kind, member, number, what): Choice) -> GroupCall {
-        let (member_id, group_id) = (self.id(member), Self::group(what));
-        let group_instance_id = Self::instance(what / 5);
+    fn build_call(&self, (kind, member, number, variant): Choice) -> GroupCall {
+        let (member_id, group_id) = (self.pick_member_id(member), Self::pick_group_id(variant));
+        let group_instance_id = Self::pick_instance_id(variant / 5);
         match kind % 14 {
             0..3 => GroupCall::Join(JoinGroupRequest {
                 group_id,
@@ -42,8 +44,8 @@ impl Anarchy {
                 rebalance_timeout_ms: number * 1_000,
                 member_id,
                 group_instance_id,
-                protocol_type: if what > 250 { "connect" } else { "consumer" }.to_owned(),
-                protocols: self.protocols(what),
+                protocol_type: if variant > 250 { "connect" } else { "consumer" }.to_owned(),
+                protocols: self.protocols(variant),
                 reason: None,
             }),
             3..5 => GroupCall::Sync(SyncGroupRequest {
@@ -53,7 +55,7 @@ impl Anarchy {
                 group_instance_id,
                 assignments: vec![SyncGroupRequestAssignment {
                     member_id,
-                    assignment: Bytes::from(vec![what]),
+                    assignment: Bytes::from(vec![variant]),
                 }],
                 ..Default::default()
             }),
@@ -68,7 +70,7 @@ impl Anarchy {
                 member_id: member_id.clone(),
                 members: vec![
                     MemberIdentity { member_id, group_instance_id, reason: None };
-                    usize::from(what % 3)
+                    usize::from(variant % 3)
                 ],
             }),
             7 => GroupCall::OffsetCommit(OffsetCommitRequest {
@@ -76,13 +78,13 @@ impl Anarchy {
                 member_id,
                 group_instance_id,
                 generation_id_or_member_epoch: number,
-                ..commit(i32::from(what % 4), i64::from(number))
+                ..commit_request(i32::from(variant % 4), i64::from(number))
             }),
             8 => GroupCall::TxnOffsetCommit(TxnOffsetCommitRequest {
                 group_id,
                 generation_id: number,
                 member_id,
-                ..transactional(i64::from(what % 3) - 1, 0, 0, 7)
+                ..txn_commit_request(i64::from(variant % 3) - 1, 0, 0, 7)
             }),
             9 => GroupCall::DeleteGroup { group_id },
             10 => GroupCall::OffsetDelete(OffsetDeleteRequest {
@@ -92,15 +94,15 @@ impl Anarchy {
                     partitions: vec![offset_delete::OffsetDeleteRequestPartition { partition_index: number }],
                 }],
             }),
-            _ => GroupCall::ConsumerHeartbeat(self.consumer_heartbeat(group_id, member_id, number, what)),
+            _ => GroupCall::ConsumerHeartbeat(self.consumer_heartbeat(group_id, member_id, number, variant)),
         }
     }
 
-    fn protocols(&self, what: u8) -> Vec<JoinGroupRequestProtocol> {
+    fn protocols(&self, variant: u8) -> Vec<JoinGroupRequestProtocol> {
         let subscription = ConsumerProtocolSubscription { topics: vec!["t".into()], ..Default::default() };
-        let metadata = write_versioned(&subscription, i16::from(what % 4)).expect("encodes");
+        let metadata = write_versioned(&subscription, i16::from(variant % 4)).expect("encodes");
         let range = JoinGroupRequestProtocol { name: "range".into(), metadata };
-        match what % 8 {
+        match variant % 8 {
             0 => Vec::new(),
             1 => vec![protocol("other", "garbage"), range],
             2 => vec![protocol("range", "garbage")],
@@ -113,56 +115,57 @@ impl Anarchy {
         group_id: String,
         member_id: String,
         number: i32,
-        what: u8,
+        variant: u8,
     ) -> ConsumerGroupHeartbeatRequest {
         let owned = |partitions: Vec<i32>| {
             vec![consumer_group_heartbeat::TopicPartitions { topic_id: TopicId(1), partitions }]
         };
         ConsumerGroupHeartbeatRequest {
             group_id,
-            member_id: if member_id.is_empty() { format!("m{}", what % 3) } else { member_id },
+            member_id: if member_id.is_empty() { format!("m{}", variant % 3) } else { member_id },
             member_epoch: number,
-            instance_id: Self::instance(what / 5),
+            instance_id: Self::pick_instance_id(variant / 5),
             rack_id: None,
-            rebalance_timeout_ms: i32::from(what) * 100 - 1,
-            subscribed_topic_names: (!what.is_multiple_of(3))
+            rebalance_timeout_ms: i32::from(variant) * 100 - 1,
+            subscribed_topic_names: (!variant.is_multiple_of(3))
                 .then(|| vec!["u".to_owned(), "t".to_owned(), "t".to_owned()]),
-            subscribed_topic_regex: [None, Some("t|u"), Some("("), Some("")][usize::from(what % 4)]
+            subscribed_topic_regex: [None, Some("t|u"), Some("("), Some("")][usize::from(variant % 4)]
                 .map(str::to_owned),
-            server_assignor: [None, Some("range"), Some("uniform"), Some("none")][usize::from(what / 64)]
+            server_assignor: [None, Some("range"), Some("uniform"), Some("none")][usize::from(variant / 64)]
                 .map(str::to_owned),
             topic_partitions: [None, Some(Vec::new()), Some(Vec::new()), Some(owned(vec![0, 1, 9]))]
-                [usize::from(what / 16 % 4)]
+                [usize::from(variant / 16 % 4)]
             .clone(),
         }
     }
 
-    fn act(&mut self, choice: Choice) {
-        let (kind, member, number, what) = choice;
+    fn run_action(&mut self, choice: Choice) {
+        let (kind, member, number, variant) = choice;
         match kind {
             240.. => self.broker.fail_over(),
-            225.. => self.broker.marker(i64::from(what % 3), 0, member.is_multiple_of(2)),
-            200.. => self.broker.advance(i64::from(what) * 100),
+            225.. => self.broker.write_marker(i64::from(variant % 3), 0, member.is_multiple_of(2)),
+            200.. => self.broker.advance(i64::from(variant) * 100),
             _ => {
                 let version = i16::from(member % 10);
-                let request_id = self.broker.send(self.call((kind, member, number, what)), version);
-                match self.broker.take(request_id) {
-                    Some(GroupReply::Join(joined)) => self.learn(joined.member_id),
+                let request_id = self.broker.send(self.build_call((kind, member, number, variant)), version);
+                match self.broker.take_reply(request_id) {
+                    Some(GroupReply::Join(joined)) => self.remember_member_id(joined.member_id),
                     Some(GroupReply::ConsumerHeartbeat(response)) => {
-                        self.learn(response.member_id.unwrap_or_default())
+                        self.remember_member_id(response.member_id.unwrap_or_default())
                     }
                     Some(_) => {}
-                    None => self.open.push(request_id),
+                    None => self.parked.push(request_id),
                 }
             }
         }
-        let known = |broker: &TestBroker, request_id: &RequestId| broker.outstanding.contains(request_id);
-        self.open.retain(|request_id| known(&self.broker, request_id));
+        let is_outstanding =
+            |broker: &TestBroker, request_id: &RequestId| broker.outstanding.contains(request_id);
+        self.parked.retain(|request_id| is_outstanding(&self.broker, request_id));
     }
 
-    fn learn(&mut self, id: String) {
-        if !id.is_empty() && !self.ids.contains(&id) {
-            self.ids.push(id);
+    fn remember_member_id(&mut self, id: String) {
+        if !id.is_empty() && !self.member_ids.contains(&id) {
+            self.member_ids.push(id);
         }
     }
 }
@@ -171,20 +174,20 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
     #[test]
-    fn anarchy_breaks_nothing(
+    fn random_requests_preserve_invariants(
         choices in proptest::collection::vec((any::<u8>(), 0_u8..14, -3_i32..6, any::<u8>()), 1..150),
         delayed in any::<bool>(),
     ) {
         let delay = if delayed { "3000" } else { "0" };
-        let statics = [("group.initial.rebalance.delay.ms", delay), ("group.max.size", "5")];
-        let mut anarchy = Anarchy { broker: TestBroker::with_config(config(&statics)), ids: Vec::new(), open: Vec::new() };
+        let static_configs = [("group.initial.rebalance.delay.ms", delay), ("group.max.size", "5")];
+        let mut clients = RandomClients { broker: TestBroker::with_config(config(&static_configs)), member_ids: Vec::new(), parked: Vec::new() };
         for choice in choices {
-            anarchy.act(choice);
+            clients.run_action(choice);
         }
         // Everybody goes silent: in the end nobody is left, and nobody waits.
-        anarchy.broker.advance(3_600_000);
-        prop_assert!(anarchy.broker.outstanding.is_empty());
-        for (_, group) in anarchy.broker.log.groups() {
+        clients.broker.advance(3_600_000);
+        prop_assert!(clients.broker.outstanding.is_empty());
+        for (_, group) in clients.broker.log.groups() {
             if let state::Membership::Consumer(group) = &group.membership {
                 prop_assert!(group.members.is_empty());
             }
@@ -192,7 +195,7 @@ proptest! {
     }
 
     #[test]
-    fn bytes_that_are_no_records_change_nothing(
+    fn undecodable_record_leaves_state_unchanged(
         key in proptest::collection::vec(any::<u8>(), 0..24),
         value in proptest::option::of(proptest::collection::vec(any::<u8>(), 0..48)),
         kind in 0_u8..18,
@@ -218,10 +221,10 @@ proptest! {
     }
 
     #[test]
-    fn a_snapshot_has_one_form(at in any::<proptest::sample::Index>(), bit in 0_u8..8) {
+    fn snapshot_encoding_is_canonical(at in any::<proptest::sample::Index>(), bit in 0_u8..8) {
         let mut broker = TestBroker::new();
-        broker.pair();
-        broker.commit_in(transactional(7, 1, 0, 5));
+        broker.create_two_member_group();
+        broker.commit_in_transaction(txn_commit_request(7, 1, 0, 5));
         let group = ConsumerGroupHeartbeatRequest { group_id: "h".to_owned(), ..consumer("m", &["t"]).heartbeat() };
         broker.consumer_heartbeat(group);
         let mut snapshot = broker.log.snapshot().to_vec();

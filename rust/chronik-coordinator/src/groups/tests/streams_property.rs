@@ -3,7 +3,7 @@
 use chronik_wire::messages::streams_common::TaskIds;
 use proptest::prelude::*;
 
-use super::streams::{TaskList, counting, flatten_tasks, heartbeat, joining, settings};
+use super::streams::{TaskList, flatten_tasks, heartbeat, join_heartbeat, stateful_topology, streams_config};
 use super::*;
 
 /// What happens next, to the member of that number.
@@ -12,10 +12,10 @@ enum Event {
     Join(u8),
     Heartbeat(u8),
     /// The answer to a heartbeat gets lost.
-    Lose(u8),
+    ResponseLost(u8),
     Leave(u8),
     /// The member is silent until it is out.
-    Vanish(u8),
+    Crash(u8),
     FailOver,
 }
 
@@ -24,9 +24,9 @@ fn event() -> impl Strategy<Value = Event> {
     prop_oneof![
         3 => member.clone().prop_map(Event::Join),
         8 => member.clone().prop_map(Event::Heartbeat),
-        1 => member.clone().prop_map(Event::Lose),
+        1 => member.clone().prop_map(Event::ResponseLost),
         1 => member.clone().prop_map(Event::Leave),
-        1 => member.prop_map(Event::Vanish),
+        1 => member.prop_map(Event::Crash),
         1 => Just(Event::FailOver),
     ]
 }
@@ -40,21 +40,21 @@ struct Client {
     standby: Vec<TaskIds>,
 }
 
-struct Play {
+struct StreamsSimulation {
     broker: TestBroker,
     clients: BTreeMap<u8, Client>,
 }
 
-impl Play {
+impl StreamsSimulation {
     /// Two threads run in each process.
-    fn process(member: u8) -> Option<String> {
+    fn process_id(member: u8) -> Option<String> {
         Some(format!("process {}", member / 2))
     }
 
     fn join(&mut self, member: u8) {
         let request = StreamsGroupHeartbeatRequest {
-            process_id: Play::process(member),
-            ..joining(&member.to_string(), counting())
+            process_id: StreamsSimulation::process_id(member),
+            ..join_heartbeat(&member.to_string(), stateful_topology())
         };
         self.clients.insert(member, Client::default());
         self.send(member, request, false);
@@ -72,11 +72,11 @@ impl Play {
     }
 
     fn send(&mut self, member: u8, request: StreamsGroupHeartbeatRequest, lost: bool) {
-        let call = GroupCall::StreamsHeartbeat { request, creation: None };
-        let GroupReply::StreamsHeartbeat { response, create } = self.broker.call(call, 0) else {
+        let call = GroupCall::StreamsHeartbeat { request, creation_errors: None };
+        let GroupReply::StreamsHeartbeat { response, topics_to_create } = self.broker.call(call, 0) else {
             panic!("a heartbeat is answered")
         };
-        assert_eq!(create, None);
+        assert_eq!(topics_to_create, None);
         if lost {
             return;
         }
@@ -94,24 +94,24 @@ impl Play {
         }
     }
 
-    fn processed(&self) -> TaskList {
+    fn active_tasks(&self) -> TaskList {
         let mut all: TaskList =
             self.clients.values().flat_map(|client| flatten_tasks(Some(&client.active))).collect();
         all.sort();
         all
     }
 
-    fn check(&self) {
-        let all = self.processed();
+    fn assert_no_duplicate_tasks(&self) {
+        let all = self.active_tasks();
         assert!(all.windows(2).all(|pair| pair[0] != pair[1]), "processed twice: {all:?}");
         for process in 0..2_u8 {
-            let mut states = TaskList::new();
+            let mut tasks = TaskList::new();
             for (_, client) in self.clients.iter().filter(|(member, _)| *member / 2 == process) {
-                states.extend(flatten_tasks(Some(&client.active)));
-                states.extend(flatten_tasks(Some(&client.standby)));
+                tasks.extend(flatten_tasks(Some(&client.active)));
+                tasks.extend(flatten_tasks(Some(&client.standby)));
             }
-            states.sort();
-            assert!(states.windows(2).all(|pair| pair[0] != pair[1]), "twice in a process: {states:?}");
+            tasks.sort();
+            assert!(tasks.windows(2).all(|pair| pair[0] != pair[1]), "twice in a process: {tasks:?}");
         }
     }
 }
@@ -120,54 +120,54 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
 
     #[test]
-    fn every_task_is_processed_once_in_the_end_and_never_twice(
+    fn every_task_is_eventually_active_and_never_on_two_members(
         events in prop::collection::vec(event(), 1..60),
         standbys in 0..2_u8,
     ) {
         let replicas = standbys.to_string();
-        let statics = [("group.streams.num.standby.replicas", replicas.as_str())];
-        let mut play = Play { broker: TestBroker::with_config(settings(&statics, true)), clients: BTreeMap::new() };
+        let static_configs = [("group.streams.num.standby.replicas", replicas.as_str())];
+        let mut simulation = StreamsSimulation { broker: TestBroker::with_config(streams_config(&static_configs, true)), clients: BTreeMap::new() };
         for event in events {
             match event {
-                Event::Join(member) => play.join(member),
-                Event::Heartbeat(member) => play.send_heartbeat(member, false),
-                Event::Lose(member) => play.send_heartbeat(member, true),
+                Event::Join(member) => simulation.join(member),
+                Event::Heartbeat(member) => simulation.send_heartbeat(member, false),
+                Event::ResponseLost(member) => simulation.send_heartbeat(member, true),
                 Event::Leave(member) => {
-                    if play.clients.remove(&member).is_some() {
-                        play.broker.call(
-                            GroupCall::StreamsHeartbeat { request: heartbeat(&member.to_string(), -1), creation: None },
+                    if simulation.clients.remove(&member).is_some() {
+                        simulation.broker.call(
+                            GroupCall::StreamsHeartbeat { request: heartbeat(&member.to_string(), -1), creation_errors: None },
                             0,
                         );
                     }
                 }
-                Event::Vanish(member) => {
-                    play.clients.remove(&member);
+                Event::Crash(member) => {
+                    simulation.clients.remove(&member);
                     // Three heartbeats within a session of 45 s.
                     for _ in 0..4 {
-                        play.broker.advance(15_000);
+                        simulation.broker.advance(15_000);
                         for other in 0..4 {
-                            play.send_heartbeat(other, false);
+                            simulation.send_heartbeat(other, false);
                         }
                     }
                 }
-                Event::FailOver => play.broker.fail_over(),
+                Event::FailOver => simulation.broker.fail_over(),
             }
-            play.check();
+            simulation.assert_no_duplicate_tasks();
         }
         for _ in 0..12 {
             for member in 0..4 {
-                play.send_heartbeat(member, false);
-                play.check();
+                simulation.send_heartbeat(member, false);
+                simulation.assert_no_duplicate_tasks();
             }
         }
-        if !play.clients.is_empty() {
+        if !simulation.clients.is_empty() {
             let all: TaskList = ["0", "1"]
                 .iter()
-                .flat_map(|part| (0..4).map(|partition| ((*part).to_owned(), partition)))
+                .flat_map(|subtopology_id| (0..4).map(|partition| ((*subtopology_id).to_owned(), partition)))
                 .collect();
-            prop_assert_eq!(play.processed(), all);
+            prop_assert_eq!(simulation.active_tasks(), all);
             let counts: Vec<usize> =
-                play.clients.values().map(|client| flatten_tasks(Some(&client.active)).len()).collect();
+                simulation.clients.values().map(|client| flatten_tasks(Some(&client.active)).len()).collect();
             prop_assert!(counts.iter().max().unwrap() - counts.iter().min().unwrap() <= 1, "{:?}", counts);
         }
     }

@@ -9,24 +9,24 @@ use super::state::{GroupsState, Membership};
 
 /// Classic groups by name.
 #[derive(Debug)]
-pub(crate) struct Classics {
+pub(crate) struct ClassicGroups {
     groups: BTreeMap<Arc<str>, ClassicGroup>,
 }
 
-impl Classics {
-    /// The classic groups of a new leader. Their members have not been heard of yet: see [`Classics::restart`].
-    pub(crate) fn of(state: &GroupsState) -> Classics {
+impl ClassicGroups {
+    /// The classic groups of a new leader. Their members have not been heard of yet: see [`ClassicGroups::restart_timers`].
+    pub(crate) fn from_state(state: &GroupsState) -> ClassicGroups {
         let mut groups = BTreeMap::new();
         for (name, group) in state.groups() {
             if let Membership::Classic(value) = &group.membership {
                 groups.insert(name.clone(), ClassicGroup::from_record(name.clone(), value));
             }
         }
-        Classics { groups }
+        ClassicGroups { groups }
     }
 
     /// Starts the deadlines of all members, when a coordinator becomes active.
-    pub(crate) fn restart(&mut self, ctx: &mut Context<'_>) {
+    pub(crate) fn restart_timers(&mut self, ctx: &mut Context<'_>) {
         for group in self.groups.values_mut() {
             group.restart_sessions(ctx);
             if group.is_leaderless() {
@@ -61,22 +61,22 @@ impl Classics {
     }
 
     /// Does one step of a group, which is made if it is not there and dropped if nothing holds it.
-    pub(crate) fn step(
+    pub(crate) fn update(
         &mut self,
         ctx: &mut Context<'_>,
         name: &Arc<str>,
-        step: impl FnOnce(&mut ClassicGroup, &mut Context<'_>),
+        action: impl FnOnce(&mut ClassicGroup, &mut Context<'_>),
     ) {
         let group = self.groups.remove(name);
         let mut group = group.unwrap_or_else(|| ClassicGroup::new(name.clone(), ctx.inputs.wall_ms));
-        step(&mut group, ctx);
+        action(&mut group, ctx);
         if !group.is_idle() || is_recorded(ctx.state, name) {
             self.groups.insert(name.clone(), group);
         }
     }
 
     /// Drops groups that were deleted.
-    pub(crate) fn forget_deleted(&mut self, state: &GroupsState) {
+    pub(crate) fn remove_deleted(&mut self, state: &GroupsState) {
         self.groups.retain(|name, group| !group.is_idle() || is_recorded(state, name));
     }
 }
@@ -86,6 +86,6 @@ fn is_recorded(state: &GroupsState, name: &str) -> bool {
 }
 
 /// Whether there is a group of that name, of whatever kind. One in its first rebalance has nothing in the log yet.
-pub(crate) fn group_exists(state: &GroupsState, classics: &Classics, name: &str) -> bool {
+pub(crate) fn group_exists(state: &GroupsState, classics: &ClassicGroups, name: &str) -> bool {
     state.group(name).is_some() || classics.get(name).is_some()
 }

@@ -29,13 +29,13 @@ pub(crate) fn describe(state: &GroupsState, image: &MetaImage, group_id: String)
         group_epoch: share.epoch,
         assignment_epoch: share.target_epoch,
         assignor_name: assignor::NAME.to_owned(),
-        members: share.members.iter().map(|(id, member)| described(image, id, member)).collect(),
+        members: share.members.iter().map(|(id, member)| describe_member(image, id, member)).collect(),
         group_id,
         ..Default::default()
     }
 }
 
-fn described(image: &MetaImage, id: &Arc<str>, member: &ShareMember) -> DescribedMember {
+fn describe_member(image: &MetaImage, id: &Arc<str>, member: &ShareMember) -> DescribedMember {
     DescribedMember {
         member_id: id.to_string(),
         rack_id: member.metadata.rack_id.clone(),
@@ -43,12 +43,12 @@ fn described(image: &MetaImage, id: &Arc<str>, member: &ShareMember) -> Describe
         client_id: member.metadata.client_id.clone(),
         client_host: member.metadata.client_host.clone(),
         subscribed_topic_names: member.metadata.subscribed_topic_names.clone(),
-        assignment: assignment(image, &member.assigned),
+        assignment: describe_assignment(image, &member.assigned),
     }
 }
 
 /// Partitions with the names of their topics; those of deleted topics have none and are left out.
-fn assignment(image: &MetaImage, partitions: &Partitions) -> Assignment {
+fn describe_assignment(image: &MetaImage, partitions: &Partitions) -> Assignment {
     let list = |(topic_id, partitions): (TopicId, &BTreeSet<i32>)| {
         image.topic_by_id(topic_id).map(|topic| TopicPartitions {
             topic_id,
