@@ -167,7 +167,7 @@ fn oauthbearer_session_expires_with_its_token() {
     ];
     let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
     let oauth_settings =
-        SaslSettings::read(&config, "X", &|_| Ok(Arc::new(KeySet::read(&issuer.key_set())?)))
+        SaslSettings::from_config(&config, "X", &|_| Ok(Arc::new(KeySet::parse(&issuer.key_set())?)))
             .expect("settings");
     let client = sasl_connection(oauth_settings);
     let authenticate = |cluster: &mut TestCluster, seconds: i64| {

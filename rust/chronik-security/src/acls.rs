@@ -32,28 +32,29 @@ pub struct AclRequester<'a> {
 
 /// An entry as far as it decides.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rule {
+pub struct AclRule {
     acl: Acl,
     /// The host, if it is an IP address. An IPv6 address has many spellings, and Java's differs from Rust's.
     address: Option<IpAddr>,
 }
 
-impl Rule {
-    fn new(acl: &Acl) -> Rule {
+impl AclRule {
+    fn new(acl: &Acl) -> AclRule {
         // Java appends the interface to a link-local address, as in `fe80:0:0:0:0:0:0:1%2`.
         let host = acl.host.trim_matches(['[', ']']).split('%').next().unwrap_or_default();
-        Rule { acl: acl.clone(), address: host.parse().ok().map(|address: IpAddr| address.to_canonical()) }
+        AclRule { acl: acl.clone(), address: host.parse().ok().map(|address: IpAddr| address.to_canonical()) }
     }
 }
 
-impl fmt::Display for Rule {
+impl fmt::Display for AclRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Acl { resource_name, principal, host, operation, permission, pattern_type, .. } = &self.acl;
         let verb = if *permission == DENY { "denies" } else { "allows" };
         let kind = if *pattern_type == PREFIXED { "prefix " } else { "" };
-        let what = Operation::ALL.iter().find(|known| **known as u8 == *operation);
-        let what = what.map_or_else(|| "all operations".to_owned(), |known| format!("{known:?}"));
-        write!(f, "an ACL {verb} {principal} {what} on {kind}{resource_name:?} from {host}")
+        let operation_name = Operation::ALL.iter().find(|known| **known as u8 == *operation);
+        let operation_name =
+            operation_name.map_or_else(|| "all operations".to_owned(), |known| format!("{known:?}"));
+        write!(f, "an ACL {verb} {principal} {operation_name} on {kind}{resource_name:?} from {host}")
     }
 }
 
@@ -61,13 +62,13 @@ impl fmt::Display for Rule {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AclDecision<'a> {
     /// This entry allows it, and none denies it.
-    Allowed(&'a Rule),
+    Allowed(&'a AclRule),
     /// This entry denies it.
-    Denied(&'a Rule),
+    Denied(&'a AclRule),
     /// The resource has entries, and none allows it.
     NotAllowed,
     /// The resource has no entry.
-    NoEntry,
+    NoAclFound,
 }
 
 impl fmt::Display for AclDecision<'_> {
@@ -75,64 +76,64 @@ impl fmt::Display for AclDecision<'_> {
         match self {
             AclDecision::Allowed(rule) | AclDecision::Denied(rule) => rule.fmt(f),
             AclDecision::NotAllowed => f.write_str("no ACL of the resource allows the operation"),
-            AclDecision::NoEntry => f.write_str("the resource has no ACLs"),
+            AclDecision::NoAclFound => f.write_str("the resource has no ACLs"),
         }
     }
 }
 
 /// The entries of one pattern, by principal.
-type ByPrincipal = HashMap<String, Vec<Rule>>;
+type RulesByPrincipal = HashMap<String, Vec<AclRule>>;
 
 /// The entries about one type of resource.
 #[derive(Debug, Default)]
-struct OfType {
-    literal: HashMap<String, ByPrincipal>,
-    prefixed: HashMap<String, ByPrincipal>,
+struct ResourceTypeIndex {
+    literal: HashMap<String, RulesByPrincipal>,
+    prefixed: HashMap<String, RulesByPrincipal>,
     /// How long prefixes are, in bytes.
-    prefix_bytes: BTreeSet<usize>,
+    prefix_lengths: BTreeSet<usize>,
 }
 
-impl OfType {
+impl ResourceTypeIndex {
     /// The entries of every pattern that covers a name.
-    fn covering<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a ByPrincipal> {
+    fn matching_patterns<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a RulesByPrincipal> {
         let literal = [name, WILDCARD].into_iter().filter_map(|name| self.literal.get(name));
-        literal.chain(self.prefixes_of(name))
+        literal.chain(self.matching_prefixes(name))
     }
 
-    fn prefixes_of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a ByPrincipal> {
-        let prefixes = self.prefix_bytes.range(..=name.len()).filter_map(|bytes| name.get(..*bytes));
+    fn matching_prefixes<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a RulesByPrincipal> {
+        let prefixes = self.prefix_lengths.range(..=name.len()).filter_map(|bytes| name.get(..*bytes));
         prefixes.filter_map(|prefix| self.prefixed.get(prefix))
     }
 }
 
 /// All entries of a cluster at one moment.
 #[derive(Debug, Default)]
-pub struct Acls {
-    types: HashMap<u8, OfType>,
+pub struct AclIndex {
+    by_resource_type: HashMap<u8, ResourceTypeIndex>,
     principals: HashSet<String>,
 }
 
-impl Acls {
+impl AclIndex {
     /// Arranges entries.
-    pub fn new<'a>(entries: impl IntoIterator<Item = &'a Acl>) -> Acls {
-        let mut acls = Acls::default();
+    pub fn new<'a>(entries: impl IntoIterator<Item = &'a Acl>) -> AclIndex {
+        let mut acls = AclIndex::default();
         for acl in entries {
-            let of_type = acls.types.entry(acl.resource_type).or_default();
+            let index = acls.by_resource_type.entry(acl.resource_type).or_default();
             let names = if acl.pattern_type == PREFIXED {
-                of_type.prefix_bytes.insert(acl.resource_name.len());
-                &mut of_type.prefixed
+                index.prefix_lengths.insert(acl.resource_name.len());
+                &mut index.prefixed
             } else {
-                &mut of_type.literal
+                &mut index.literal
             };
             let by_principal = names.entry(acl.resource_name.clone()).or_default();
-            by_principal.entry(acl.principal.clone()).or_default().push(Rule::new(acl));
+            by_principal.entry(acl.principal.clone()).or_default().push(AclRule::new(acl));
             acls.principals.insert(acl.principal.clone());
         }
         acls
     }
 
     /// Whether any ACL names this principal.
-    pub fn mention(&self, principal: &str) -> bool {
+    pub fn has_principal(&self, principal: &str) -> bool {
         self.principals.contains(principal)
     }
 
@@ -144,12 +145,12 @@ impl Acls {
         kind: ResourceType,
         name: &'a str,
     ) -> AclDecision<'a> {
-        let Some(of_type) = self.types.get(&(kind as u8)) else { return AclDecision::NoEntry };
+        let Some(index) = self.by_resource_type.get(&(kind as u8)) else { return AclDecision::NoAclFound };
         let (mut allowed, mut has_entries) = (None, false);
-        for by_principal in of_type.covering(name) {
+        for by_principal in index.matching_patterns(name) {
             has_entries = true;
-            for rule in rules_for(by_principal, requester) {
-                if concerns(rule, operation) {
+            for rule in applicable_rules(by_principal, requester) {
+                if matches_operation(rule, operation) {
                     if rule.acl.permission == DENY {
                         return AclDecision::Denied(rule);
                     }
@@ -160,40 +161,41 @@ impl Acls {
         match allowed {
             Some(rule) => AclDecision::Allowed(rule),
             None if has_entries => AclDecision::NotAllowed,
-            None => AclDecision::NoEntry,
+            None => AclDecision::NoAclFound,
         }
     }
 
     /// Whether there is a name for which the operation is allowed; `None` if no entry is about that type of resource.
-    pub fn allows_somewhere(
+    pub fn allows_any_resource(
         &self,
         requester: AclRequester<'_>,
         operation: Operation,
         kind: ResourceType,
     ) -> Option<bool> {
-        let of_type = self.types.get(&(kind as u8))?;
-        let has_rule = |by_principal: &ByPrincipal, deny: bool| {
-            rules_for(by_principal, requester)
-                .any(|rule| concerns(rule, operation) && (rule.acl.permission == DENY) == deny)
+        let index = self.by_resource_type.get(&(kind as u8))?;
+        let has_rule = |by_principal: &RulesByPrincipal, deny: bool| {
+            applicable_rules(by_principal, requester)
+                .any(|rule| matches_operation(rule, operation) && (rule.acl.permission == DENY) == deny)
         };
         // What is denied for a pattern is denied for every narrower one.
-        let is_denied = |name: &str, literally: bool| {
-            let everywhere = of_type.literal.get(WILDCARD).is_some_and(|rules| has_rule(rules, true));
-            let here = literally && of_type.literal.get(name).is_some_and(|rules| has_rule(rules, true));
-            everywhere || here || of_type.prefixes_of(name).any(|rules| has_rule(rules, true))
+        let is_denied = |name: &str, is_literal: bool| {
+            let by_wildcard = index.literal.get(WILDCARD).is_some_and(|rules| has_rule(rules, true));
+            let by_literal_name =
+                is_literal && index.literal.get(name).is_some_and(|rules| has_rule(rules, true));
+            by_wildcard || by_literal_name || index.matching_prefixes(name).any(|rules| has_rule(rules, true))
         };
-        let allowed = |names: &HashMap<String, ByPrincipal>, literally: bool| {
-            names.iter().any(|(name, rules)| has_rule(rules, false) && !is_denied(name, literally))
+        let allowed = |names: &HashMap<String, RulesByPrincipal>, is_literal: bool| {
+            names.iter().any(|(name, rules)| has_rule(rules, false) && !is_denied(name, is_literal))
         };
-        Some(allowed(&of_type.literal, true) || allowed(&of_type.prefixed, false))
+        Some(allowed(&index.literal, true) || allowed(&index.prefixed, false))
     }
 }
 
 /// The entries for an asker, and those for everybody, that count where it calls from.
-fn rules_for<'a>(
-    by_principal: &'a ByPrincipal,
+fn applicable_rules<'a>(
+    by_principal: &'a RulesByPrincipal,
     requester: AclRequester<'_>,
-) -> impl Iterator<Item = &'a Rule> {
+) -> impl Iterator<Item = &'a AclRule> {
     const WILDCARD_PRINCIPAL: &str = "User:*";
     debug_assert!(WILDCARD_PRINCIPAL.starts_with(USER));
     let named = by_principal.get(requester.principal);
@@ -203,16 +205,16 @@ fn rules_for<'a>(
         rules.filter(|rule| legacy.grants || rule.acl.permission == DENY)
     });
     let address = requester.host.to_canonical();
-    let here = move |rule: &&Rule| rule.acl.host == WILDCARD || rule.address == Some(address);
-    named.into_iter().chain(wildcard).flatten().chain(legacy).filter(here)
+    let matches_host = move |rule: &&AclRule| rule.acl.host == WILDCARD || rule.address == Some(address);
+    named.into_iter().chain(wildcard).flatten().chain(legacy).filter(matches_host)
 }
 
 /// Whether an entry is about an operation. Only what allows implies more than it says.
-fn concerns(rule: &Rule, operation: Operation) -> bool {
-    let stated = rule.acl.operation;
-    stated == ALL_OPERATIONS
-        || stated == operation as u8
-        || (rule.acl.permission != DENY && operation.is_implied_by(stated))
+fn matches_operation(rule: &AclRule, operation: Operation) -> bool {
+    let acl_operation = rule.acl.operation;
+    acl_operation == ALL_OPERATIONS
+        || acl_operation == operation as u8
+        || (rule.acl.permission != DENY && operation.is_implied_by(acl_operation))
 }
 
 #[cfg(test)]
@@ -238,39 +240,39 @@ mod tests {
         }
     }
 
-    fn may(acls: &Acls, operation: Operation, name: &str) -> Option<bool> {
+    fn is_allowed(acls: &AclIndex, operation: Operation, name: &str) -> Option<bool> {
         match acls.authorize(ALICE, operation, ResourceType::Topic, name) {
             AclDecision::Allowed(_) => Some(true),
             AclDecision::Denied(_) | AclDecision::NotAllowed => Some(false),
-            AclDecision::NoEntry => None,
+            AclDecision::NoAclFound => None,
         }
     }
 
     #[test]
-    fn denying_wins_and_only_allowing_implies_more() {
+    fn deny_takes_precedence_and_only_allow_implies_other_operations() {
         let read = Operation::Read as u8;
-        let acls = Acls::new(&[
+        let acls = AclIndex::new(&[
             entry(PREFIXED, "orders", "User:alice", read, ALLOW),
             entry(LITERAL, "orders-secret", "User:*", read, DENY),
             entry(LITERAL, "plans", "User:bob", read, ALLOW),
         ]);
-        assert_eq!(may(&acls, Operation::Read, "orders-2026"), Some(true));
-        assert_eq!(may(&acls, Operation::Describe, "orders-2026"), Some(true));
-        assert_eq!(may(&acls, Operation::Write, "orders-2026"), Some(false));
-        assert_eq!(may(&acls, Operation::Read, "orders-secret"), Some(false));
-        assert_eq!(may(&acls, Operation::Describe, "orders-secret"), Some(true));
-        assert_eq!(may(&acls, Operation::Read, "plans"), Some(false));
-        assert_eq!(may(&acls, Operation::Read, "order"), None);
+        assert_eq!(is_allowed(&acls, Operation::Read, "orders-2026"), Some(true));
+        assert_eq!(is_allowed(&acls, Operation::Describe, "orders-2026"), Some(true));
+        assert_eq!(is_allowed(&acls, Operation::Write, "orders-2026"), Some(false));
+        assert_eq!(is_allowed(&acls, Operation::Read, "orders-secret"), Some(false));
+        assert_eq!(is_allowed(&acls, Operation::Describe, "orders-secret"), Some(true));
+        assert_eq!(is_allowed(&acls, Operation::Read, "plans"), Some(false));
+        assert_eq!(is_allowed(&acls, Operation::Read, "order"), None);
         let denied = acls.authorize(ALICE, Operation::Read, ResourceType::Topic, "orders-secret");
         let AclDecision::Denied(rule) = denied else { panic!("{denied:?}") };
         assert_eq!(rule.to_string(), "an ACL denies User:* Read on \"orders-secret\" from *");
     }
 
     #[test]
-    fn an_entry_for_a_host_counts_there_only() {
-        let here = Acl { host: "10.0.0.1".to_owned(), ..entry(LITERAL, "*", "User:alice", 2, ALLOW) };
-        let acls = Acls::new(&[here]);
-        assert_eq!(may(&acls, Operation::Delete, "t"), Some(true));
+    fn acl_with_a_host_applies_only_to_that_host() {
+        let acl = Acl { host: "10.0.0.1".to_owned(), ..entry(LITERAL, "*", "User:alice", 2, ALLOW) };
+        let acls = AclIndex::new(&[acl]);
+        assert_eq!(is_allowed(&acls, Operation::Delete, "t"), Some(true));
         let elsewhere = AclRequester { host: [10, 0, 0, 2].into(), ..ALICE };
         let decision = acls.authorize(elsewhere, Operation::Delete, ResourceType::Topic, "t");
         assert_eq!(decision, AclDecision::NotAllowed);
@@ -286,15 +288,16 @@ mod tests {
             ("fe80::b", false),
             ("a", false),
         ] {
-            let acls = Acls::new(&[Acl { host: host.to_owned(), ..entry(LITERAL, "*", "User:*", 2, DENY) }]);
+            let acls =
+                AclIndex::new(&[Acl { host: host.to_owned(), ..entry(LITERAL, "*", "User:*", 2, DENY) }]);
             let decision = acls.authorize(requester, Operation::Read, ResourceType::Topic, "t");
             assert_eq!(matches!(decision, AclDecision::Denied(_)), matches, "{host}");
         }
     }
 
     #[test]
-    fn a_legacy_name_always_denies_and_allows_only_if_it_grants() {
-        let acls = Acls::new(&[
+    fn legacy_name_gets_deny_acls_always_and_allow_acls_only_if_granted() {
+        let acls = AclIndex::new(&[
             entry(PREFIXED, "a", "User:alice", 2, ALLOW),
             entry(LITERAL, "a-secret", "User:old", 2, DENY),
             entry(PREFIXED, "b", "User:old", 2, ALLOW),
@@ -314,23 +317,32 @@ mod tests {
     }
 
     #[test]
-    fn somewhere_is_where_nothing_denies() {
+    fn allows_any_resource_ignores_allow_acls_that_a_deny_acl_covers() {
         let write = Operation::Write as u8;
-        let somewhere = |entries: &[Acl]| {
-            Acls::new(entries).allows_somewhere(ALICE, Operation::Write, ResourceType::Topic)
+        let can_write_any_topic = |entries: &[Acl]| {
+            AclIndex::new(entries).allows_any_resource(ALICE, Operation::Write, ResourceType::Topic)
         };
         let allowed = entry(LITERAL, "a-b", "User:alice", write, ALLOW);
-        assert_eq!(somewhere(&[]), None);
-        assert_eq!(somewhere(std::slice::from_ref(&allowed)), Some(true));
-        assert_eq!(somewhere(&[allowed.clone(), entry(PREFIXED, "a", "User:*", write, DENY)]), Some(false));
-        assert_eq!(somewhere(&[allowed.clone(), entry(LITERAL, "*", "User:*", 2, DENY)]), Some(false));
-        assert_eq!(somewhere(&[allowed, entry(PREFIXED, "a-bc", "User:*", write, DENY)]), Some(true));
+        assert_eq!(can_write_any_topic(&[]), None);
+        assert_eq!(can_write_any_topic(std::slice::from_ref(&allowed)), Some(true));
+        assert_eq!(
+            can_write_any_topic(&[allowed.clone(), entry(PREFIXED, "a", "User:*", write, DENY)]),
+            Some(false)
+        );
+        assert_eq!(
+            can_write_any_topic(&[allowed.clone(), entry(LITERAL, "*", "User:*", 2, DENY)]),
+            Some(false)
+        );
+        assert_eq!(
+            can_write_any_topic(&[allowed, entry(PREFIXED, "a-bc", "User:*", write, DENY)]),
+            Some(true)
+        );
     }
 
     proptest! {
         /// The arranged entries say what a walk over all of them says.
         #[test]
-        fn a_question_touches_every_entry_that_can_answer_it(
+        fn index_agrees_with_a_linear_scan_of_all_acls(
             entries in prop::collection::vec(
                 (3_u8..=4, "[ab]{1,3}|\\*", "User:(alice|bob|\\*)", 2_u8..=12, 2_u8..=3), 0..12),
             name in "[ab]{1,4}",
@@ -348,19 +360,19 @@ mod tests {
                 _ => acl.resource_name == name || acl.resource_name == WILDCARD,
             };
             let covering: Vec<&Acl> = entries.iter().filter(covers).collect();
-            let about: Vec<&Acl> = covering
+            let applicable: Vec<&Acl> = covering
                 .iter()
                 .copied()
                 .filter(|acl| ["User:alice", "User:*"].contains(&acl.principal.as_str()))
-                .filter(|acl| concerns(&Rule::new(acl), operation))
+                .filter(|acl| matches_operation(&AclRule::new(acl), operation))
                 .collect();
             let expected = if covering.is_empty() {
                 None
             } else {
-                let denied = about.iter().any(|acl| acl.permission == DENY);
-                Some(!denied && !about.is_empty())
+                let denied = applicable.iter().any(|acl| acl.permission == DENY);
+                Some(!denied && !applicable.is_empty())
             };
-            prop_assert_eq!(may(&Acls::new(&entries), operation, &name), expected);
+            prop_assert_eq!(is_allowed(&AclIndex::new(&entries), operation, &name), expected);
         }
     }
 }

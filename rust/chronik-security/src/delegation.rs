@@ -12,14 +12,14 @@ use ring::{digest, hmac};
 
 use crate::random::SecretRandom;
 use crate::sasl::Mechanism;
-use crate::sasl::scram::{ITERATIONS, credential_of};
+use crate::sasl::scram::{ITERATIONS, credential_from_password};
 
 /// The key of a cluster's tokens. With another key all of them are void.
 pub struct DelegationKey(hmac::Key);
 
 impl DelegationKey {
     /// The key that a node was started with; `None` where there are no tokens.
-    pub fn of(config: &BTreeMap<String, String>) -> Option<DelegationKey> {
+    pub fn from_config(config: &BTreeMap<String, String>) -> Option<DelegationKey> {
         let text = config.get("delegation.token.secret.key").filter(|text| !text.is_empty())?;
         Some(DelegationKey(hmac::Key::new(hmac::HMAC_SHA512, text.as_bytes())))
     }
@@ -34,13 +34,13 @@ impl DelegationKey {
         let password = STANDARD.encode(self.hmac(id));
         let credential = |mechanism: Mechanism| {
             let number = mechanism.scram_number()?.unsigned_abs();
-            Some((number, credential_of(mechanism, &password, id.as_bytes(), *ITERATIONS.start())))
+            Some((number, credential_from_password(mechanism, &password, id.as_bytes(), *ITERATIONS.start())))
         };
         Mechanism::ALL.into_iter().filter_map(credential).collect()
     }
 
     /// Whether a token was made with this key.
-    pub fn has_made(&self, id: &str, token: &DelegationToken) -> bool {
+    pub fn has_issued(&self, id: &str, token: &DelegationToken) -> bool {
         hmac_digest(&self.hmac(id)) == token.hmac_digest
     }
 }
@@ -61,14 +61,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_key_knows_no_token() {
+    fn token_is_valid_only_with_the_key_that_issued_it() {
         let key = |text: &str| {
-            DelegationKey::of(&[("delegation.token.secret.key".to_owned(), text.to_owned())].into())
+            DelegationKey::from_config(&[("delegation.token.secret.key".to_owned(), text.to_owned())].into())
         };
         let (old, new) = (key("old").unwrap(), key("new").unwrap());
         let token =
             DelegationToken { hmac_digest: hmac_digest(&old.hmac("id")), ..DelegationToken::default() };
-        assert!(old.has_made("id", &token) && !old.has_made("other", &token) && !new.has_made("id", &token));
+        assert!(
+            old.has_issued("id", &token) && !old.has_issued("other", &token) && !new.has_issued("id", &token)
+        );
         assert!(key("").is_none());
     }
 }

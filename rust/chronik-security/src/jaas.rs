@@ -18,7 +18,7 @@ const CONTROL_FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "option
 ///
 /// # Errors
 /// The text is not exactly one valid entry. The message contains no password.
-pub fn plain_users(jaas: &str) -> Result<BTreeMap<String, Secret>, String> {
+pub fn parse_plain_users(jaas: &str) -> Result<BTreeMap<String, Secret>, String> {
     let mut tokens = Tokens(jaas.chars().peekable());
     let module = tokens.next().and_then(Token::into_text).filter(|module| module.ends_with("LoginModule"));
     let module = module.ok_or("does not begin with a login module; expected ...PlainLoginModule required")?;
@@ -84,7 +84,7 @@ impl Iterator for Tokens<'_> {
                     while self.0.next()? != '*' || self.0.next_if_eq(&'/').is_none() {}
                 }
                 '/' => while self.0.next_if(|c| !is_line_break(*c)).is_some() {},
-                quote @ ('"' | '\'') => return Some(Token::Text(self.quoted(quote))),
+                quote @ ('"' | '\'') => return Some(Token::Text(self.read_quoted(quote))),
                 '-' if !self.0.peek().is_some_and(|c| matches!(c, '0'..='9' | '.')) => {
                     return Some(Token::Symbol('-'));
                 }
@@ -106,16 +106,16 @@ impl Iterator for Tokens<'_> {
 }
 
 impl Tokens<'_> {
-    fn quoted(&mut self, quote: char) -> String {
+    fn read_quoted(&mut self, quote: char) -> String {
         let mut text = String::new();
         while let Some(c) = self.0.next().filter(|c| *c != quote && !is_line_break(*c)) {
-            text.extend(if c == '\\' { self.escaped() } else { Some(c) });
+            text.extend(if c == '\\' { self.read_escape() } else { Some(c) });
         }
         text
     }
 
     /// The character that the sequence after a backslash stands for.
-    fn escaped(&mut self) -> Option<char> {
+    fn read_escape(&mut self) -> Option<char> {
         Some(match self.0.next()? {
             'a' => '\x07',
             'b' => '\x08',
@@ -147,13 +147,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn users_are_read_and_mistakes_show_no_secret() {
+    fn users_are_parsed_and_errors_do_not_reveal_passwords() {
         let text = "org.apache.kafka.common.security.plain.PlainLoginModule required\n  username=\"admin\" \
                     password=\"x\" user_alice=\"a \\\"b\\\"\"\n user_bob=plain;";
-        let users = plain_users(text).unwrap();
+        let users = parse_plain_users(text).unwrap();
         assert_eq!(users.keys().collect::<Vec<_>>(), ["alice", "bob"]);
-        assert!(users["alice"].is("a \"b\"") && users["bob"].is("plain"));
-        for (broken, expected) in [
+        assert!(users["alice"].matches("a \"b\"") && users["bob"].matches("plain"));
+        for (invalid, expected) in [
             ("x.PlainLoginModule required user_a=\"tiger\"", "semicolon"),
             ("user_a=\"tiger\";", "login module"),
             ("PlainLoginModule tiger;", "control flag"),
@@ -162,8 +162,8 @@ mod tests {
             ("PlainLoginModule required; user_a=tiger;", "one entry"),
             ("ScramLoginModule required user_a=tiger;", "another login module"),
         ] {
-            let error = plain_users(broken).unwrap_err();
-            assert!(error.contains(expected) && !error.contains("tiger"), "{broken}: {error}");
+            let error = parse_plain_users(invalid).unwrap_err();
+            assert!(error.contains(expected) && !error.contains("tiger"), "{invalid}: {error}");
         }
     }
 }

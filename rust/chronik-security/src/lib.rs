@@ -1,7 +1,7 @@
 //! Who a client is, and what it may do.
 //!
-//! A login is a conversation of tokens ([`Exchange`]); what it is checked against is lent by [`Credentials`]. What a
-//! user may do stands in the cluster's access control entries, made ready for questions by [`Acls`].
+//! A login is a conversation of tokens ([`SaslExchange`]); what it is checked against is lent by [`Credentials`]. What a
+//! user may do stands in the cluster's access control entries, made ready for questions by [`AclIndex`].
 //!
 //! Must not: open a socket or a file, read a clock, draw a random number. Secrets come in and are never printed.
 
@@ -18,24 +18,28 @@ mod protocol;
 mod random;
 mod sasl;
 mod secret;
-mod shared;
+mod shared_secret;
 mod token;
 
-pub use acls::{AclDecision, AclRequester, Acls, Rule};
+pub use acls::{AclDecision, AclIndex, AclRequester, AclRule};
 pub use delegation::{DelegationKey, hmac_digest, token_id};
-pub use jaas::plain_users;
+pub use jaas::parse_plain_users;
 pub use operation::{CLUSTER_NAME, Operation, ResourceType};
 pub use principal::{DistinguishedName, LegacyPrincipal, MappingError, PrincipalRules};
 pub use printable::Printable;
-pub use protocol::{SaslSettings, SecurityProtocol, mechanism_option_of, option_of, own_option_of};
+pub use protocol::{
+    SaslSettings, SecurityProtocol, get_listener_override, resolve_listener_option, resolve_mechanism_option,
+};
 pub use random::SecretRandom;
-pub use sasl::scram::{ITERATIONS, credential_of, credential_of_salted, decoy_credential, salted_password};
-pub use sasl::{AuthenticationError, Credentials, Exchange, KnownPasswords, Mechanism, Step};
+pub use sasl::scram::{
+    ITERATIONS, credential_from_password, credential_from_salted_password, decoy_credential, salted_password,
+};
+pub use sasl::{AuthenticationError, Credentials, Mechanism, PasswordCache, SaslExchange, SaslStep};
 pub use secret::Secret;
-pub use shared::SharedSecret;
+pub use shared_secret::SharedSecret;
 pub use token::{
-    Bearer, EXPECTED_AUDIENCE, KEY_SET_URL, KeySet, KeySource, OpenKeys, TokenIssuer, TokenRules,
-    UNSECURED_TOKENS,
+    EXPECTED_AUDIENCE, KEY_SET_URL, KeySet, KeySource, KeySourceOpener, TokenIssuer, TokenRules,
+    UNSECURED_TOKENS, ValidatedToken,
 };
 
 /// The type in front of the name of every user, as in `User:alice`.

@@ -7,6 +7,6 @@ pub(crate) const RULE_BACKTRACK_MAX: usize = 1_000_000;
 /// Nesting depth of character classes in a mapping rule.
 pub(crate) const RULE_CLASS_DEPTH_MAX: usize = 16;
 /// Credentials among which the decoy for an unknown SCRAM user chooses its model.
-pub(crate) const DECOY_MODELS_MAX: usize = 16;
+pub(crate) const DECOY_TEMPLATES_MAX: usize = 16;
 /// Keys in one JSON Web Key Set. A token without a key id is verified against each of them.
 pub(crate) const KEYS_MAX: usize = 1_000;

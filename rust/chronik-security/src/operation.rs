@@ -52,12 +52,12 @@ impl Operation {
 
     /// Whether who is allowed the operation of that number is allowed this one as well.
     pub(crate) fn is_implied_by(self, allowed: u8) -> bool {
-        let by: &[Operation] = match self {
+        let implying: &[Operation] = match self {
             Operation::Describe => &[Operation::Read, Operation::Write, Operation::Delete, Operation::Alter],
             Operation::DescribeConfigs => &[Operation::AlterConfigs],
             _ => &[],
         };
-        by.iter().any(|operation| *operation as u8 == allowed)
+        implying.iter().any(|operation| *operation as u8 == allowed)
     }
 }
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::jaas::plain_users;
+use crate::jaas::parse_plain_users;
 use crate::sasl::Mechanism;
 use crate::secret::Secret;
-use crate::token::{OpenKeys, TokenRules};
+use crate::token::{KeySourceOpener, TokenRules};
 
 /// How a listener talks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -54,23 +54,32 @@ impl fmt::Display for SecurityProtocol {
 }
 
 /// The value of a key for one listener: its own before the one for all.
-pub fn option_of<'a>(config: &'a BTreeMap<String, String>, listener: &str, key: &str) -> Option<&'a str> {
-    own_option_of(config, listener, key).or_else(|| config.get(key).map(String::as_str))
+pub fn resolve_listener_option<'a>(
+    config: &'a BTreeMap<String, String>,
+    listener: &str,
+    key: &str,
+) -> Option<&'a str> {
+    get_listener_override(config, listener, key).or_else(|| config.get(key).map(String::as_str))
 }
 
 /// The value of a key for one mechanism of a listener: the mechanism's own before the listener's.
-pub fn mechanism_option_of<'a>(
+pub fn resolve_mechanism_option<'a>(
     config: &'a BTreeMap<String, String>,
     listener: &str,
     mechanism: Mechanism,
     key: &str,
 ) -> Option<&'a str> {
-    let own = format!("{}.{key}", mechanism.name().to_lowercase());
-    own_option_of(config, listener, &own).or_else(|| option_of(config, listener, key))
+    let mechanism_key = format!("{}.{key}", mechanism.name().to_lowercase());
+    get_listener_override(config, listener, &mechanism_key)
+        .or_else(|| resolve_listener_option(config, listener, key))
 }
 
 /// A value that is set for one listener.
-pub fn own_option_of<'a>(config: &'a BTreeMap<String, String>, listener: &str, key: &str) -> Option<&'a str> {
+pub fn get_listener_override<'a>(
+    config: &'a BTreeMap<String, String>,
+    listener: &str,
+    key: &str,
+) -> Option<&'a str> {
     config.get(&format!("listener.name.{}.{key}", listener.to_lowercase())).map(String::as_str)
 }
 
@@ -94,38 +103,39 @@ impl SaslSettings {
     ///
     /// # Errors
     /// What is wrong with them, and how to mend it.
-    pub fn read(
+    pub fn from_config(
         config: &BTreeMap<String, String>,
         listener: &str,
-        open: OpenKeys<'_>,
+        open_keys: KeySourceOpener<'_>,
     ) -> Result<SaslSettings, String> {
-        let option = |key: &str| option_of(config, listener, key);
+        let option = |key: &str| resolve_listener_option(config, listener, key);
         let names = option("sasl.enabled.mechanisms").unwrap_or_default();
         let names: Vec<&str> = names.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
-        let offered = || Mechanism::ALL.map(Mechanism::name).join(", ");
+        let supported = || Mechanism::ALL.map(Mechanism::name).join(", ");
         if names.is_empty() {
             return Err(format!(
                 "listener {listener} uses SASL but sasl.enabled.mechanisms is empty; choose from {}",
-                offered()
+                supported()
             ));
         }
         let mechanism = |name: &&str| {
             Mechanism::from_name(name).ok_or_else(|| {
-                format!("sasl.enabled.mechanisms: {name} is not supported; choose from {}", offered())
+                format!("sasl.enabled.mechanisms: {name} is not supported; choose from {}", supported())
             })
         };
         let mechanisms = names.iter().map(mechanism).collect::<Result<Vec<_>, _>>()?;
         let jaas_key = format!("listener.name.{}.plain.{}", listener.to_lowercase(), "sasl.jaas.config");
         let plain_users = match config.get(&jaas_key) {
-            Some(jaas) => plain_users(jaas).map_err(|error| format!("{jaas_key}: {error}"))?,
+            Some(jaas) => parse_plain_users(jaas).map_err(|error| format!("{jaas_key}: {error}"))?,
             None => BTreeMap::new(),
         };
-        let takes_tokens = mechanisms.contains(&Mechanism::OauthBearer);
-        let token_rules = takes_tokens.then(|| TokenRules::read(config, listener, open)).transpose()?;
+        let has_oauthbearer = mechanisms.contains(&Mechanism::OauthBearer);
+        let token_rules =
+            has_oauthbearer.then(|| TokenRules::from_config(config, listener, open_keys)).transpose()?;
         let number =
             |key: &str, default: u64| option(key).and_then(|text| text.parse().ok()).unwrap_or(default);
         let lifetime = |mechanism: &Mechanism| {
-            let ms = mechanism_option_of(config, listener, *mechanism, "connections.max.reauth.ms")?;
+            let ms = resolve_mechanism_option(config, listener, *mechanism, "connections.max.reauth.ms")?;
             Some((*mechanism, ms.parse().ok()?))
         };
         let reauthentication_ms = mechanisms.iter().filter_map(lifetime).collect();
@@ -152,23 +162,23 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_has_its_own_settings_before_those_for_all() {
+    fn listener_settings_override_broker_wide_settings() {
         let config = config(&[
             ("sasl.enabled.mechanisms", "PLAIN"),
             ("listener.name.client.sasl.enabled.mechanisms", "SCRAM-SHA-256, PLAIN"),
             ("listener.name.client.plain.sasl.jaas.config", "x.PlainLoginModule required user_a=\"b\";"),
         ]);
-        let client = SaslSettings::read(&config, "CLIENT", &no_keys).unwrap();
+        let client = SaslSettings::from_config(&config, "CLIENT", &no_keys).unwrap();
         assert_eq!(client.mechanisms, [Mechanism::ScramSha256, Mechanism::Plain]);
-        assert!(client.plain_users["a"].is("b"));
-        let other = SaslSettings::read(&config, "OTHER", &no_keys).unwrap();
+        assert!(client.plain_users["a"].matches("b"));
+        let other = SaslSettings::from_config(&config, "OTHER", &no_keys).unwrap();
         assert_eq!((other.mechanisms, other.plain_users.len()), (vec![Mechanism::Plain], 0));
     }
 
     #[test]
-    fn what_cannot_be_used_is_named() {
+    fn unsupported_or_missing_mechanisms_are_reported() {
         let read = |mechanisms| {
-            SaslSettings::read(&config(&[("sasl.enabled.mechanisms", mechanisms)]), "X", &no_keys)
+            SaslSettings::from_config(&config(&[("sasl.enabled.mechanisms", mechanisms)]), "X", &no_keys)
         };
         assert!(read("GSSAPI").unwrap_err().contains("GSSAPI is not supported"));
         assert!(read("").unwrap_err().contains("choose from PLAIN"));

@@ -20,7 +20,7 @@ impl Secret {
     }
 
     /// Whether this is the same text. Takes as long for a nearly right one as for any other of its length.
-    pub fn is(&self, text: &str) -> bool {
+    pub fn matches(&self, text: &str) -> bool {
         bool::from(self.0.as_bytes().ct_eq(text.as_bytes()))
     }
 }
@@ -36,9 +36,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_compared_and_never_shown() {
+    fn secret_can_be_compared_but_is_hidden_in_debug_output() {
         let secret = Secret::new("tiger");
-        assert!(secret.is("tiger") && !secret.is("tige") && !secret.is(""));
+        assert!(secret.matches("tiger") && !secret.matches("tige") && !secret.matches(""));
         assert_eq!(format!("{secret:?}"), "[hidden]");
     }
 }

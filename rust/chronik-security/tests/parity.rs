@@ -15,7 +15,7 @@ use x509_cert::der::Decode;
 const RECORDING: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/tools/parity/kafka-4.3.1/identities");
 
-fn cases(kind: &str) -> Vec<Value> {
+fn load_cases(kind: &str) -> Vec<Value> {
     let text = std::fs::read_to_string(format!("{RECORDING}/{kind}.jsonl")).unwrap();
     let cases: Vec<Value> = text.lines().map(|line| line.parse().unwrap()).collect();
     assert!(
@@ -25,23 +25,23 @@ fn cases(kind: &str) -> Vec<Value> {
     cases
 }
 
-fn compare(kind: &str, chronik: impl Fn(&str, &Value) -> Value) {
+fn assert_matches_kafka(kind: &str, chronik: impl Fn(&str, &Value) -> Value) {
     let difference = |case: Value| {
         let result = chronik(case["input"].as_str().unwrap(), &case);
         (result != case["kafka"]).then(|| format!("{case}\n  chronik: {result}\n"))
     };
-    let differences: String = cases(kind).into_iter().filter_map(difference).collect();
+    let differences: String = load_cases(kind).into_iter().filter_map(difference).collect();
     assert!(differences.is_empty(), "{differences}");
 }
 
-fn bytes(hex: &str) -> Vec<u8> {
+fn decode_hex(hex: &str) -> Vec<u8> {
     (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
 }
 
 #[test]
-fn subjects() {
-    compare("subjects", |der, case| {
-        let name = DistinguishedName::from_der(&bytes(der)).unwrap().to_string();
+fn subjects_are_formatted_as_in_kafka() {
+    assert_matches_kafka("subjects", |der, case| {
+        let name = DistinguishedName::from_der(&decode_hex(der)).unwrap().to_string();
         // The intentional difference: where Java loses bytes, chronik prints them in hexadecimal.
         if case["kafka"].as_str().is_some_and(|kafka| kafka.contains(char::REPLACEMENT_CHARACTER)) {
             assert!(name.contains("=#") && !name.contains(char::REPLACEMENT_CHARACTER), "{name}");
@@ -55,8 +55,8 @@ fn subjects() {
 #[test]
 fn every_subject_keeps_the_principal_of_release_0_1() {
     let mut changed = 0;
-    for case in cases("subjects") {
-        let der = bytes(case["input"].as_str().unwrap());
+    for case in load_cases("subjects") {
+        let der = decode_hex(case["input"].as_str().unwrap());
         let Ok(before) = x509_cert::name::Name::from_der(&der) else { continue };
         // Certificates are DER, in which the attributes of a set are sorted. Some of the cases are not.
         if x509_cert::der::Encode::to_der(&before).unwrap() != der {
@@ -70,9 +70,9 @@ fn every_subject_keeps_the_principal_of_release_0_1() {
                 || oid.starts_with("0.9.")
         };
         let mut attributes = before.0.iter().flat_map(|rdn| rdn.0.iter());
-        if attributes
-            .any(|one| has_keyword(&one.oid.to_string()) && one.to_string().starts_with(char::is_numeric))
-        {
+        if attributes.any(|attribute| {
+            has_keyword(&attribute.oid.to_string()) && attribute.to_string().starts_with(char::is_numeric)
+        }) {
             continue;
         }
         // Nor does it tell a BMPString from another string that begins with NUL.
@@ -80,7 +80,7 @@ fn every_subject_keeps_the_principal_of_release_0_1() {
             continue;
         }
         let principal = format!("{USER}{name}");
-        let legacy = LegacyPrincipal::of(&principal, false).filter(|legacy| legacy.grants);
+        let legacy = LegacyPrincipal::from_principal(&principal, false).filter(|legacy| legacy.grants);
         changed += usize::from(legacy.is_some());
         assert_eq!(legacy.map_or(principal, |legacy| legacy.name), format!("{USER}{before}"));
     }
@@ -90,13 +90,13 @@ fn every_subject_keeps_the_principal_of_release_0_1() {
 #[test]
 fn an_acl_with_javas_text_of_an_address_matches_only_that_address() {
     let address = |case: &Value| {
-        let bytes = bytes(case["input"].as_str().unwrap());
+        let bytes = decode_hex(case["input"].as_str().unwrap());
         <[u8; 4]>::try_from(&bytes[..])
             .map_or_else(|_| <[u8; 16]>::try_from(&bytes[..]).unwrap().into(), IpAddr::from)
     };
-    let cases = cases("addresses");
+    let cases = load_cases("addresses");
     for case in &cases {
-        let acls = Acls::new(&[Acl {
+        let acls = AclIndex::new(&[Acl {
             resource_type: ResourceType::Topic as u8,
             pattern_type: LITERAL,
             resource_name: "t".to_owned(),
@@ -118,18 +118,18 @@ fn an_acl_with_javas_text_of_an_address_matches_only_that_address() {
 }
 
 #[test]
-fn jaas() {
-    compare("jaas", |text, _| match plain_users(text) {
+fn jaas_entries_are_parsed_as_in_kafka() {
+    assert_matches_kafka("jaas", |text, _| match parse_plain_users(text) {
         Ok(users) => users.iter().map(|(user, password)| (user.clone(), password.reveal())).collect(),
         Err(_) => Value::Null,
     });
 }
 
 #[test]
-fn rules() {
-    compare("rules", |text, case| {
+fn mapping_rules_give_the_same_principals_as_kafka() {
+    assert_matches_kafka("rules", |text, case| {
         let names = case["names"].as_array().unwrap().iter().map(|name| name.as_str().unwrap());
-        match PrincipalRules::read(text) {
+        match PrincipalRules::parse(text) {
             Ok(rules) => {
                 names.map(|name| rules.map(name).ok().map(|user| user[USER.len()..].to_owned())).collect()
             }
@@ -141,16 +141,17 @@ fn rules() {
 }
 
 #[test]
-fn tokens() {
+fn tokens_are_validated_as_in_kafka() {
     let issuer = TokenIssuer::new().unwrap();
-    compare("tokens", |claims, case| {
+    assert_matches_kafka("tokens", |claims, case| {
         let config = [
             ("sasl.enabled.mechanisms", "OAUTHBEARER"),
             (KEY_SET_URL, "the issuer"),
             (EXPECTED_AUDIENCE, case["audience"].as_str().unwrap()),
         ];
         let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let settings = SaslSettings::read(&config, "X", &|_| Ok(Arc::new(KeySet::read(&issuer.key_set())?)));
+        let settings =
+            SaslSettings::from_config(&config, "X", &|_| Ok(Arc::new(KeySet::parse(&issuer.key_set())?)));
         let header = format!(r#"{{"alg":"ES256"{}}}"#, case["header"].as_str().unwrap());
         let token =
             issuer.sign(&Value::from_str(&header).unwrap(), &Value::from_str(claims).unwrap()).unwrap();

@@ -25,7 +25,7 @@ impl<'a> DelegationTokens<'a> {
         if !context.connection.auth.may_request_delegation_tokens() {
             return Err(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
         }
-        let key = DelegationKey::of(&context.broker.node.config.broker_config);
+        let key = DelegationKey::from_config(&context.broker.node.config.broker_config);
         let key = key.ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)?;
         let metadata = MetadataView::for_request(context).await;
         if !metadata.confirmed {
@@ -46,7 +46,7 @@ impl<'a> DelegationTokens<'a> {
     ) -> impl Iterator<Item = (&String, &DelegationToken)> {
         let forget_before_ms = self.forget_before_ms();
         self.image.delegation_tokens.iter().filter(move |(id, token)| {
-            token.expires_at_ms >= forget_before_ms && predicate(id, token) && self.key.has_made(id, token)
+            token.expires_at_ms >= forget_before_ms && predicate(id, token) && self.key.has_issued(id, token)
         })
     }
 

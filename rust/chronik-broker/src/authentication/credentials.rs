@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use chronik_metadata::{DelegationToken, MetaImage, ScramCredential};
 use chronik_security::{
-    Credentials, DelegationKey, KnownPasswords, Mechanism, SaslSettings, Secret, TokenRules, decoy_credential,
+    Credentials, DelegationKey, Mechanism, PasswordCache, SaslSettings, Secret, TokenRules, decoy_credential,
 };
 
 use crate::config::BrokerConfig;
@@ -15,7 +15,7 @@ pub(crate) struct CredentialStore {
     config: Arc<BrokerConfig>,
     metadata: Arc<MetadataState>,
     /// A cache of verified passwords, for clients that reconnect.
-    password_cache: Arc<KnownPasswords>,
+    password_cache: Arc<PasswordCache>,
     /// Held while a delegation token is created, so that concurrent requests cannot exceed the limit per user.
     pub(crate) token_creation: tokio::sync::Mutex<()>,
 }
@@ -40,7 +40,7 @@ impl CredentialStore {
             settings: settings.cloned(),
             image: self.metadata.image(),
             password_cache: Arc::clone(&self.password_cache),
-            delegation_key: DelegationKey::of(&self.config.broker_config),
+            delegation_key: DelegationKey::from_config(&self.config.broker_config),
             wall_ms,
         }
     }
@@ -51,7 +51,7 @@ impl CredentialStore {
 pub(crate) struct ClusterCredentials {
     settings: Option<Arc<SaslSettings>>,
     image: Arc<MetaImage>,
-    password_cache: Arc<KnownPasswords>,
+    password_cache: Arc<PasswordCache>,
     delegation_key: Option<DelegationKey>,
     wall_ms: i64,
 }
@@ -78,10 +78,10 @@ impl Credentials for ClusterCredentials {
 
     fn delegation_token(&self, id: &str) -> Option<&DelegationToken> {
         let key = self.delegation_key.as_ref()?;
-        self.image.delegation_tokens.get(id).filter(|token| key.has_made(id, token))
+        self.image.delegation_tokens.get(id).filter(|token| key.has_issued(id, token))
     }
 
-    fn password_cache(&self) -> &KnownPasswords {
+    fn password_cache(&self) -> &PasswordCache {
         &self.password_cache
     }
 

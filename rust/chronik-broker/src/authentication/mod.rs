@@ -8,7 +8,7 @@ mod credentials;
 mod state;
 
 use bytes::Bytes;
-use chronik_security::{AuthenticationError, Step};
+use chronik_security::{AuthenticationError, SaslStep};
 
 pub(crate) use self::credentials::CredentialStore;
 pub(crate) use self::state::{AuthenticationState, SaslTokenError};
@@ -39,14 +39,16 @@ pub(crate) async fn process_token(
     let result = connection.auth.process_token(token, &credentials, runtime.now_ms());
     match &result {
         // Logged and delayed at its challenge, which some clients never answer.
-        Err(SaslTokenError::AuthenticationFailed(AuthenticationError::Token(_))) => {}
-        Ok((Step::ErrorChallenge(_, error), _)) | Err(SaslTokenError::AuthenticationFailed(error)) => {
+        Err(SaslTokenError::AuthenticationFailed(AuthenticationError::InvalidToken(_))) => {}
+        Ok((SaslStep::ErrorChallenge(_, error), _)) | Err(SaslTokenError::AuthenticationFailed(error)) => {
             log_and_delay_failure(runtime, connection, error).await
         }
         _ => {}
     }
     let (step, lifetime_ms) = result?;
-    let (Step::Challenge(reply) | Step::ErrorChallenge(reply, _) | Step::Done { last: reply, .. }) = step;
+    let (SaslStep::Challenge(reply)
+    | SaslStep::ErrorChallenge(reply, _)
+    | SaslStep::Done { final_message: reply, .. }) = step;
     Ok((reply.into(), lifetime_ms))
 }
 

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use chronik_security::{
-    ANONYMOUS, AclRequester, AuthenticationError, Credentials, Exchange, LegacyPrincipal, Mechanism,
-    SaslSettings, Step, USER,
+    ANONYMOUS, AclRequester, AuthenticationError, Credentials, LegacyPrincipal, Mechanism, SaslExchange,
+    SaslSettings, SaslStep, USER,
 };
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
@@ -49,7 +49,7 @@ pub(crate) struct AuthenticationState {
 
 #[derive(Debug)]
 struct PendingExchange {
-    exchange: Exchange,
+    exchange: SaslExchange,
     /// Tokens come without request headers.
     uses_raw_tokens: bool,
 }
@@ -57,7 +57,7 @@ struct PendingExchange {
 impl AuthenticationState {
     /// The login of a client that is known already, by its certificate or because another node authenticated it.
     pub(crate) fn authenticated(principal: &str, is_from_certificate: bool) -> AuthenticationState {
-        let legacy = LegacyPrincipal::of(principal, is_from_certificate).into();
+        let legacy = LegacyPrincipal::from_principal(principal, is_from_certificate).into();
         AuthenticationState {
             principal: Arc::<str>::from(principal).into(),
             legacy,
@@ -173,7 +173,7 @@ impl AuthenticationState {
         let mechanism = mechanism.ok_or_else(|| self.mark_failed(ErrorCode::UNSUPPORTED_SASL_MECHANISM))?;
         let uses_raw_tokens = version < SASL_AUTHENTICATE_FROM;
         *self.pending.lock() =
-            Some(PendingExchange { exchange: Exchange::new(mechanism, nonce), uses_raw_tokens });
+            Some(PendingExchange { exchange: SaslExchange::new(mechanism, nonce), uses_raw_tokens });
         Ok(())
     }
 
@@ -192,7 +192,7 @@ impl AuthenticationState {
         token: &[u8],
         credentials: &dyn Credentials,
         now_ms: u64,
-    ) -> Result<(Step, u64), SaslTokenError> {
+    ) -> Result<(SaslStep, u64), SaslTokenError> {
         let mut pending = self.pending.lock();
         let exchange = pending.as_mut().map(|pending| &mut pending.exchange);
         let Some(exchange) = exchange else {
@@ -204,18 +204,18 @@ impl AuthenticationState {
         let step = exchange.step(token, credentials);
         self.used_delegation_token.fetch_or(exchange.used_delegation_token(), Ordering::Relaxed);
         let remaining_ms = exchange.expires_at_ms().map(|at_ms| at_ms.saturating_sub(credentials.wall_ms()));
-        if !matches!(step, Ok(Step::Challenge(_) | Step::ErrorChallenge(..))) {
+        if !matches!(step, Ok(SaslStep::Challenge(_) | SaslStep::ErrorChallenge(..))) {
             *pending = None;
         }
         let step = step.map_err(|error| self.mark_failed(SaslTokenError::AuthenticationFailed(error)))?;
-        let Step::Done { user, .. } = &step else { return Ok((step, 0)) };
+        let SaslStep::Done { user, .. } = &step else { return Ok((step, 0)) };
         let principal = format!("{USER}{user}");
         if **self.principal.get_or_init(|| principal.as_str().into()) != *principal {
             let error = AuthenticationError::Malformed("Cannot change principals during re-authentication");
             return Err(self.mark_failed(SaslTokenError::AuthenticationFailed(error)));
         }
         // The owner of a delegation token can be the subject of a certificate.
-        self.legacy.get_or_init(|| LegacyPrincipal::of(&principal, false));
+        self.legacy.get_or_init(|| LegacyPrincipal::from_principal(&principal, false));
         let max_reauth_ms = self
             .settings()
             .and_then(|settings| settings.reauthentication_ms.get(self.mechanism.get()?).copied());

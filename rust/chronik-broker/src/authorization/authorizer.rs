@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_metadata::Acl;
-use chronik_security::{ANONYMOUS, AclDecision, Acls};
+use chronik_security::{ANONYMOUS, AclDecision, AclIndex};
 use parking_lot::Mutex;
 
 use crate::config::BrokerConfig;
@@ -22,7 +22,7 @@ pub(crate) struct Authorizer {
 #[derive(Default)]
 struct CachedAclIndex {
     source: Arc<BTreeSet<Acl>>,
-    index: Arc<Acls>,
+    index: Arc<AclIndex>,
 }
 
 impl Authorizer {
@@ -49,15 +49,17 @@ impl Authorizer {
     /// Whether what the entries say is a yes.
     pub(super) fn allows(&self, decision: AclDecision<'_>) -> bool {
         matches!(decision, AclDecision::Allowed(_))
-            || (decision == AclDecision::NoEntry && self.allow_if_no_acl_found)
+            || (decision == AclDecision::NoAclFound && self.allow_if_no_acl_found)
     }
 
     /// The entries of an image, arranged once for all who ask before they change.
-    pub(super) fn acl_index(&self, entries: &Arc<BTreeSet<Acl>>) -> Arc<Acls> {
+    pub(super) fn acl_index(&self, entries: &Arc<BTreeSet<Acl>>) -> Arc<AclIndex> {
         let mut cached = self.cached.lock();
         if !Arc::ptr_eq(&cached.source, entries) {
-            *cached =
-                CachedAclIndex { source: Arc::clone(entries), index: Arc::new(Acls::new(entries.iter())) };
+            *cached = CachedAclIndex {
+                source: Arc::clone(entries),
+                index: Arc::new(AclIndex::new(entries.iter())),
+            };
         }
         Arc::clone(&cached.index)
     }

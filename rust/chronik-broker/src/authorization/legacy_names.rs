@@ -18,8 +18,8 @@ impl AccessControl {
             return principal;
         };
         let acls = self.authorizer.acl_index(&self.metadata.image().acls);
-        let is_legacy_decisive =
-            self.authorizer.is_unrestricted(legacy) || (acls.mention(legacy) && !acls.mention(principal));
+        let is_legacy_decisive = self.authorizer.is_unrestricted(legacy)
+            || (acls.has_principal(legacy) && !acls.has_principal(principal));
         if is_legacy_decisive { legacy } else { principal }
     }
 
@@ -33,7 +33,7 @@ impl AccessControl {
         let image = self.metadata.image();
         let mut quota_entities = image.quotas.keys().flatten();
         if (self.authorizer.is_unrestricted(legacy) && !self.authorizer.is_unrestricted(auth.principal()))
-            || self.authorizer.acl_index(&image.acls).mention(legacy)
+            || self.authorizer.acl_index(&image.acls).has_principal(legacy)
             || quota_entities.any(|(kind, name)| {
                 *kind == QuotaEntityKind::User && name.as_deref() == legacy.strip_prefix(USER)
             })

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use chronik_coordinator::groups::TopicFilter;
 use chronik_metadata::MetaImage;
-use chronik_security::{AclDecision, AclRequester, Acls, CLUSTER_NAME, Operation, ResourceType};
+use chronik_security::{AclDecision, AclIndex, AclRequester, CLUSTER_NAME, Operation, ResourceType};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicName;
@@ -26,7 +26,7 @@ struct RestrictedClient {
     api: ApiKey,
     access: Arc<AccessControl>,
     image: Arc<MetaImage>,
-    acls: Arc<Acls>,
+    acls: Arc<AclIndex>,
     auth: Arc<AuthenticationState>,
     host: IpAddr,
 }
@@ -200,7 +200,7 @@ impl Permissions {
     pub(crate) fn authorize_idempotent_write(&self) -> AuthorizationResult {
         let Some(client) = &self.0 else { return Ok(()) };
         let can_write_any_topic =
-            client.acls.allows_somewhere(client.acl_requester(), Operation::Write, ResourceType::Topic);
+            client.acls.allows_any_resource(client.acl_requester(), Operation::Write, ResourceType::Topic);
         // Where topics without entries are free, so is one that nobody has heard of.
         if can_write_any_topic == Some(true)
             || client.evaluate(Operation::Write, ResourceType::Topic, ILLEGAL_TOPIC_NAME).is_ok()

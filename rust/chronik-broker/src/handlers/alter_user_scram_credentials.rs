@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_metadata::{Action, AlterScramCredentials, ItemError, ReplyBody, ScramCredential};
-use chronik_security::{ITERATIONS, Mechanism, credential_of_salted};
+use chronik_security::{ITERATIONS, Mechanism, credential_from_salted_password};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
@@ -97,7 +97,7 @@ fn validate_change(
             if new.salted_password.is_empty() {
                 return Err(unacceptable("Salted password must not be empty"));
             }
-            Some(credential_of_salted(mechanism, &new.salted_password, &new.salt, iterations))
+            Some(credential_from_salted_password(mechanism, &new.salted_password, &new.salt, iterations))
         }
     };
     Ok(((user.to_owned(), mechanism_code.unsigned_abs()), credential))

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use chronik_security::{
-    AuthenticationError, CLUSTER_NAME, Exchange, Mechanism, Operation, ResourceType, SaslSettings, Step, USER,
+    AuthenticationError, CLUSTER_NAME, Mechanism, Operation, ResourceType, SaslExchange, SaslSettings,
+    SaslStep, USER,
 };
 use chronik_wire::api::ApiKey;
 
@@ -24,10 +25,10 @@ pub fn authenticate(
     wall_ms: i64,
 ) -> Result<String, AuthenticationError> {
     let credentials = node.credentials.for_listener(Some(settings), wall_ms);
-    match Exchange::new(mechanism, String::new()).step(token, &credentials)? {
-        Step::Done { user, .. } => Ok(format!("{USER}{user}")),
-        Step::ErrorChallenge(_, error) => Err(error),
-        Step::Challenge(_) => Err(AuthenticationError::Malformed(
+    match SaslExchange::new(mechanism, String::new()).step(token, &credentials)? {
+        SaslStep::Done { user, .. } => Ok(format!("{USER}{user}")),
+        SaslStep::ErrorChallenge(_, error) => Err(error),
+        SaslStep::Challenge(_) => Err(AuthenticationError::Malformed(
             "Authentication failed: the mechanism requires several messages",
         )),
     }

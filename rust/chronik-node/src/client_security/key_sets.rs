@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
 use std::time::{Duration, Instant};
 
-use chronik_broker::security::{KeySet, KeySource, Mechanism, Printable, mechanism_option_of};
+use chronik_broker::security::{KeySet, KeySource, Mechanism, Printable, resolve_mechanism_option};
 use parking_lot::Mutex;
 use ureq::http::Uri;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
@@ -26,13 +26,13 @@ pub(super) fn open_key_source(
     url: &str,
 ) -> Result<Arc<dyn KeySource>, String> {
     let duration_option = |name: &str, default_ms: u64| {
-        let ms = mechanism_option_of(config, listener, Mechanism::OauthBearer, name)
+        let ms = resolve_mechanism_option(config, listener, Mechanism::OauthBearer, name)
             .and_then(|text| text.parse().ok());
         Duration::from_millis(ms.unwrap_or(default_ms)).max(limits::KEY_SET_REFRESH_INTERVAL_MIN)
     };
     let source: Arc<dyn KeySource> = match url.split_once(':') {
         // The key set stands in the address itself (RFC 2397).
-        Some(("data", text)) => Arc::new(KeySet::read(text.trim_start_matches(','))?),
+        Some(("data", text)) => Arc::new(KeySet::parse(text.trim_start_matches(','))?),
         Some(("file", path)) => {
             let path = PathBuf::from(path.strip_prefix("//").unwrap_or(path));
             Arc::new(FileKeySource {
@@ -81,7 +81,7 @@ impl KeySource for FileKeySource {
 
 fn read_key_file(path: &Path) -> Result<KeySet, String> {
     let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
-    text.and_then(|text| KeySet::read(&text)).map_err(|error| format!("{}: {error}", path.display()))
+    text.and_then(|text| KeySet::parse(&text)).map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// Keys that a thread downloads again for as long as this lives.
@@ -151,7 +151,7 @@ impl JwksEndpoint {
         }
         let body = response.body_mut().with_config().limit(limits::KEY_SET_BYTES_MAX);
         let text = body.read_to_string().map_err(failed)?;
-        KeySet::read(&text).map_err(|error| format!("{url}: {error}"))
+        KeySet::parse(&text).map_err(|error| format!("{url}: {error}"))
     }
 
     fn run_refresh_loop(&self, keys: &Mutex<KeySet>, refresh_receiver: &Receiver<()>) {

@@ -41,9 +41,12 @@ impl ListenerSecurity {
     ) -> Result<ListenerSecurity, String> {
         let tls = if protocol.has_tls() { Some(ListenerTls::read(config, name, protocol)?) } else { None };
         let open = |url: &str| key_sets::open_key_source(config, name, url);
-        let sasl =
-            if protocol.has_sasl() { Some(Arc::new(SaslSettings::read(config, name, &open)?)) } else { None };
-        if sasl.iter().flat_map(|sasl| &sasl.token_rules).any(TokenRules::takes_unsecured) {
+        let sasl = if protocol.has_sasl() {
+            Some(Arc::new(SaslSettings::from_config(config, name, &open)?))
+        } else {
+            None
+        };
+        if sasl.iter().flat_map(|sasl| &sasl.token_rules).any(TokenRules::accepts_unsecured) {
             tracing::warn!(
                 listener = name,
                 "unsigned tokens are accepted, so any client can authenticate as any user; remove \

@@ -30,7 +30,7 @@ impl PrincipalMapper {
 
     /// The principal of a DER certificate, as `User:name`.
     pub(super) fn map_certificate(&self, certificate: &[u8]) -> Result<String, PrincipalError> {
-        let subject = DistinguishedName::of_certificate(certificate).ok_or(PrincipalError::Subject)?;
+        let subject = DistinguishedName::from_certificate(certificate).ok_or(PrincipalError::Subject)?;
         let principal = self.rules.principal(&subject)?;
         let (text, legacy_text) = (subject.to_string(), subject.to_legacy_string());
         if text != legacy_text && self.mark_checked(&text) {
@@ -56,8 +56,9 @@ impl PrincipalMapper {
                 Printable(subject)
             );
         }
-        let inherited_principal =
-            LegacyPrincipal::of(principal, true).filter(|legacy| legacy.grants).map(|legacy| legacy.name);
+        let inherited_principal = LegacyPrincipal::from_principal(principal, true)
+            .filter(|legacy| legacy.grants)
+            .map(|legacy| legacy.name);
         if let Ok(legacy_principal) = self.rules.map(legacy_subject)
             && legacy_principal != principal
             && Some(&legacy_principal) != inherited_principal.as_ref()

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-use chronik_broker::security::{PrincipalRules, SecurityProtocol, option_of, own_option_of};
+use chronik_broker::security::{
+    PrincipalRules, SecurityProtocol, get_listener_override, resolve_listener_option,
+};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -47,8 +49,9 @@ impl ListenerTls {
         protocol: SecurityProtocol,
     ) -> Result<ListenerTls, String> {
         let settings = read_tls_settings(config, listener, protocol)?;
-        let rules = option_of(config, listener, "ssl.principal.mapping.rules").unwrap_or("DEFAULT");
-        let principal_mapper = PrincipalRules::read(principal_mapper)
+        let rules =
+            resolve_listener_option(config, listener, "ssl.principal.mapping.rules").unwrap_or("DEFAULT");
+        let principal_mapper = PrincipalRules::parse(principal_mapper)
             .map(PrincipalMapper::new)
             .map_err(|error| format!("ssl.principal.mapping.rules of listener {listener}: {error}"))?;
         Ok(ListenerTls { principal_mapper, context: Arc::new(TlsContext::read(settings)?) })
@@ -89,8 +92,8 @@ pub(crate) fn read_client_auth(
     protocol: SecurityProtocol,
 ) -> ClientAuth {
     let value = match protocol {
-        SecurityProtocol::Ssl => option_of(config, listener, "ssl.client.auth"),
-        SecurityProtocol::SaslSsl => own_option_of(config, listener, "ssl.client.auth"),
+        SecurityProtocol::Ssl => resolve_listener_option(config, listener, "ssl.client.auth"),
+        SecurityProtocol::SaslSsl => get_listener_override(config, listener, "ssl.client.auth"),
         SecurityProtocol::Plaintext | SecurityProtocol::SaslPlaintext => None,
     };
     match value {
@@ -110,7 +113,7 @@ fn read_tls_settings(
     listener: &str,
     protocol: SecurityProtocol,
 ) -> Result<TlsSettings, String> {
-    let option = |key: &str| option_of(config, listener, key).filter(|value| !value.is_empty());
+    let option = |key: &str| resolve_listener_option(config, listener, key).filter(|value| !value.is_empty());
     let file = |key: &'static str| option(key).map(|path| Store::file(key, path));
     let text = |key: &'static str| option(key).map(|text| Store::text(key, text));
     let password = |key: &'static str| Password::new(key, option(key));

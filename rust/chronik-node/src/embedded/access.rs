@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_broker::security::{
-    EXPECTED_AUDIENCE, ITERATIONS, KEY_SET_URL, Mechanism, SecurityProtocol, TokenIssuer, option_of,
-    salted_password,
+    EXPECTED_AUDIENCE, ITERATIONS, KEY_SET_URL, Mechanism, SecurityProtocol, TokenIssuer,
+    resolve_listener_option, salted_password,
 };
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::alter_user_scram_credentials::{
@@ -201,7 +201,7 @@ fn check_plain_is_enabled(
 ) -> Result<(), ClusterError> {
     const ENABLED: &str = "sasl.enabled.mechanisms";
     let Some(protocol) = options.security.filter(|protocol| protocol.has_sasl()) else { return Ok(()) };
-    let enabled = option_of(config, &protocol.to_string(), ENABLED).unwrap_or_default();
+    let enabled = resolve_listener_option(config, &protocol.to_string(), ENABLED).unwrap_or_default();
     if enabled.split(',').any(|name| name.trim() == Mechanism::Plain.name()) {
         return Ok(());
     }

@@ -1,6 +1,6 @@
 //! The checks that apply only to a server: settings for a feature that no listener uses, and open ports.
 
-use chronik_broker::security::{SecurityProtocol, option_of, own_option_of};
+use chronik_broker::security::{SecurityProtocol, get_listener_override, resolve_listener_option};
 use chronik_metadata::config_catalogue::{SettingName, is_security_critical};
 
 use super::review::{ANONYMOUS_SUPER_USER, AUTHORIZER, ReviewedListener, SUPER_USERS, SecurityReview};
@@ -86,7 +86,8 @@ impl SecurityReview<'_> {
             return None;
         }
         let mechanism = setting.mechanism?.to_uppercase();
-        let enabled = option_of(self.config, name, "sasl.enabled.mechanisms").unwrap_or_default();
+        let enabled =
+            resolve_listener_option(self.config, name, "sasl.enabled.mechanisms").unwrap_or_default();
         let is_enabled = enabled
             .split(',')
             .any(|enabled_mechanism| enabled_mechanism.trim().eq_ignore_ascii_case(&mechanism));
@@ -104,7 +105,7 @@ impl SecurityReview<'_> {
         }
         let find_inheriting_listener = |protocol: SecurityProtocol| {
             let has_own_setting = |listener: &ReviewedListener| {
-                own_option_of(self.config, &listener.name, CLIENT_AUTH).is_some()
+                get_listener_override(self.config, &listener.name, CLIENT_AUTH).is_some()
             };
             self.listeners.iter().find(|listener| listener.protocol == protocol && !has_own_setting(listener))
         };

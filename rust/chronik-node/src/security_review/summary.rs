@@ -60,7 +60,7 @@ impl SecurityReview<'_> {
     fn describe_listener(&self, listener: &ReviewedListener, security: &ListenerSecurity) -> PortSecurity {
         let sasl = security.sasl.as_ref().map(|sasl| {
             let names: Vec<&str> = sasl.mechanisms.iter().map(|mechanism| mechanism.name()).collect();
-            let is_unsecured = sasl.token_rules.as_ref().is_some_and(TokenRules::takes_unsecured);
+            let is_unsecured = sasl.token_rules.as_ref().is_some_and(TokenRules::accepts_unsecured);
             format!(
                 "SASL {}{}",
                 names.join(","),

@@ -30,12 +30,12 @@ impl LegacyPrincipal {
     ///
     /// A complete distinguished name denotes the same subject in both forms. Any other name does so only if it was mapped
     /// from a certificate: the SASL user `a\#b` is not `a#b`.
-    pub fn of(principal: &str, is_from_certificate: bool) -> Option<LegacyPrincipal> {
+    pub fn from_principal(principal: &str, is_from_certificate: bool) -> Option<LegacyPrincipal> {
         let user = principal.strip_prefix(USER).filter(|user| user.contains(['=', '\\']))?;
-        let (legacy, grants) = match of_distinguished_name(user) {
+        let (legacy, grants) = match legacy_distinguished_name(user) {
             Some(legacy) => (legacy, true),
             None => {
-                let legacy = of_mapped_name(user);
+                let legacy = legacy_mapped_name(user);
                 // The common name `CN=admin` must not pass for the subject `CN=admin`.
                 let grants = is_from_certificate && attribute_type(legacy.split('=').next()?).is_none();
                 (legacy, grants)
@@ -56,7 +56,7 @@ impl DistinguishedName {
 
     /// The text for a mapping rule whose `pattern` contains a legacy keyword of this name, such as `EMAIL=`; `None` for
     /// other rules. It has the legacy keywords, but today's escapes.
-    pub(super) fn for_legacy_pattern(&self, pattern: &str) -> Option<String> {
+    pub(super) fn format_for_legacy_pattern(&self, pattern: &str) -> Option<String> {
         let pattern = pattern.to_ascii_uppercase();
         let renamed = self.0.iter().flatten().filter(|attribute| attribute.keyword().is_none());
         renamed.filter_map(Attribute::legacy_parts).find(|(keyword, _)| {
@@ -97,7 +97,7 @@ impl Attribute {
         if let Some(hex) = value.strip_prefix('#') {
             let byte = |at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
             let der: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect::<Option<_>>()?;
-            let (tag, value) = Der(&der).element()?;
+            let (tag, value) = Der(&der).next_element()?;
             return Some(Attribute { oid, tag, value: value.to_vec() });
         }
         let value = unescaped(value).into_bytes();
@@ -107,7 +107,7 @@ impl Attribute {
 }
 
 /// `None` unless `user` is exactly the text of a distinguished name, or that text after a rule with `/L` or `/U`.
-fn of_distinguished_name(user: &str) -> Option<String> {
+fn legacy_distinguished_name(user: &str) -> Option<String> {
     let name = DistinguishedName::parse(user)?;
     let conversions: [fn(&str) -> String; 3] = [str::to_owned, str::to_lowercase, str::to_uppercase];
     let text = name.to_string();
@@ -115,7 +115,7 @@ fn of_distinguished_name(user: &str) -> Option<String> {
 }
 
 /// Removes the escapes that release 0.1 did not write.
-fn of_mapped_name(user: &str) -> String {
+fn legacy_mapped_name(user: &str) -> String {
     let (mut legacy, mut chars) = (String::new(), user.chars());
     while let Some(c) = chars.next() {
         match (c, if c == '\\' { chars.next() } else { None }) {
@@ -175,7 +175,7 @@ mod tests {
     const EMAIL: &str = "1.2.840.113549.1.9.1=#16074140622e6f7267";
 
     fn legacy(user: &str, is_from_certificate: bool) -> Option<(String, bool)> {
-        let legacy = LegacyPrincipal::of(&format!("{USER}{user}"), is_from_certificate)?;
+        let legacy = LegacyPrincipal::from_principal(&format!("{USER}{user}"), is_from_certificate)?;
         Some((legacy.name[USER.len()..].to_owned(), legacy.grants))
     }
 
@@ -210,7 +210,7 @@ mod tests {
     #[test]
     fn a_rule_with_a_legacy_keyword_still_matches_but_sees_escaped_values() {
         let name = DistinguishedName::parse(&format!(r"{EMAIL},CN=alice,OU=CN\=admin")).unwrap();
-        let map = |rules| PrincipalRules::read(rules).unwrap().principal(&name).unwrap();
+        let map = |rules| PrincipalRules::parse(rules).unwrap().principal(&name).unwrap();
         assert_eq!(map("RULE:^EMAIL=([^,]+),.*$/$1/L,DEFAULT"), "User:a@b.org");
         assert_eq!(map("RULE:^EMAIL=.*CN=([a-z]*).*$/$1/,DEFAULT"), "User:alice");
         assert_eq!(map("RULE:^.*[Cc][Nn]=([a-zA-Z0-9.]*).*$/$1/L,DEFAULT"), "User:alice");

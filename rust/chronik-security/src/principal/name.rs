@@ -45,11 +45,11 @@ pub(super) struct Attribute {
 
 impl DistinguishedName {
     /// The subject of a DER certificate; `None` if the encoding is invalid.
-    pub fn of_certificate(certificate: &[u8]) -> Option<DistinguishedName> {
+    pub fn from_certificate(certificate: &[u8]) -> Option<DistinguishedName> {
         let mut fields = Der(certificate).enter(SEQUENCE)?.enter(SEQUENCE)?;
         // The serial number, signature algorithm, issuer and validity precede the subject (RFC 5280, section 4.1).
         for _ in 0..4 + usize::from(fields.0.first() == Some(&VERSION)) {
-            fields.element()?;
+            fields.next_element()?;
         }
         DistinguishedName::from_der(fields.0)
     }
@@ -59,8 +59,8 @@ impl DistinguishedName {
         let mut rdns = Der(der).enter(SEQUENCE)?.read_all(|name| {
             let attributes = name.enter(SET)?.read_all(|rdn| {
                 let mut attribute = rdn.enter(SEQUENCE)?;
-                let oid = dotted(attribute.enter(OBJECT_IDENTIFIER)?.0)?;
-                let (tag, value) = attribute.element()?;
+                let oid = format_oid(attribute.enter(OBJECT_IDENTIFIER)?.0)?;
+                let (tag, value) = attribute.next_element()?;
                 attribute.0.is_empty().then(|| Attribute { oid, tag, value: value.to_vec() })
             });
             attributes.filter(|attributes| !attributes.is_empty())
@@ -140,7 +140,7 @@ pub(super) struct Der<'a>(pub(super) &'a [u8]);
 
 impl<'a> Der<'a> {
     /// The tag and the content of the next element.
-    pub(super) fn element(&mut self) -> Option<(u8, &'a [u8])> {
+    pub(super) fn next_element(&mut self) -> Option<(u8, &'a [u8])> {
         let (&[tag, first], rest) = self.0.split_first_chunk()?;
         let (length, rest) = match first {
             0..=0x7f => (usize::from(first), rest),
@@ -156,7 +156,7 @@ impl<'a> Der<'a> {
     }
 
     fn enter(&mut self, expected: u8) -> Option<Der<'a>> {
-        self.element().filter(|(tag, _)| *tag == expected).map(|(_, content)| Der(content))
+        self.next_element().filter(|(tag, _)| *tag == expected).map(|(_, content)| Der(content))
     }
 
     fn read_all<T>(mut self, read: impl Fn(&mut Der<'a>) -> Option<T>) -> Option<Vec<T>> {
@@ -165,7 +165,7 @@ impl<'a> Der<'a> {
 }
 
 /// An object identifier in dotted decimal form (X.690, section 8.19). An arc can be a 128-bit UUID.
-fn dotted(encoded: &[u8]) -> Option<String> {
+fn format_oid(encoded: &[u8]) -> Option<String> {
     encoded.last().filter(|last| **last < 0x80)?;
     let mut arcs = encoded.split_inclusive(|byte| *byte < 0x80).map(|arc| {
         arc.first().filter(|first| **first != 0x80)?;

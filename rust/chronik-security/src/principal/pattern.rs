@@ -37,18 +37,18 @@ const LINE_TERMINATORS: &str = r"\n\r\x{85}\x{2028}\x{2029}";
 
 /// Returns the translated pattern, or the reason why there is none.
 pub(super) fn translate(pattern: &str) -> Result<String, String> {
-    let pattern = without_quoting(pattern);
+    let pattern = expand_quoting(pattern);
     Translator { chars: pattern.chars().peekable(), flags: String::new(), outer_flags: Vec::new() }.run()
 }
 
 /// Replaces each `\Q...\E` with escaped characters.
-fn without_quoting(pattern: &str) -> String {
+fn expand_quoting(pattern: &str) -> String {
     let (mut result, mut chars) = (String::new(), pattern.chars());
     while let Some(c) = chars.next() {
         match (c, if c == '\\' { chars.next() } else { None }) {
             (_, Some('Q')) => {
                 let (quoted, rest) = chars.as_str().split_once(r"\E").unwrap_or((chars.as_str(), ""));
-                result.extend(quoted.chars().map(hex));
+                result.extend(quoted.chars().map(hex_escape));
                 chars = rest.chars();
             }
             (c, escaped) => result.extend(std::iter::once(c).chain(escaped)),
@@ -57,7 +57,7 @@ fn without_quoting(pattern: &str) -> String {
     result
 }
 
-fn hex(c: char) -> String {
+fn hex_escape(c: char) -> String {
     format!("\\x{{{:x}}}", u32::from(c))
 }
 
@@ -90,13 +90,13 @@ impl Translator<'_> {
                     c.to_string()
                 }
                 '|' => c.to_string(),
-                '.' if self.has('s') => "(?s:.)".to_owned(),
+                '.' if self.has_flag('s') => "(?s:.)".to_owned(),
                 '.' => format!("[^{}]", self.line_terminators()),
-                '^' if self.has('m') => {
+                '^' if self.has_flag('m') => {
                     format!(r"(?:(?<![^{}])(?!\z){})", self.line_terminators(), self.not_inside_crlf())
                 }
                 '^' => r"\A".to_owned(),
-                '$' => self.end_of_line(self.has('m')),
+                '$' => self.end_of_line(self.has_flag('m')),
                 '[' => self.class(0).map(|class| self.atom(Item::Class(class)))?,
                 '\\' => self.escape()?,
                 _ => self.atom(Item::Char(c)),
@@ -106,7 +106,7 @@ impl Translator<'_> {
         if self.outer_flags.is_empty() { Ok(result) } else { Err("unclosed group".to_owned()) }
     }
 
-    fn has(&self, flag: char) -> bool {
+    fn has_flag(&self, flag: char) -> bool {
         self.flags.contains(flag)
     }
 
@@ -118,37 +118,39 @@ impl Translator<'_> {
     fn next_significant(&mut self) -> Option<char> {
         loop {
             match self.chars.next()? {
-                ' ' | '\t'..='\r' if self.has('x') => {}
-                '#' if self.has('x') => while self.chars.next_if(|c| !matches!(c, '\n' | '\r')).is_some() {},
+                ' ' | '\t'..='\r' if self.has_flag('x') => {}
+                '#' if self.has_flag('x') => {
+                    while self.chars.next_if(|c| !matches!(c, '\n' | '\r')).is_some() {}
+                }
                 c => return Some(c),
             }
         }
     }
 
     /// Consumes the text up to and including `end`, and returns it without `end`.
-    fn until(&mut self, end: char) -> Result<String, String> {
+    fn read_until(&mut self, end: char) -> Result<String, String> {
         let text = std::iter::from_fn(|| self.chars.next_if(|c| *c != end)).collect();
         self.chars.next().map(|_| text).ok_or_else(|| format!("missing {end}"))
     }
 
     fn group_name(&mut self) -> Result<String, String> {
-        let name = self.until('>')?;
+        let name = self.read_until('>')?;
         let is_valid = name.starts_with(|c: char| c.is_ascii_alphabetic())
             && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         if is_valid { Ok(name) } else { Err(format!("invalid group name {name:?}")) }
     }
 
     fn line_terminators(&self) -> &'static str {
-        if self.has('d') { r"\n" } else { LINE_TERMINATORS }
+        if self.has_flag('d') { r"\n" } else { LINE_TERMINATORS }
     }
 
     fn not_inside_crlf(&self) -> &'static str {
-        if self.has('d') { "" } else { r"(?!(?<=\r)\n)" }
+        if self.has_flag('d') { "" } else { r"(?!(?<=\r)\n)" }
     }
 
     fn end_of_line(&self, is_multiline: bool) -> String {
         let terminators = self.line_terminators();
-        let ahead = match (is_multiline, self.has('d')) {
+        let ahead = match (is_multiline, self.has_flag('d')) {
             (true, _) => format!(r"[{terminators}]|\z"),
             (false, true) => r"\n?\z".to_owned(),
             (false, false) => format!(r"(?:\r\n|[{terminators}])?\z"),
@@ -159,7 +161,7 @@ impl Translator<'_> {
     fn quantifier(&mut self, first: char) -> Result<String, String> {
         let mut quantifier = first.to_string();
         if first == '{' {
-            let bounds = self.until('}')?;
+            let bounds = self.read_until('}')?;
             let (min, max) = bounds.split_once(',').unwrap_or((&bounds, ""));
             let number = |text: &str| text.parse::<u32>().ok().filter(|_| !text.starts_with('+'));
             if !number(min).is_some_and(|min| max.is_empty() || number(max) >= Some(min)) {
@@ -213,7 +215,7 @@ impl Translator<'_> {
         let Some(c) = self.chars.next_if(|c| "AzZbBRk123456789".contains(*c)) else {
             return self.escaped_item().map(|item| self.atom(item));
         };
-        let case = if self.has('i') { "i" } else { "" };
+        let case = if self.has_flag('i') { "i" } else { "" };
         Ok(match c {
             'Z' => self.end_of_line(false),
             'R' => format!(r"(?:\r\n|[\x0b\x0c{LINE_TERMINATORS}])"),
@@ -235,8 +237,11 @@ impl Translator<'_> {
                 return self.named_class(&format!("\\{}", c.to_ascii_lowercase()), c.is_uppercase());
             }
             'p' | 'P' => {
-                let name =
-                    if self.eat('{') { self.until('}')? } else { self.chars.next().into_iter().collect() };
+                let name = if self.eat('{') {
+                    self.read_until('}')?
+                } else {
+                    self.chars.next().into_iter().collect()
+                };
                 return self.named_class(&name, c == 'P');
             }
             'a' => Some(0x07),
@@ -246,12 +251,12 @@ impl Translator<'_> {
             'r' => Some(0x0d),
             't' => Some(0x09),
             'c' => self.chars.next().map(|c| u32::from(c) ^ 0x40),
-            'x' if self.eat('{') => u32::from_str_radix(&self.until('}')?, 16).ok(),
-            'x' => self.number(16, 2, 2),
-            'u' => self.number(16, 4, 4),
+            'x' if self.eat('{') => u32::from_str_radix(&self.read_until('}')?, 16).ok(),
+            'x' => self.read_number(16, 2, 2),
+            'u' => self.read_number(16, 4, 4),
             '0' => {
-                let most = if self.chars.peek().is_some_and(|first| *first <= '3') { 3 } else { 2 };
-                self.number(8, 1, most)
+                let max_digits = if self.chars.peek().is_some_and(|first| *first <= '3') { 3 } else { 2 };
+                self.read_number(8, 1, max_digits)
             }
             _ => (!c.is_ascii_alphanumeric()).then_some(u32::from(c)),
         };
@@ -260,20 +265,20 @@ impl Translator<'_> {
             .ok_or_else(|| format!("unsupported escape sequence \\{c}"))
     }
 
-    fn number(&mut self, radix: u32, least_digits: usize, most_digits: usize) -> Option<u32> {
+    fn read_number(&mut self, radix: u32, min_digits: usize, max_digits: usize) -> Option<u32> {
         let digits = std::iter::from_fn(|| self.chars.next_if(|c| c.is_digit(radix)));
-        let digits: String = digits.take(most_digits).collect();
-        u32::from_str_radix(&digits, radix).ok().filter(|_| digits.len() >= least_digits)
+        let digits: String = digits.take(max_digits).collect();
+        u32::from_str_radix(&digits, radix).ok().filter(|_| digits.len() >= min_digits)
     }
 
     fn named_class(&self, name: &str, is_negated: bool) -> Result<Item, String> {
         let name = match name {
-            "Lower" | "Upper" if self.has('i') => "Alpha",
-            "Ll" | "Lu" | "Lt" | "javaLowerCase" | "javaUpperCase" if self.has('i') => "LC",
+            "Lower" | "Upper" if self.has_flag('i') => "Alpha",
+            "Ll" | "Lu" | "Lt" | "javaLowerCase" | "javaUpperCase" if self.has_flag('i') => "LC",
             _ => name,
         };
         let members = match CLASSES.iter().find(|(names, ..)| names.contains(&name)) {
-            Some((_, ascii, unicode)) => (*if self.has('U') { unicode } else { ascii }).to_owned(),
+            Some((_, ascii, unicode)) => (*if self.has_flag('U') { unicode } else { ascii }).to_owned(),
             // General categories, scripts and binary properties have the names that Unicode gives them.
             None if name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '=')) => {
                 format!(r"\p{{{}}}", name.strip_prefix("Is").unwrap_or(name))
@@ -335,8 +340,8 @@ impl Translator<'_> {
 
     /// The members of a class for a range. With the flag `i`, they include the other case of its ASCII letters.
     fn range(&self, first: char, last: char) -> String {
-        let mut members = format!("{}-{}", hex(first), hex(last));
-        if self.has('i') {
+        let mut members = format!("{}-{}", hex_escape(first), hex_escape(last));
+        if self.has_flag('i') {
             let letters = (first..=last.min('z')).filter(char::is_ascii_alphabetic);
             members.extend(letters.map(|letter| char::from(letter as u8 ^ 0x20)));
         }
@@ -348,6 +353,6 @@ impl Translator<'_> {
             Item::Char(c) => format!("[{}]", self.range(c, c)),
             Item::Class(class) => class,
         };
-        if self.has('i') && self.has('u') { format!("(?i:{class})") } else { class }
+        if self.has_flag('i') && self.has_flag('u') { format!("(?i:{class})") } else { class }
     }
 }

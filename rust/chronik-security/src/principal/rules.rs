@@ -44,9 +44,9 @@ struct Replacement {
     /// The pattern as configured.
     source: String,
     /// Decides whether the rule applies.
-    whole: Regex,
+    full_match: Regex,
     /// Kafka then calls `replaceAll`, which can match less than the whole name, or several times.
-    anywhere: Regex,
+    search: Regex,
     parts: Vec<Part>,
     convert_case: fn(&str) -> String,
 }
@@ -62,14 +62,14 @@ impl PrincipalRules {
     ///
     /// # Errors
     /// A rule is invalid.
-    pub fn read(text: &str) -> Result<PrincipalRules, String> {
+    pub fn parse(text: &str) -> Result<PrincipalRules, String> {
         let (mut rules, mut rest) = (Vec::new(), text);
         loop {
             rest = rest.trim_start_matches(|c: char| c == ',' || c.is_whitespace());
             let (rule, after) = if let Some(after) = rest.strip_prefix(DEFAULT) {
                 (Rule::Default, after)
             } else if let Some(body) = rest.strip_prefix(RULE) {
-                let (replacement, after) = Replacement::read(body)?;
+                let (replacement, after) = Replacement::parse(body)?;
                 (Rule::Replace(Box::new(replacement)), after)
             } else if rest.is_empty() {
                 return Ok(PrincipalRules(rules));
@@ -91,7 +91,7 @@ impl PrincipalRules {
     /// # Errors
     /// The rules yield none.
     pub fn principal(&self, subject: &DistinguishedName) -> Result<String, MappingError> {
-        self.apply(&subject.to_string(), |pattern| subject.for_legacy_pattern(pattern))
+        self.apply(&subject.to_string(), |pattern| subject.format_for_legacy_pattern(pattern))
     }
 
     /// The principal that Kafka derives from the text of a name.
@@ -118,11 +118,11 @@ impl PrincipalRules {
 
 impl Replacement {
     /// Reads what follows `RULE:`, and returns the rest of the text.
-    fn read(text: &str) -> Result<(Replacement, &str), String> {
+    fn parse(text: &str) -> Result<(Replacement, &str), String> {
         let (source, rest) =
-            until_slash(text).ok_or("a RULE has no replacement; expected RULE:pattern/replacement/")?;
-        let (replacement, rest) =
-            until_slash(rest).ok_or("a RULE does not end in a slash; expected RULE:pattern/replacement/")?;
+            split_at_slash(text).ok_or("a RULE has no replacement; expected RULE:pattern/replacement/")?;
+        let (replacement, rest) = split_at_slash(rest)
+            .ok_or("a RULE does not end in a slash; expected RULE:pattern/replacement/")?;
         let (convert_case, rest): (fn(&str) -> String, _) = match rest.split_at_checked(1) {
             Some(("L", rest)) => (str::to_lowercase, rest),
             Some(("U", rest)) => (str::to_uppercase, rest),
@@ -135,24 +135,24 @@ impl Replacement {
             regex.map_err(|error| invalid(error.to_string()))
         };
         let pattern = translate(source).map_err(invalid)?;
-        let (anywhere, whole) = (compile(&pattern)?, compile(&format!(r"\A(?:{pattern})\z"))?);
-        let parts = parts(replacement, &anywhere).ok_or_else(|| {
+        let (search, full_match) = (compile(&pattern)?, compile(&format!(r"\A(?:{pattern})\z"))?);
+        let parts = parse_replacement(replacement, &search).ok_or_else(|| {
             format!(
                 "the replacement {replacement} refers to no group of {source}; write $1 or ${{name}} for a \
                  group, and \\$ for a dollar sign"
             )
         })?;
-        Ok((Replacement { source: source.to_owned(), whole, anywhere, parts, convert_case }, rest))
+        Ok((Replacement { source: source.to_owned(), full_match, search, parts, convert_case }, rest))
     }
 
     fn apply(&self, name: &str) -> fancy_regex::Result<Option<String>> {
-        if !self.whole.is_match(name)? {
+        if !self.full_match.is_match(name)? {
             return Ok(None);
         }
         let (mut user, mut copied, mut from) = (String::new(), 0, 0);
         // Unlike Rust's `replace_all`, Java also replaces an empty match directly after another match.
         while from <= name.len()
-            && let Some(captures) = self.anywhere.captures_from_pos(name, from)?
+            && let Some(captures) = self.search.captures_from_pos(name, from)?
             && let Some(found) = captures.get(0)
         {
             user.push_str(&name[copied..found.start()]);
@@ -177,7 +177,7 @@ impl Replacement {
 }
 
 /// Parses a replacement in Java's syntax; `None` if a `$` refers to nothing.
-fn parts(replacement: &str, pattern: &Regex) -> Option<Vec<Part>> {
+fn parse_replacement(replacement: &str, pattern: &Regex) -> Option<Vec<Part>> {
     let groups = pattern.captures_len();
     let (mut parts, mut chars) = (Vec::new(), replacement.chars().peekable());
     let digit = |c: &char| c.to_digit(10).map(|digit| digit as usize);
@@ -209,7 +209,7 @@ fn parts(replacement: &str, pattern: &Regex) -> Option<Vec<Part>> {
 }
 
 /// The text before the next unescaped slash, and the text after it.
-fn until_slash(text: &str) -> Option<(&str, &str)> {
+fn split_at_slash(text: &str) -> Option<(&str, &str)> {
     let mut is_escaped = false;
     text.split_once(|c| {
         let ends = c == '/' && !is_escaped;
@@ -223,29 +223,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_follow_the_first_rule_that_fits() {
+    fn first_matching_rule_maps_the_name() {
         let rules =
             "RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/, RULE:^CN=(.*?),OU=(.*?),O=(.*?)$/$1@$2/L, DEFAULT";
-        let rules = PrincipalRules::read(rules).unwrap();
+        let rules = PrincipalRules::parse(rules).unwrap();
         let user = |name| rules.map(name).unwrap();
         assert_eq!(user("CN=kafka,OU=ServiceUsers,O=x"), "User:kafka");
         assert_eq!(user("CN=Adam,OU=Admin,O=x"), "User:adam@admin");
         assert_eq!(user("CN=eve"), "User:CN=eve");
-        let unmapped = PrincipalRules::read("RULE:^CN=(a)$/$1/").unwrap().map("CN=eve");
+        let unmapped = PrincipalRules::parse("RULE:^CN=(a)$/$1/").unwrap().map("CN=eve");
         assert_eq!(unmapped, Err(MappingError::NoMatch("CN=eve".to_owned())));
     }
 
     #[test]
-    fn what_is_no_rule_is_named() {
+    fn invalid_rules_are_rejected() {
         for text in ["RULE:a", "RULE:a/b", "SOMETHING", "DEFAULT DEFAULT", "RULE:(/a/", "RULE:[[:alpha:]]/a/"]
         {
-            assert!(PrincipalRules::read(text).is_err(), "{text}");
+            assert!(PrincipalRules::parse(text).is_err(), "{text}");
         }
     }
 
     #[test]
     fn excessive_backtracking_rejects_the_name_instead_of_trying_the_next_rule() {
-        let rules = PrincipalRules::read(r"RULE:CN=((?=a)a+)+\1b/x/,DEFAULT").unwrap();
+        let rules = PrincipalRules::parse(r"RULE:CN=((?=a)a+)+\1b/x/,DEFAULT").unwrap();
         let name = format!("CN={}cb", "a".repeat(40));
         assert_eq!(rules.map(&name), Err(MappingError::TooComplex(name)));
     }

@@ -1,6 +1,6 @@
 //! OAUTHBEARER (RFC 7628): the client shows a token that says who it is.
 
-use super::{AuthenticationError, Credentials, Step};
+use super::{AuthenticationError, Credentials, SaslStep};
 
 /// What stands between the parts of a message.
 const SEPARATOR: char = '\u{1}';
@@ -20,18 +20,18 @@ impl BearerExchange {
         &mut self,
         message: &[u8],
         credentials: &dyn Credentials,
-    ) -> Result<Step, AuthenticationError> {
+    ) -> Result<SaslStep, AuthenticationError> {
         if let Some(reason) = &self.rejection_reason {
-            return Err(AuthenticationError::Token(reason.clone()));
+            return Err(AuthenticationError::InvalidToken(reason.clone()));
         }
-        let (other, token) = parts(message).ok_or(AuthenticationError::Malformed(
-            "Authentication failed: invalid OAUTHBEARER client first message",
-        ))?;
+        let (authorization_id, token) = parse_first_message(message).ok_or(
+            AuthenticationError::Malformed("Authentication failed: invalid OAUTHBEARER client first message"),
+        )?;
         let rules = credentials.token_rules().ok_or(AuthenticationError::InvalidCredentials)?;
         match rules.validate(token, credentials.wall_ms()) {
-            Ok(bearer) if other.is_empty() || other == bearer.user => {
-                self.expires_at_ms = Some(bearer.expires_at_ms);
-                Ok(Step::Done { user: bearer.user, last: Vec::new() })
+            Ok(validated) if authorization_id.is_empty() || authorization_id == validated.user => {
+                self.expires_at_ms = Some(validated.expires_at_ms);
+                Ok(SaslStep::Done { user: validated.user, final_message: Vec::new() })
             }
             Ok(_) => Err(AuthenticationError::Malformed(
                 "Authentication failed: Client requested an authorization id that is different from the \
@@ -39,55 +39,60 @@ impl BearerExchange {
             )),
             Err(reason) => {
                 self.rejection_reason = Some(reason.clone());
-                Ok(Step::ErrorChallenge(INVALID_TOKEN.to_vec(), AuthenticationError::Token(reason)))
+                Ok(SaslStep::ErrorChallenge(
+                    INVALID_TOKEN.to_vec(),
+                    AuthenticationError::InvalidToken(reason),
+                ))
             }
         }
     }
 }
 
 /// The authorization id, mostly empty, and the token of `n,a=ID,^Aauth=Bearer TOKEN^A^A`.
-fn parts(message: &[u8]) -> Option<(String, &str)> {
+fn parse_first_message(message: &[u8]) -> Option<(String, &str)> {
     let (header, pairs) = std::str::from_utf8(message).ok()?.split_once(SEPARATOR)?;
     let pairs = pairs.strip_suffix(SEPARATOR)?.strip_suffix(SEPARATOR)?;
-    let other = header.strip_prefix("n,")?.strip_suffix(',')?;
-    let other = if other.is_empty() { other } else { other.strip_prefix("a=")? };
+    let authorization_id = header.strip_prefix("n,")?.strip_suffix(',')?;
+    let authorization_id =
+        if authorization_id.is_empty() { authorization_id } else { authorization_id.strip_prefix("a=")? };
     let token = pairs.split(SEPARATOR).find_map(|pair| pair.strip_prefix("auth="))?;
     let (scheme, token) = token.split_once(' ')?;
     // A name has its commas and equals signs in another form.
-    let other = other.replace("=2C", ",").replace("=3D", "=");
-    scheme.eq_ignore_ascii_case("bearer").then_some((other, token.trim()))
+    let authorization_id = authorization_id.replace("=2C", ",").replace("=3D", "=");
+    scheme.eq_ignore_ascii_case("bearer").then_some((authorization_id, token.trim()))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::Users;
+    use super::super::tests::TestCredentials;
     use super::*;
     use crate::token::TokenIssuer;
     use crate::token::tests::rules;
 
     #[test]
-    fn a_bad_token_is_refused_after_the_client_has_heard_why() {
+    fn invalid_token_is_rejected_after_an_error_challenge() {
         let issuer = TokenIssuer::new().unwrap();
-        let users = Users { tokens: Some(rules(&issuer, &[])), ..Users::default() };
+        let users = TestCredentials { token_rules: Some(rules(&issuer, &[])), ..TestCredentials::default() };
         let message = |id: &str, expires_at_ms| {
             let token = issuer.issue_token("alice", 0, expires_at_ms).unwrap();
             format!("n,{id},\u{1}auth=Bearer {token}\u{1}x=y\u{1}\u{1}").into_bytes()
         };
-        let done = Ok(Step::Done { user: "alice".to_owned(), last: Vec::new() });
-        let mut good = BearerExchange::default();
-        assert_eq!(good.step(&message("", 5_000), &users), done);
-        assert_eq!(good.expires_at_ms, Some(5_000));
+        let done = Ok(SaslStep::Done { user: "alice".to_owned(), final_message: Vec::new() });
+        let mut valid_exchange = BearerExchange::default();
+        assert_eq!(valid_exchange.step(&message("", 5_000), &users), done);
+        assert_eq!(valid_exchange.expires_at_ms, Some(5_000));
         assert_eq!(BearerExchange::default().step(&message("a=alice", 5_000), &users), done);
         assert!(BearerExchange::default().step(&message("a=bob", 5_000), &users).is_err());
-        let expired =
-            AuthenticationError::Token("the token has expired (60 s ago); request a new one".to_owned());
-        let mut late = BearerExchange::default();
-        assert_eq!(
-            late.step(&message("", -60_000), &users),
-            Ok(Step::ErrorChallenge(INVALID_TOKEN.to_vec(), expired.clone()))
+        let expired = AuthenticationError::InvalidToken(
+            "the token has expired (60 s ago); request a new one".to_owned(),
         );
-        assert_eq!(late.step(b"\x01", &users), Err(expired));
-        for broken in [
+        let mut expired_exchange = BearerExchange::default();
+        assert_eq!(
+            expired_exchange.step(&message("", -60_000), &users),
+            Ok(SaslStep::ErrorChallenge(INVALID_TOKEN.to_vec(), expired.clone()))
+        );
+        assert_eq!(expired_exchange.step(b"\x01", &users), Err(expired));
+        for malformed in [
             &b""[..],
             b"n,,",
             b"n,,\x01auth=Bearer x",
@@ -96,7 +101,7 @@ mod tests {
             b"\xff",
         ] {
             assert!(matches!(
-                BearerExchange::default().step(broken, &users),
+                BearerExchange::default().step(malformed, &users),
                 Err(AuthenticationError::Malformed(_))
             ));
         }

@@ -1,11 +1,11 @@
 //! The conversation by which a client proves who it is.
 
 mod bearer;
-mod known;
+mod password_cache;
 mod plain;
 pub(crate) mod scram;
 
-pub use self::known::KnownPasswords;
+pub use self::password_cache::PasswordCache;
 use crate::secret::Secret;
 use crate::token::TokenRules;
 use bearer::BearerExchange;
@@ -71,7 +71,7 @@ pub trait Credentials {
         None
     }
     /// Passwords that were right before.
-    fn password_cache(&self) -> &KnownPasswords;
+    fn password_cache(&self) -> &PasswordCache;
     /// By what tokens are judged.
     fn token_rules(&self) -> Option<&TokenRules>;
     /// The time by the clock on the wall, in milliseconds since 1970.
@@ -91,15 +91,15 @@ pub enum AuthenticationError {
     InvalidCredentials,
     /// The proof is wrong, or the user does not exist.
     #[error("Authentication failed during authentication due to invalid credentials with SASL mechanism {0}")]
-    WrongProof(&'static str),
+    InvalidProof(&'static str),
     /// The token does not count.
     #[error("Authentication failed: invalid token: {0}")]
-    Token(String),
+    InvalidToken(String),
 }
 
 /// Where a login stands after a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Step {
+pub enum SaslStep {
     /// The client has to answer this.
     Challenge(Vec<u8>),
     /// The client is refused, and hears that when it has answered this.
@@ -109,28 +109,28 @@ pub enum Step {
         /// The user's name.
         user: String,
         /// The token.
-        last: Vec<u8>,
+        final_message: Vec<u8>,
     },
 }
 
 /// One login.
 #[derive(Debug)]
-pub struct Exchange(State);
+pub struct SaslExchange(MechanismState);
 
 #[derive(Debug)]
-enum State {
+enum MechanismState {
     Plain,
     Scram(ScramExchange),
     Bearer(BearerExchange),
 }
 
-impl Exchange {
+impl SaslExchange {
     /// A login by a mechanism. `nonce` is a text that nobody can foresee, without commas.
-    pub fn new(mechanism: Mechanism, nonce: String) -> Exchange {
-        Exchange(match mechanism {
-            Mechanism::Plain => State::Plain,
-            Mechanism::OauthBearer => State::Bearer(BearerExchange::default()),
-            scram => State::Scram(ScramExchange::new(scram, nonce)),
+    pub fn new(mechanism: Mechanism, nonce: String) -> SaslExchange {
+        SaslExchange(match mechanism {
+            Mechanism::Plain => MechanismState::Plain,
+            Mechanism::OauthBearer => MechanismState::Bearer(BearerExchange::default()),
+            scram => MechanismState::Scram(ScramExchange::new(scram, nonce)),
         })
     }
 
@@ -138,26 +138,30 @@ impl Exchange {
     ///
     /// # Errors
     /// The client is not let in.
-    pub fn step(&mut self, token: &[u8], credentials: &dyn Credentials) -> Result<Step, AuthenticationError> {
+    pub fn step(
+        &mut self,
+        token: &[u8],
+        credentials: &dyn Credentials,
+    ) -> Result<SaslStep, AuthenticationError> {
         match &mut self.0 {
-            State::Plain => plain::check(token, credentials),
-            State::Scram(exchange) => exchange.step(token, credentials),
-            State::Bearer(exchange) => exchange.step(token, credentials),
+            MechanismState::Plain => plain::authenticate(token, credentials),
+            MechanismState::Scram(exchange) => exchange.step(token, credentials),
+            MechanismState::Bearer(exchange) => exchange.step(token, credentials),
         }
     }
 
     /// When what the client has shown runs out, by the wall clock; `None` if it never does.
     pub fn expires_at_ms(&self) -> Option<i64> {
         match &self.0 {
-            State::Plain => None,
-            State::Scram(exchange) => exchange.token_expires_at_ms,
-            State::Bearer(exchange) => exchange.expires_at_ms,
+            MechanismState::Plain => None,
+            MechanismState::Scram(exchange) => exchange.token_expires_at_ms,
+            MechanismState::Bearer(exchange) => exchange.expires_at_ms,
         }
     }
 
     /// Whether the client has shown a delegation token.
     pub fn used_delegation_token(&self) -> bool {
-        matches!(&self.0, State::Scram(exchange) if exchange.token_expires_at_ms.is_some())
+        matches!(&self.0, MechanismState::Scram(exchange) if exchange.token_expires_at_ms.is_some())
     }
 }
 
@@ -168,30 +172,30 @@ pub(crate) mod tests {
 
     /// Users with passwords, and some with SCRAM credentials.
     #[derive(Default)]
-    pub(crate) struct Users {
+    pub(crate) struct TestCredentials {
         pub(crate) passwords: BTreeMap<String, Secret>,
-        pub(crate) keys: BTreeMap<(String, Mechanism), ScramCredential>,
-        pub(crate) tokens: Option<TokenRules>,
-        pub(crate) known: KnownPasswords,
+        pub(crate) scram_credentials: BTreeMap<(String, Mechanism), ScramCredential>,
+        pub(crate) token_rules: Option<TokenRules>,
+        pub(crate) password_cache: PasswordCache,
         /// How many decoys were requested.
         pub(crate) decoys: std::cell::Cell<usize>,
     }
 
-    impl Credentials for Users {
+    impl Credentials for TestCredentials {
         fn password(&self, user: &str) -> Option<&Secret> {
             self.passwords.get(user)
         }
 
         fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential> {
-            self.keys.get(&(user.to_owned(), mechanism)).cloned()
+            self.scram_credentials.get(&(user.to_owned(), mechanism)).cloned()
         }
 
-        fn password_cache(&self) -> &KnownPasswords {
-            &self.known
+        fn password_cache(&self) -> &PasswordCache {
+            &self.password_cache
         }
 
         fn token_rules(&self) -> Option<&TokenRules> {
-            self.tokens.as_ref()
+            self.token_rules.as_ref()
         }
 
         fn wall_ms(&self) -> i64 {
@@ -200,12 +204,12 @@ pub(crate) mod tests {
 
         fn decoy_credential(&self, user: &str, _: Mechanism) -> ScramCredential {
             self.decoys.set(self.decoys.get() + 1);
-            scram::decoy_credential(self.keys.values(), user)
+            scram::decoy_credential(self.scram_credentials.values(), user)
         }
     }
 
     #[test]
-    fn mechanisms_have_their_names_and_numbers() {
+    fn mechanism_names_and_scram_numbers_round_trip() {
         for mechanism in Mechanism::ALL {
             assert_eq!(Mechanism::from_name(mechanism.name()), Some(mechanism));
             let number = mechanism.scram_number();

@@ -9,29 +9,39 @@ use chronik_metadata::ScramCredential;
 use ring::{digest, hmac, pbkdf2};
 use subtle::ConstantTimeEq;
 
-use super::{AuthenticationError, Credentials, Mechanism, Step};
+use super::{AuthenticationError, Credentials, Mechanism, SaslStep};
 use crate::{USER, limits};
 
 /// How often a password may be hashed, as in Kafka.
 pub const ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;
 /// What every GS2 header of a client without channel binding begins with.
-const NO_BINDING: &str = "n,";
+const NO_CHANNEL_BINDING: &str = "n,";
 /// The extension by which a client says that its name is the id of a delegation token.
-const BY_TOKEN: &str = "tokenauth=true";
+const TOKEN_AUTH_EXTENSION: &str = "tokenauth=true";
 
 /// What is kept of a password.
-pub fn credential_of(mechanism: Mechanism, password: &str, salt: &[u8], iterations: u32) -> ScramCredential {
-    credential_of_salted(mechanism, &salted_password(mechanism, password, salt, iterations), salt, iterations)
+pub fn credential_from_password(
+    mechanism: Mechanism,
+    password: &str,
+    salt: &[u8],
+    iterations: u32,
+) -> ScramCredential {
+    credential_from_salted_password(
+        mechanism,
+        &salted_password(mechanism, password, salt, iterations),
+        salt,
+        iterations,
+    )
 }
 
 /// What is kept of a password that the client has salted and hashed itself.
-pub fn credential_of_salted(
+pub fn credential_from_salted_password(
     mechanism: Mechanism,
     salted: &[u8],
     salt: &[u8],
     iterations: u32,
 ) -> ScramCredential {
-    let hash = Hash::of(mechanism);
+    let hash = ScramAlgorithms::for_mechanism(mechanism);
     let client_key = hash.hmac(salted, b"Client Key");
     ScramCredential {
         salt: salt.to_vec(),
@@ -49,17 +59,19 @@ pub fn decoy_credential<'a>(
     existing: impl IntoIterator<Item = &'a ScramCredential>,
     user: &str,
 ) -> ScramCredential {
-    let existing: Vec<&ScramCredential> = existing.into_iter().take(limits::DECOY_MODELS_MAX).collect();
+    let existing: Vec<&ScramCredential> = existing.into_iter().take(limits::DECOY_TEMPLATES_MAX).collect();
     // Every node knows this key, and no unauthenticated client does.
     let secret = existing.first().map_or(&[][..], |credential| &credential.server_key);
-    let block =
-        |index: usize| Hash::of(Mechanism::ScramSha512).hmac(secret, format!("{index} {user}").as_bytes());
+    let block = |index: usize| {
+        ScramAlgorithms::for_mechanism(Mechanism::ScramSha512)
+            .hmac(secret, format!("{index} {user}").as_bytes())
+    };
     let mut bytes = (0..).flat_map(block);
     let mut number = || bytes.by_ref().take(16).fold(0_u128, |number, byte| (number << 8) | u128::from(byte));
-    let model = existing.get((number() % existing.len().max(1) as u128) as usize);
+    let template = existing.get((number() % existing.len().max(1) as u128) as usize);
     let is_base_36 = |byte: &u8| matches!(byte, b'0'..=b'9' | b'a'..=b'z');
-    let salt = match model.filter(|model| !model.salt.iter().all(is_base_36)) {
-        Some(model) => bytes.take(model.salt.len()).collect(),
+    let salt = match template.filter(|template| !template.salt.iter().all(is_base_36)) {
+        Some(template) => bytes.take(template.salt.len()).collect(),
         None => {
             // Kafka's tools write a 130-bit number in base 36. Its last digit is drawn separately, to fit in a `u128`.
             let (mut rest, last) = (number() % (u128::MAX / 9), number() % 36);
@@ -76,19 +88,19 @@ pub fn decoy_credential<'a>(
                 .collect()
         }
     };
-    let iterations = model.map_or(*ITERATIONS.start(), |model| model.iterations);
+    let iterations = template.map_or(*ITERATIONS.start(), |template| template.iterations);
     ScramCredential { salt, iterations, stored_key: Vec::new(), server_key: Vec::new() }
 }
 
 /// Whether this is what is kept of a password.
-pub(super) fn fits(credential: &ScramCredential, mechanism: Mechanism, password: &str) -> bool {
-    let other = credential_of(mechanism, password, &credential.salt, credential.iterations);
-    bool::from(other.stored_key.ct_eq(&credential.stored_key))
+pub(super) fn verify_password(credential: &ScramCredential, mechanism: Mechanism, password: &str) -> bool {
+    let derived = credential_from_password(mechanism, password, &credential.salt, credential.iterations);
+    bool::from(derived.stored_key.ct_eq(&credential.stored_key))
 }
 
 /// A password as clients say it when they set one.
 pub fn salted_password(mechanism: Mechanism, password: &str, salt: &[u8], iterations: u32) -> Vec<u8> {
-    let hash = Hash::of(mechanism);
+    let hash = ScramAlgorithms::for_mechanism(mechanism);
     let mut salted = vec![0; hash.digest.output_len()];
     let iterations = NonZeroU32::new(iterations).unwrap_or(NonZeroU32::MIN);
     pbkdf2::derive(hash.pbkdf2, iterations, salt, password.as_bytes(), &mut salted);
@@ -97,21 +109,25 @@ pub fn salted_password(mechanism: Mechanism, password: &str, salt: &[u8], iterat
 
 /// The functions of one SCRAM mechanism.
 #[derive(Clone, Copy)]
-struct Hash {
+struct ScramAlgorithms {
     digest: &'static digest::Algorithm,
     hmac: hmac::Algorithm,
     pbkdf2: pbkdf2::Algorithm,
 }
 
-impl Hash {
-    fn of(mechanism: Mechanism) -> Hash {
+impl ScramAlgorithms {
+    fn for_mechanism(mechanism: Mechanism) -> ScramAlgorithms {
         match mechanism {
-            Mechanism::ScramSha512 => {
-                Hash { digest: &digest::SHA512, hmac: hmac::HMAC_SHA512, pbkdf2: pbkdf2::PBKDF2_HMAC_SHA512 }
-            }
-            _ => {
-                Hash { digest: &digest::SHA256, hmac: hmac::HMAC_SHA256, pbkdf2: pbkdf2::PBKDF2_HMAC_SHA256 }
-            }
+            Mechanism::ScramSha512 => ScramAlgorithms {
+                digest: &digest::SHA512,
+                hmac: hmac::HMAC_SHA512,
+                pbkdf2: pbkdf2::PBKDF2_HMAC_SHA512,
+            },
+            _ => ScramAlgorithms {
+                digest: &digest::SHA256,
+                hmac: hmac::HMAC_SHA256,
+                pbkdf2: pbkdf2::PBKDF2_HMAC_SHA256,
+            },
         }
     }
 
@@ -129,21 +145,21 @@ impl Hash {
 pub(super) struct ScramExchange {
     mechanism: Mechanism,
     nonce: String,
-    challenged: Option<Challenged>,
+    pending: Option<PendingChallenge>,
     /// Until when the delegation token counts that the client has shown, by the wall clock.
     pub(super) token_expires_at_ms: Option<i64>,
 }
 
 /// What the client's proof is checked against.
 #[derive(Debug)]
-struct Challenged {
+struct PendingChallenge {
     /// The name of a user, or the id of a delegation token.
     name: String,
-    by_token: bool,
+    is_token_auth: bool,
     /// The client's first message without its header, and the broker's answer.
     first_messages: String,
     /// The header and the nonce that the client has to repeat.
-    repeated: String,
+    expected_prefix: String,
 }
 
 /// Whom a name stands for.
@@ -155,62 +171,72 @@ struct Account {
 
 impl ScramExchange {
     pub(super) fn new(mechanism: Mechanism, nonce: String) -> ScramExchange {
-        ScramExchange { mechanism, nonce, challenged: None, token_expires_at_ms: None }
+        ScramExchange { mechanism, nonce, pending: None, token_expires_at_ms: None }
     }
 
     pub(super) fn step(
         &mut self,
         token: &[u8],
         credentials: &dyn Credentials,
-    ) -> Result<Step, AuthenticationError> {
+    ) -> Result<SaslStep, AuthenticationError> {
         let text = std::str::from_utf8(token).map_err(|_| {
             AuthenticationError::Malformed("Authentication failed: the SCRAM message is not valid UTF-8")
         })?;
-        match self.challenged.take() {
-            None => self.challenge(text, credentials),
-            Some(challenged) => self.check(text, &challenged, credentials),
+        match self.pending.take() {
+            None => self.process_client_first(text, credentials),
+            Some(pending) => self.process_client_final(text, &pending, credentials),
         }
     }
 
     /// `n,[a=...],n=user,r=nonce`: answered with a longer nonce, the salt and the number of iterations.
-    fn challenge(&mut self, first: &str, credentials: &dyn Credentials) -> Result<Step, AuthenticationError> {
+    fn process_client_first(
+        &mut self,
+        first: &str,
+        credentials: &dyn Credentials,
+    ) -> Result<SaslStep, AuthenticationError> {
         const MALFORMED: AuthenticationError = AuthenticationError::Malformed(
             "Authentication failed: Invalid SCRAM client first message format",
         );
-        let after = first.strip_prefix(NO_BINDING).ok_or(MALFORMED)?;
-        let (other, bare) = after.split_once(',').ok_or(MALFORMED)?;
+        let after = first.strip_prefix(NO_CHANNEL_BINDING).ok_or(MALFORMED)?;
+        let (authorization_id, bare) = after.split_once(',').ok_or(MALFORMED)?;
         let mut fields = bare.split(',');
         let user = fields.next().and_then(|field| field.strip_prefix("n=")).ok_or(MALFORMED)?;
         let nonce = fields.next().and_then(|field| field.strip_prefix("r=")).ok_or(MALFORMED)?;
-        let user = unescaped(user).filter(|user| !user.is_empty()).ok_or(MALFORMED)?;
+        let user = unescape_name(user).filter(|user| !user.is_empty()).ok_or(MALFORMED)?;
         if nonce.is_empty() {
             return Err(MALFORMED);
         }
-        let other = other.strip_prefix("a=").map(unescaped);
-        if other.is_some_and(|other| other.as_deref() != Some(user.as_str())) {
+        let authorization_id = authorization_id.strip_prefix("a=").map(unescape_name);
+        if authorization_id.is_some_and(|authorization_id| authorization_id.as_deref() != Some(user.as_str()))
+        {
             return Err(AuthenticationError::Malformed(
                 "Authentication failed: Client requested an authorization id that is different from username",
             ));
         }
-        let by_token = fields.any(|extension| extension.eq_ignore_ascii_case(BY_TOKEN));
+        let is_token_auth = fields.any(|extension| extension.eq_ignore_ascii_case(TOKEN_AUTH_EXTENSION));
         // Computed for known users too, so that the response time does not reveal whether a user exists.
         let decoy = credentials.decoy_credential(&user, self.mechanism);
         let ScramCredential { salt, iterations, .. } =
-            self.account(&user, by_token, credentials).map_or(decoy, |account| account.keys);
+            self.find_account(&user, is_token_auth, credentials).map_or(decoy, |account| account.keys);
         let nonce = format!("{nonce}{}", self.nonce);
         let server_first = format!("r={nonce},s={},i={iterations}", BASE64.encode(salt));
         let header = &first[..first.len() - bare.len()];
-        self.challenged = Some(Challenged {
+        self.pending = Some(PendingChallenge {
             name: user,
-            by_token,
+            is_token_auth,
             first_messages: format!("{bare},{server_first}"),
-            repeated: format!("c={},r={nonce}", BASE64.encode(header)),
+            expected_prefix: format!("c={},r={nonce}", BASE64.encode(header)),
         });
-        Ok(Step::Challenge(server_first.into_bytes()))
+        Ok(SaslStep::Challenge(server_first.into_bytes()))
     }
 
-    fn account(&self, name: &str, by_token: bool, credentials: &dyn Credentials) -> Option<Account> {
-        if !by_token {
+    fn find_account(
+        &self,
+        name: &str,
+        is_token_auth: bool,
+        credentials: &dyn Credentials,
+    ) -> Option<Account> {
+        if !is_token_auth {
             let keys = credentials.scram_credential(name, self.mechanism)?;
             return Some(Account { user: name.to_owned(), keys, token_expires_at_ms: None });
         }
@@ -224,42 +250,49 @@ impl ScramExchange {
     }
 
     /// `c=header,r=nonce,p=proof`: answered with the broker's own proof.
-    fn check(
+    fn process_client_final(
         &mut self,
         last: &str,
-        challenged: &Challenged,
+        pending: &PendingChallenge,
         credentials: &dyn Credentials,
-    ) -> Result<Step, AuthenticationError> {
+    ) -> Result<SaslStep, AuthenticationError> {
         const MALFORMED: AuthenticationError = AuthenticationError::Malformed(
             "Authentication failed: Invalid SCRAM client final message format",
         );
-        let wrong = || AuthenticationError::WrongProof(self.mechanism.name());
-        let (repeated, proof) = last.rsplit_once(",p=").ok_or(MALFORMED)?;
+        let invalid_proof = || AuthenticationError::InvalidProof(self.mechanism.name());
+        let (without_proof, proof) = last.rsplit_once(",p=").ok_or(MALFORMED)?;
         let proof = BASE64.decode(proof).map_err(|_| MALFORMED)?;
-        let is_repeated = repeated == challenged.repeated
-            || repeated.strip_prefix(&challenged.repeated).is_some_and(|more| more.starts_with(','));
+        let has_expected_prefix = without_proof == pending.expected_prefix
+            || without_proof.strip_prefix(&pending.expected_prefix).is_some_and(|more| more.starts_with(','));
         // Looked up again: a client may take its time between two messages, and lose its password meanwhile.
-        let account = self.account(&challenged.name, challenged.by_token, credentials);
+        let account = self.find_account(&pending.name, pending.is_token_auth, credentials);
         let Account { user, keys, token_expires_at_ms } =
-            account.filter(|_| is_repeated).ok_or_else(wrong)?;
-        let hash = Hash::of(self.mechanism);
-        let signed = format!("{},{repeated}", challenged.first_messages);
-        let signature = hash.hmac(&keys.stored_key, signed.as_bytes());
+            account.filter(|_| has_expected_prefix).ok_or_else(invalid_proof)?;
+        let hash = ScramAlgorithms::for_mechanism(self.mechanism);
+        let auth_message = format!("{},{without_proof}", pending.first_messages);
+        let signature = hash.hmac(&keys.stored_key, auth_message.as_bytes());
         if proof.len() != signature.len() {
-            return Err(wrong());
+            return Err(invalid_proof());
         }
-        let client_key: Vec<u8> = proof.iter().zip(&signature).map(|(one, other)| one ^ other).collect();
+        let client_key: Vec<u8> = proof
+            .iter()
+            .zip(&signature)
+            .map(|(proof_byte, signature_byte)| proof_byte ^ signature_byte)
+            .collect();
         if !bool::from(hash.digest(&client_key).ct_eq(&keys.stored_key)) {
-            return Err(wrong());
+            return Err(invalid_proof());
         }
-        let own = hash.hmac(&keys.server_key, signed.as_bytes());
+        let server_signature = hash.hmac(&keys.server_key, auth_message.as_bytes());
         self.token_expires_at_ms = token_expires_at_ms;
-        Ok(Step::Done { user, last: format!("v={}", BASE64.encode(own)).into_bytes() })
+        Ok(SaslStep::Done {
+            user,
+            final_message: format!("v={}", BASE64.encode(server_signature)).into_bytes(),
+        })
     }
 }
 
 /// A name in which `=2C` stands for a comma and `=3D` for an equals sign; `None` if another follows such a sign.
-fn unescaped(name: &str) -> Option<String> {
+fn unescape_name(name: &str) -> Option<String> {
     let plain = name.replace("=2C", ",").replace("=3D", "=");
     let escapes = name.matches("=2C").count() + name.matches("=3D").count();
     (name.matches('=').count() == escapes).then_some(plain)
@@ -267,51 +300,52 @@ fn unescaped(name: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::Users;
+    use super::super::tests::TestCredentials;
     use super::*;
 
     /// The example of RFC 7677.
     #[test]
-    fn the_example_of_the_standard_is_answered_as_it_says() {
+    fn exchange_matches_the_example_in_rfc_7677() {
         let salt = BASE64.decode("W22ZaJ0SNY7soEsUEjb6gQ==").unwrap();
-        let mut users = Users::default();
-        let keys = credential_of(Mechanism::ScramSha256, "pencil", &salt, 4_096);
-        users.keys.insert(("user".to_owned(), Mechanism::ScramSha256), keys);
+        let mut users = TestCredentials::default();
+        let keys = credential_from_password(Mechanism::ScramSha256, "pencil", &salt, 4_096);
+        users.scram_credentials.insert(("user".to_owned(), Mechanism::ScramSha256), keys);
         let mut exchange =
             ScramExchange::new(Mechanism::ScramSha256, "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0".to_owned());
         let server_first = exchange.step(b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO", &users).unwrap();
         let expected =
             "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
-        assert_eq!(server_first, Step::Challenge(expected.as_bytes().to_vec()));
+        assert_eq!(server_first, SaslStep::Challenge(expected.as_bytes().to_vec()));
         let last = "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
                     p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
         let done = exchange.step(last.as_bytes(), &users).unwrap();
         let proof = b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=".to_vec();
-        assert_eq!(done, Step::Done { user: "user".to_owned(), last: proof });
+        assert_eq!(done, SaslStep::Done { user: "user".to_owned(), final_message: proof });
     }
 
     #[test]
-    fn a_wrong_password_and_an_unknown_user_look_alike() {
-        let mut users = Users::default();
-        let keys = credential_of(Mechanism::ScramSha512, "tiger", b"salt", 4_096);
-        users.keys.insert(("alice".to_owned(), Mechanism::ScramSha512), keys);
+    fn wrong_password_and_unknown_user_get_the_same_error() {
+        let mut users = TestCredentials::default();
+        let keys = credential_from_password(Mechanism::ScramSha512, "tiger", b"salt", 4_096);
+        users.scram_credentials.insert(("alice".to_owned(), Mechanism::ScramSha512), keys);
         for user in ["alice", "nobody"] {
             let mut exchange = ScramExchange::new(Mechanism::ScramSha512, "server".to_owned());
             let first = format!("n,,n={user},r=client");
-            let Step::Challenge(server_first) = exchange.step(first.as_bytes(), &users).unwrap() else {
+            let SaslStep::Challenge(server_first) = exchange.step(first.as_bytes(), &users).unwrap() else {
                 panic!()
             };
             assert!(server_first.starts_with(b"r=clientserver,s=") && server_first.ends_with(b",i=4096"));
             let last = format!("c=biws,r=clientserver,p={}", BASE64.encode([7; 64]));
             let error = exchange.step(last.as_bytes(), &users).unwrap_err();
-            assert_eq!(error, AuthenticationError::WrongProof("SCRAM-SHA-512"));
+            assert_eq!(error, AuthenticationError::InvalidProof("SCRAM-SHA-512"));
         }
     }
 
     #[test]
-    fn the_decoy_of_an_unknown_user_looks_like_an_existing_credential() {
-        let by_java = credential_of(Mechanism::ScramSha256, "tiger", b"1h4kz0c9x7w2m5qj8r3t6v0bna", 2);
-        let binary = credential_of(Mechanism::ScramSha256, "tiger", &[0xff; 100], 3);
+    fn decoy_of_an_unknown_user_imitates_an_existing_credential() {
+        let by_java =
+            credential_from_password(Mechanism::ScramSha256, "tiger", b"1h4kz0c9x7w2m5qj8r3t6v0bna", 2);
+        let binary = credential_from_password(Mechanism::ScramSha256, "tiger", &[0xff; 100], 3);
         let users = (0..200).map(|number| format!("user-{number}"));
         let mut lengths = std::collections::BTreeSet::new();
         for user in users {
@@ -328,24 +362,24 @@ mod tests {
 
     #[test]
     fn a_decoy_reads_a_bounded_number_of_credentials() {
-        let credential = credential_of(Mechanism::ScramSha256, "tiger", b"salt", 2);
+        let credential = credential_from_password(Mechanism::ScramSha256, "tiger", b"salt", 2);
         let mut existing = std::iter::repeat_n(&credential, 10_000);
         decoy_credential(&mut existing, "user");
-        assert_eq!(existing.len(), 10_000 - limits::DECOY_MODELS_MAX);
+        assert_eq!(existing.len(), 10_000 - limits::DECOY_TEMPLATES_MAX);
     }
 
     #[test]
-    fn a_known_user_costs_a_decoy_too() {
-        let mut users = Users::default();
-        let keys = credential_of(Mechanism::ScramSha256, "tiger", b"salt", 2);
-        users.keys.insert(("user".to_owned(), Mechanism::ScramSha256), keys);
+    fn decoy_is_computed_for_existing_users_too() {
+        let mut users = TestCredentials::default();
+        let keys = credential_from_password(Mechanism::ScramSha256, "tiger", b"salt", 2);
+        users.scram_credentials.insert(("user".to_owned(), Mechanism::ScramSha256), keys);
         ScramExchange::new(Mechanism::ScramSha256, "x".to_owned()).step(b"n,,n=user,r=y", &users).unwrap();
         assert_eq!(users.decoys.get(), 1);
     }
 
     #[test]
     fn malformed_messages_are_rejected() {
-        let users = Users::default();
+        let users = TestCredentials::default();
         for first in
             ["", "n,", "y,,n=a,r=b", "n,,n=,r=b", "n,,n=a,r=", "n,,r=b,n=a", "n,a=b,n=a,r=c", "n,,n=a=b,r=c"]
         {
@@ -353,6 +387,6 @@ mod tests {
                 ScramExchange::new(Mechanism::ScramSha256, "x".to_owned()).step(first.as_bytes(), &users);
             assert!(matches!(result, Err(AuthenticationError::Malformed(_))), "{first}: {result:?}");
         }
-        assert_eq!(unescaped("a=2Cb=3Dc"), Some("a,b=c".to_owned()));
+        assert_eq!(unescape_name("a=2Cb=3Dc"), Some("a,b=c".to_owned()));
     }
 }

@@ -17,15 +17,15 @@ impl Claims {
     /// Converts seconds since 1970, which may have a fraction, to milliseconds.
     pub(super) fn time_ms(&self, name: &str) -> Result<Option<i64>, String> {
         self.get(name, "a number", |seconds| {
-            let whole = seconds.as_i64().map(|seconds| seconds.saturating_mul(1_000));
-            whole.or_else(|| seconds.as_f64().map(|seconds| (seconds * 1_000.0) as i64))
+            let integer_ms = seconds.as_i64().map(|seconds| seconds.saturating_mul(1_000));
+            integer_ms.or_else(|| seconds.as_f64().map(|seconds| (seconds * 1_000.0) as i64))
         })
     }
 
     pub(super) fn audiences(&self) -> Result<Option<Vec<&str>>, String> {
         self.get("aud", "a string or an array of strings", |value| match value {
-            Value::Array(all) => all.iter().map(Value::as_str).collect(),
-            one => one.as_str().map(|one| vec![one]),
+            Value::Array(values) => values.iter().map(Value::as_str).collect(),
+            single => single.as_str().map(|single| vec![single]),
         })
     }
 

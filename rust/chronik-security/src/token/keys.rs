@@ -34,10 +34,10 @@ pub trait KeySource: Debug + Send + Sync {
 
 /// The keys of one issuer; by default none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct KeySet(Arc<[Entry]>);
+pub struct KeySet(Arc<[KeyEntry]>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Entry {
+struct KeyEntry {
     id: Option<String>,
     /// The key, or why it cannot verify tokens. Such a key does not invalidate the set (RFC 7517, section 5).
     key: Result<SigningKey, String>,
@@ -48,21 +48,21 @@ impl KeySet {
     ///
     /// # Errors
     /// The text is not a key set.
-    pub fn read(text: &str) -> Result<KeySet, String> {
+    pub fn parse(text: &str) -> Result<KeySet, String> {
         #[derive(Deserialize)]
-        struct PublishedSet {
+        struct JwkSet {
             keys: Vec<Value>,
         }
-        let set: PublishedSet = serde_json::from_str(text.trim_start_matches('\u{feff}'))
+        let set: JwkSet = serde_json::from_str(text.trim_start_matches('\u{feff}'))
             .map_err(|error| format!("is not a valid JSON Web Key Set: {error}"))?;
         if set.keys.len() > KEYS_MAX {
             return Err(format!("has {} keys; at most {KEYS_MAX} are supported", set.keys.len()));
         }
-        let entry = |key: Value| Entry {
+        let entry = |key: Value| KeyEntry {
             id: key.get("kid").and_then(Value::as_str).map(str::to_owned),
-            key: serde_json::from_value::<Published>(key)
+            key: serde_json::from_value::<Jwk>(key)
                 .map_err(|_| "it has a missing or mistyped parameter".to_owned())
-                .and_then(Published::read),
+                .and_then(Jwk::into_signing_key),
         };
         Ok(KeySet(set.keys.into_iter().map(entry).collect()))
     }
@@ -98,7 +98,7 @@ impl KeySet {
         let candidates =
             self.0.iter().filter(|entry| id.is_none() || entry.id.is_none() || entry.id.as_deref() == id);
         let mut keys = candidates.filter_map(|entry| entry.key.as_ref().ok());
-        if keys.any(|key| key.has_signed(algorithm, text, signature)) {
+        if keys.any(|key| key.verifies(algorithm, text, signature)) {
             return Ok(());
         }
         let Some(id) = id else { return Err("the signature does not match any key in the JWKS".to_owned()) };
@@ -109,8 +109,10 @@ impl KeySet {
                 format!("the JWKS has no key \"{id}\"; check that the token comes from the configured issuer")
             }
             Some(Err(reason)) => format!("key \"{id}\" of the JWKS is ignored because {reason}"),
-            Some(Ok(SigningKey { algorithm: Some(own), .. })) if own != algorithm => {
-                format!("the token is signed with {algorithm}, but key \"{id}\" of the JWKS is for {own}")
+            Some(Ok(SigningKey { algorithm: Some(key_algorithm), .. })) if key_algorithm != algorithm => {
+                format!(
+                    "the token is signed with {algorithm}, but key \"{id}\" of the JWKS is for {key_algorithm}"
+                )
             }
             Some(Ok(_)) => format!("the signature does not match any key in the JWKS (key id \"{id}\")"),
         })
@@ -128,11 +130,11 @@ impl KeySource for KeySet {
 struct SigningKey {
     /// The only algorithm that the issuer uses it with, if stated.
     algorithm: Option<String>,
-    numbers: Numbers,
+    material: KeyMaterial,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Numbers {
+enum KeyMaterial {
     Rsa { n: Vec<u8>, e: Vec<u8> },
     P256(Vec<u8>),
     P384(Vec<u8>),
@@ -141,7 +143,7 @@ enum Numbers {
 
 /// A key as it is published; what it has depends on its type.
 #[derive(Deserialize)]
-struct Published {
+struct Jwk {
     kty: String,
     #[serde(rename = "use")]
     purpose: Option<String>,
@@ -154,80 +156,87 @@ struct Published {
     y: Option<String>,
 }
 
-impl Published {
-    fn read(self) -> Result<SigningKey, String> {
+impl Jwk {
+    fn into_signing_key(self) -> Result<SigningKey, String> {
         if let Some(purpose) = self.purpose.as_deref().filter(|purpose| *purpose != "sig") {
             return Err(format!("its use is \"{}\" instead of \"sig\"", Printable(purpose)));
         }
-        if self.key_ops.as_ref().is_some_and(|operations| !operations.iter().any(|one| one == "verify")) {
+        if self
+            .key_ops
+            .as_ref()
+            .is_some_and(|operations| !operations.iter().any(|operation| operation == "verify"))
+        {
             return Err("its key_ops do not include \"verify\"".to_owned());
         }
         if let Some(algorithm) = self.alg.as_deref().filter(|algorithm| !ALGORITHMS.contains(algorithm)) {
             return Err(format!("its algorithm \"{}\" is not supported", Printable(algorithm)));
         }
-        let numbers = match (self.kty.as_str(), self.crv.as_deref()) {
+        let material = match (self.kty.as_str(), self.crv.as_deref()) {
             ("RSA", _) => {
-                let (n, e) = (integer("n", self.n.as_deref())?, integer("e", self.e.as_deref())?);
+                let (n, e) =
+                    (decode_integer("n", self.n.as_deref())?, decode_integer("e", self.e.as_deref())?);
                 let bits = n.len() * 8 - n.first().map_or(0, |first| first.leading_zeros() as usize);
                 // Like `ring`, count whole bytes: some generators produce a modulus of 2,047 bits.
                 if !RSA_BITS.contains(&(n.len() * 8)) {
                     return Err(format!("its modulus has {bits} bits instead of 2048 to 8192"));
                 }
-                Numbers::Rsa { n, e }
+                KeyMaterial::Rsa { n, e }
             }
-            ("EC", Some("P-256")) => Numbers::P256(self.point(32)?),
-            ("EC", Some("P-384")) => Numbers::P384(self.point(48)?),
-            ("OKP", Some("Ed25519")) => Numbers::Ed25519(fixed_width("x", self.x.as_deref(), 32)?),
+            ("EC", Some("P-256")) => KeyMaterial::P256(self.point(32)?),
+            ("EC", Some("P-384")) => KeyMaterial::P384(self.point(48)?),
+            ("OKP", Some("Ed25519")) => KeyMaterial::Ed25519(decode_fixed_width("x", self.x.as_deref(), 32)?),
             (kind, curve) => {
                 return Err(format!("its type \"{}\" is not supported", Printable(curve.unwrap_or(kind))));
             }
         };
-        Ok(SigningKey { algorithm: self.alg, numbers })
+        Ok(SigningKey { algorithm: self.alg, material })
     }
 
     fn point(&self, width: usize) -> Result<Vec<u8>, String> {
-        let (x, y) =
-            (fixed_width("x", self.x.as_deref(), width)?, fixed_width("y", self.y.as_deref(), width)?);
+        let (x, y) = (
+            decode_fixed_width("x", self.x.as_deref(), width)?,
+            decode_fixed_width("y", self.y.as_deref(), width)?,
+        );
         Ok([vec![UNCOMPRESSED], x, y].concat())
     }
 }
 
 /// A big-endian number without leading zeros. Contrary to RFC 7518, issuers publish numbers with base64 padding, in the
 /// standard alphabet, or with a sign byte; Kafka accepts all of these.
-fn integer(name: &str, text: Option<&str>) -> Result<Vec<u8>, String> {
+fn decode_integer(name: &str, text: Option<&str>) -> Result<Vec<u8>, String> {
     let text = text.map(|text| text.trim_end_matches('=').replace('+', "-").replace('/', "_"));
     let bytes = text.and_then(|text| BASE64.decode(text).ok());
     let bytes = bytes.ok_or_else(|| format!("its parameter {name} is missing or not base64url"))?;
     Ok(bytes.into_iter().skip_while(|byte| *byte == 0).collect())
 }
 
-fn fixed_width(name: &str, text: Option<&str>, width: usize) -> Result<Vec<u8>, String> {
-    let number = integer(name, text)?;
+fn decode_fixed_width(name: &str, text: Option<&str>, width: usize) -> Result<Vec<u8>, String> {
+    let number = decode_integer(name, text)?;
     let zeros = width.checked_sub(number.len()).ok_or_else(|| format!("its parameter {name} is too long"))?;
     Ok([vec![0; zeros], number].concat())
 }
 
 impl SigningKey {
     /// Whether this key has made a signature, by an algorithm that goes with it.
-    fn has_signed(&self, algorithm: &str, text: &[u8], signature: &[u8]) -> bool {
+    fn verifies(&self, algorithm: &str, text: &[u8], signature: &[u8]) -> bool {
         let verify = |parameters: &'static dyn VerificationAlgorithm, key: &[u8]| {
             UnparsedPublicKey::new(parameters, key).verify(text, signature).is_ok()
         };
-        match (&self.numbers, algorithm) {
+        match (&self.material, algorithm) {
             // Both names denote the same algorithm for this key.
-            (Numbers::Ed25519(key), "EdDSA" | "Ed25519") => verify(&signature::ED25519, key),
-            _ if self.algorithm.as_ref().is_some_and(|own| own != algorithm) => false,
-            (Numbers::Rsa { n, e }, _) => rsa(algorithm).is_some_and(|parameters| {
+            (KeyMaterial::Ed25519(key), "EdDSA" | "Ed25519") => verify(&signature::ED25519, key),
+            _ if self.algorithm.as_ref().is_some_and(|key_algorithm| key_algorithm != algorithm) => false,
+            (KeyMaterial::Rsa { n, e }, _) => rsa_parameters(algorithm).is_some_and(|parameters| {
                 RsaPublicKeyComponents { n, e }.verify(parameters, text, signature).is_ok()
             }),
-            (Numbers::P256(point), "ES256") => verify(&signature::ECDSA_P256_SHA256_FIXED, point),
-            (Numbers::P384(point), "ES384") => verify(&signature::ECDSA_P384_SHA384_FIXED, point),
+            (KeyMaterial::P256(point), "ES256") => verify(&signature::ECDSA_P256_SHA256_FIXED, point),
+            (KeyMaterial::P384(point), "ES384") => verify(&signature::ECDSA_P384_SHA384_FIXED, point),
             _ => false,
         }
     }
 }
 
-fn rsa(algorithm: &str) -> Option<&'static RsaParameters> {
+fn rsa_parameters(algorithm: &str) -> Option<&'static RsaParameters> {
     Some(match algorithm {
         "RS256" => &signature::RSA_PKCS1_2048_8192_SHA256,
         "RS384" => &signature::RSA_PKCS1_2048_8192_SHA384,
@@ -257,13 +266,13 @@ mod tests {
         let mut key: Value = serde_json::from_str(KEY).unwrap();
         key["kid"] = "a".into();
         key.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
-        let keys = KeySet::read(&json!({"keys": [7, {"kty": []}, key]}).to_string()).unwrap();
+        let keys = KeySet::parse(&json!({"keys": [7, {"kty": []}, key]}).to_string()).unwrap();
         keys.verify(Some("a"), "RS256", SIGNED.as_bytes(), &BASE64.decode(SIGNATURE).unwrap())
     }
 
     #[test]
-    fn the_signature_of_the_rfc_is_known_and_no_other() {
-        let keys = KeySet::read(&format!(r#"{{"keys":[{KEY},{{"kty":"oct","k":"AA"}}]}}"#)).unwrap();
+    fn rfc_7515_signature_verifies_only_with_its_algorithm_and_payload() {
+        let keys = KeySet::parse(&format!(r#"{{"keys":[{KEY},{{"kty":"oct","k":"AA"}}]}}"#)).unwrap();
         let signature = BASE64.decode(SIGNATURE).unwrap();
         assert_eq!(keys.verify(None, "RS256", SIGNED.as_bytes(), &signature), Ok(()));
         for algorithm in ["RS512", "ES256", "ES512", "HS256"] {
@@ -301,17 +310,17 @@ mod tests {
     fn an_ed25519_key_verifies_eddsa() {
         let pair = Ed25519KeyPair::from_seed_unchecked(&[7; 32]).unwrap();
         let key = json!({"kty": "OKP", "crv": "Ed25519", "x": BASE64.encode(pair.public_key())});
-        let keys = KeySet::read(&json!({"keys": [key]}).to_string()).unwrap();
+        let keys = KeySet::parse(&json!({"keys": [key]}).to_string()).unwrap();
         assert_eq!(keys.verify(None, "EdDSA", b"text", pair.sign(b"text").as_ref()), Ok(()));
         assert!(keys.verify(None, "EdDSA", b"other", pair.sign(b"text").as_ref()).is_err());
     }
 
     #[test]
-    fn what_is_no_key_set_is_refused() {
+    fn invalid_or_empty_key_set_is_rejected() {
         for (text, expected) in
             [("", "not a valid JSON Web Key Set"), ("{}", "missing field"), (r#"{"keys":[]}"#, "signing key")]
         {
-            let error = KeySet::read(text).and_then(|keys| keys.check_usable()).unwrap_err();
+            let error = KeySet::parse(text).and_then(|keys| keys.check_usable()).unwrap_err();
             assert!(error.contains(expected), "{error}");
         }
     }

@@ -17,7 +17,7 @@ use self::claims::Claims;
 pub use self::issuer::TokenIssuer;
 pub use self::keys::{KeySet, KeySource};
 use crate::printable::Printable;
-use crate::protocol::mechanism_option_of;
+use crate::protocol::resolve_mechanism_option;
 use crate::sasl::Mechanism;
 
 /// Where the keys are that tokens are signed with.
@@ -30,13 +30,13 @@ const EXPECTED_ISSUER: &str = "sasl.oauthbearer.expected.issuer";
 const DEFAULT_SKEW_SECONDS: i64 = 30;
 
 /// Opens the key set behind an address.
-pub type OpenKeys<'a> = &'a dyn Fn(&str) -> Result<Arc<dyn KeySource>, String>;
+pub type KeySourceOpener<'a> = &'a dyn Fn(&str) -> Result<Arc<dyn KeySource>, String>;
 
 /// By which keys and claims a listener judges tokens.
 #[derive(Debug, Clone)]
 pub struct TokenRules {
     keys: Arc<dyn KeySource>,
-    takes_unsecured: bool,
+    accepts_unsecured: bool,
     issuer: Option<String>,
     audiences: Vec<String>,
     /// What the clocks of issuer and broker may differ by.
@@ -46,7 +46,7 @@ pub struct TokenRules {
 
 /// A token that counts.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Bearer {
+pub struct ValidatedToken {
     /// The name of its subject.
     pub user: String,
     /// By the wall clock.
@@ -65,20 +65,21 @@ impl TokenRules {
     ///
     /// # Errors
     /// What is missing or wrong, and how to mend it.
-    pub(crate) fn read(
+    pub(crate) fn from_config(
         config: &BTreeMap<String, String>,
         listener: &str,
-        open: OpenKeys<'_>,
+        open_keys: KeySourceOpener<'_>,
     ) -> Result<TokenRules, String> {
         let option = |name: &str| {
-            mechanism_option_of(config, listener, Mechanism::OauthBearer, name)
+            resolve_mechanism_option(config, listener, Mechanism::OauthBearer, name)
                 .map(str::trim)
                 .filter(|value| !value.is_empty())
         };
-        let takes_unsecured = option(UNSECURED_TOKENS).is_some_and(|text| text.eq_ignore_ascii_case("true"));
+        let accepts_unsecured =
+            option(UNSECURED_TOKENS).is_some_and(|text| text.eq_ignore_ascii_case("true"));
         let keys = match option(KEY_SET_URL) {
-            Some(url) => open(url).map_err(|error| format!("{KEY_SET_URL}: {error}"))?,
-            None if takes_unsecured => Arc::new(KeySet::default()),
+            Some(url) => open_keys(url).map_err(|error| format!("{KEY_SET_URL}: {error}"))?,
+            None if accepts_unsecured => Arc::new(KeySet::default()),
             None => {
                 return Err(format!(
                     "listener {listener} enables OAUTHBEARER but has no keys to verify tokens; set \
@@ -90,12 +91,12 @@ impl TokenRules {
         let audiences = option(EXPECTED_AUDIENCE).unwrap_or_default();
         Ok(TokenRules {
             keys,
-            takes_unsecured,
+            accepts_unsecured,
             issuer: option(EXPECTED_ISSUER).map(str::to_owned),
             audiences: audiences
                 .split(',')
                 .map(str::trim)
-                .filter(|one| !one.is_empty())
+                .filter(|audience| !audience.is_empty())
                 .map(str::to_owned)
                 .collect(),
             skew_ms: skew.unwrap_or(DEFAULT_SKEW_SECONDS).saturating_mul(1_000),
@@ -104,18 +105,18 @@ impl TokenRules {
     }
 
     /// Whether tokens without a signature count.
-    pub fn takes_unsecured(&self) -> bool {
-        self.takes_unsecured
+    pub fn accepts_unsecured(&self) -> bool {
+        self.accepts_unsecured
     }
 
     /// Who bears a token at this moment of the wall clock.
     ///
     /// # Errors
     /// Why the token is invalid. The message can contain single claims, but never the token.
-    pub fn validate(&self, token: &str, now_ms: i64) -> Result<Bearer, String> {
+    pub fn validate(&self, token: &str, now_ms: i64) -> Result<ValidatedToken, String> {
         let (signed, signature) = token.rsplit_once('.').ok_or("the token is not a signed JWT")?;
         let (header, claims) = signed.split_once('.').ok_or("the token is not a signed JWT")?;
-        let header: Header = part(header).ok_or("cannot decode the JWT header")?;
+        let header: Header = decode_part(header).ok_or("cannot decode the JWT header")?;
         let signature = BASE64.decode(signature).map_err(|_| "cannot decode the JWT signature")?;
         // No extension is implemented, so every critical one is unknown (RFC 7515, section 4.1.11).
         if let Some(extensions) = header.crit {
@@ -124,13 +125,13 @@ impl TokenRules {
                 Printable(&extensions.to_string())
             ));
         }
-        let is_unsecured = self.takes_unsecured && header.alg == "none" && signature.is_empty();
+        let is_unsecured = self.accepts_unsecured && header.alg == "none" && signature.is_empty();
         if !is_unsecured {
             let keys = self.keys.current();
             keys.verify(header.kid.as_deref(), &header.alg, signed.as_bytes(), &signature)
                 .inspect_err(|_| self.keys.on_unknown_key())?;
         }
-        let claims: Claims = part(claims).ok_or("cannot decode the JWT claims")?;
+        let claims: Claims = decode_part(claims).ok_or("cannot decode the JWT claims")?;
         let expires_at_ms = self.check_times(&claims, now_ms, is_unsecured)?;
         self.check_issuer(&claims)?;
         // Kafka ignores the audience of unsigned tokens, and whoever can create one can choose it.
@@ -149,7 +150,7 @@ impl TokenRules {
                 self.user_claim
             ));
         }
-        Ok(Bearer { user: user.to_owned(), expires_at_ms })
+        Ok(ValidatedToken { user: user.to_owned(), expires_at_ms })
     }
 
     /// Returns when the token expires.
@@ -193,7 +194,7 @@ impl TokenRules {
         match claims.audiences()? {
             None if expected.is_empty() => Ok(()),
             None => Err(format!("the token has no audience (aud claim), but {EXPECTED_AUDIENCE} is set")),
-            Some(found) if expected.iter().any(|own| found.contains(&own.as_str())) => Ok(()),
+            Some(found) if expected.iter().any(|audience| found.contains(&audience.as_str())) => Ok(()),
             Some(found) => {
                 let found = format!("token audience \"{}\"", Printable(&found.join(",")));
                 Err(if expected.is_empty() {
@@ -209,7 +210,7 @@ impl TokenRules {
 }
 
 /// A part of a token.
-fn part<T: DeserializeOwned>(text: &str) -> Option<T> {
+fn decode_part<T: DeserializeOwned>(text: &str) -> Option<T> {
     serde_json::from_slice(&BASE64.decode(text).ok()?).ok()
 }
 
@@ -223,7 +224,7 @@ pub(crate) mod tests {
         let mut config: BTreeMap<_, _> =
             config.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
         config.insert(KEY_SET_URL.to_owned(), "here".to_owned());
-        TokenRules::read(&config, "X", &|_| Ok(Arc::new(KeySet::read(&issuer.key_set())?))).unwrap()
+        TokenRules::from_config(&config, "X", &|_| Ok(Arc::new(KeySet::parse(&issuer.key_set())?))).unwrap()
     }
 
     #[track_caller]
@@ -232,18 +233,18 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_token_counts_until_it_expires() {
+    fn token_is_valid_until_its_expiry_plus_the_clock_skew() {
         let issuer = TokenIssuer::new().unwrap();
         let rules = rules(&issuer, &[]);
         let token = issuer.issue_token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
-        let bearer = Bearer { user: "alice".to_owned(), expires_at_ms: NOW_MS + 60_000 };
-        assert_eq!(rules.validate(&token, NOW_MS), Ok(bearer.clone()));
-        assert_eq!(rules.validate(&token, NOW_MS + 89_999), Ok(bearer), "clocks may differ");
+        let validated = ValidatedToken { user: "alice".to_owned(), expires_at_ms: NOW_MS + 60_000 };
+        assert_eq!(rules.validate(&token, NOW_MS), Ok(validated.clone()));
+        assert_eq!(rules.validate(&token, NOW_MS + 89_999), Ok(validated), "clocks may differ");
         assert_rejected(rules.validate(&token, NOW_MS + 90_000), "expired (30 s ago)");
     }
 
     #[test]
-    fn only_what_a_known_key_has_signed_counts() {
+    fn token_must_be_signed_by_a_known_key() {
         let (issuer, other) = (TokenIssuer::new().unwrap(), TokenIssuer::new().unwrap());
         let rules = rules(&issuer, &[]);
         let foreign = other.issue_token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
@@ -259,48 +260,61 @@ pub(crate) mod tests {
         ] {
             assert_rejected(rules.validate(&forged, NOW_MS), reason);
         }
-        for broken in ["", ".", "a.b.c", "..", &good[1..]] {
-            assert!(rules.validate(broken, NOW_MS).is_err(), "{broken}");
+        for malformed in ["", ".", "a.b.c", "..", &good[1..]] {
+            assert!(rules.validate(malformed, NOW_MS).is_err(), "{malformed}");
         }
     }
 
     #[test]
-    fn a_token_without_a_signature_counts_only_where_that_is_asked_for() {
+    fn unsigned_token_is_accepted_only_if_unsecured_tokens_are_enabled() {
         let issuer = TokenIssuer::new().unwrap();
         let token = |algorithm: &str| {
             let header = BASE64.encode(format!(r#"{{"alg":"{algorithm}"}}"#));
             format!("{header}.{}.", BASE64.encode(r#"{"sub":"alice","exp":100.5}"#))
         };
-        let open = rules(&issuer, &[(UNSECURED_TOKENS, "true")]);
+        let unsecured_rules = rules(&issuer, &[(UNSECURED_TOKENS, "true")]);
         assert_eq!(
-            open.validate(&token("none"), 0),
-            Ok(Bearer { user: "alice".to_owned(), expires_at_ms: 100_500 })
+            unsecured_rules.validate(&token("none"), 0),
+            Ok(ValidatedToken { user: "alice".to_owned(), expires_at_ms: 100_500 })
         );
-        assert_rejected(open.validate(&token("none"), NOW_MS), "expired");
+        assert_rejected(unsecured_rules.validate(&token("none"), NOW_MS), "expired");
         assert!(
-            open.validate(&token("ES256"), 0).is_err()
+            unsecured_rules.validate(&token("ES256"), 0).is_err()
                 && rules(&issuer, &[]).validate(&token("none"), 0).is_err()
         );
     }
 
     #[test]
-    fn issuer_and_audience_are_those_that_are_expected() {
+    fn issuer_audience_and_subject_claim_follow_the_configuration() {
         let validate = |issuer: &TokenIssuer, name, value| {
             let token = issuer.issue_token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
-            rules(issuer, &[(name, value)]).validate(&token, NOW_MS).map(|bearer| bearer.user)
+            rules(issuer, &[(name, value)]).validate(&token, NOW_MS).map(|validated| validated.user)
         };
-        let (plain, ours) = (TokenIssuer::new().unwrap(), TokenIssuer::new().unwrap().with_audience("kafka"));
-        assert_eq!(validate(&plain, EXPECTED_ISSUER, "chronik"), Ok("alice".to_owned()));
-        assert_rejected(validate(&plain, EXPECTED_ISSUER, "x"), r#"issuer "chronik" does not match "x""#);
-        assert_eq!(validate(&ours, EXPECTED_AUDIENCE, "x, kafka"), Ok("alice".to_owned()));
-        assert_rejected(validate(&ours, EXPECTED_AUDIENCE, "x"), r#"audience "kafka" does not match "x""#);
-        assert_rejected(validate(&ours, EXPECTED_AUDIENCE, ""), r#"audience "kafka" is not expected"#);
-        assert_rejected(validate(&plain, EXPECTED_AUDIENCE, "x"), "has no audience");
-        let of_the_mechanism = "listener.name.x.oauthbearer.sasl.oauthbearer.expected.audience";
-        assert_rejected(validate(&ours, of_the_mechanism, "x"), r#"does not match "x""#);
-        assert_eq!(validate(&plain, "sasl.oauthbearer.sub.claim.name", "iss"), Ok("chronik".to_owned()));
+        let (without_audience, with_audience) =
+            (TokenIssuer::new().unwrap(), TokenIssuer::new().unwrap().with_audience("kafka"));
+        assert_eq!(validate(&without_audience, EXPECTED_ISSUER, "chronik"), Ok("alice".to_owned()));
         assert_rejected(
-            validate(&plain, "sasl.oauthbearer.sub.claim.name", "email"),
+            validate(&without_audience, EXPECTED_ISSUER, "x"),
+            r#"issuer "chronik" does not match "x""#,
+        );
+        assert_eq!(validate(&with_audience, EXPECTED_AUDIENCE, "x, kafka"), Ok("alice".to_owned()));
+        assert_rejected(
+            validate(&with_audience, EXPECTED_AUDIENCE, "x"),
+            r#"audience "kafka" does not match "x""#,
+        );
+        assert_rejected(
+            validate(&with_audience, EXPECTED_AUDIENCE, ""),
+            r#"audience "kafka" is not expected"#,
+        );
+        assert_rejected(validate(&without_audience, EXPECTED_AUDIENCE, "x"), "has no audience");
+        let mechanism_key = "listener.name.x.oauthbearer.sasl.oauthbearer.expected.audience";
+        assert_rejected(validate(&with_audience, mechanism_key, "x"), r#"does not match "x""#);
+        assert_eq!(
+            validate(&without_audience, "sasl.oauthbearer.sub.claim.name", "iss"),
+            Ok("chronik".to_owned())
+        );
+        assert_rejected(
+            validate(&without_audience, "sasl.oauthbearer.sub.claim.name", "email"),
             "email claim is missing",
         );
     }

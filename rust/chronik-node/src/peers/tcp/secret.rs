@@ -45,10 +45,10 @@ impl PeerSecret {
         stream.read_exact(&mut theirs).await?;
         stream.read_exact(&mut proof).await?;
         let nonces = [own, theirs].concat();
-        if !self.secret.accepts(LISTENER_ROLE, &nonces, &proof) {
+        if !self.secret.verify_proof(LISTENER_ROLE, &nonces, &proof) {
             return Err(HandshakeError::BadSecret);
         }
-        Ok(write_and_flush(stream, &self.secret.proof(DIALER_ROLE, &nonces)).await?)
+        Ok(write_and_flush(stream, &self.secret.compute_proof(DIALER_ROLE, &nonces)).await?)
     }
 
     /// Has a caller prove that it knows the secret.
@@ -67,10 +67,11 @@ impl PeerSecret {
         let (mut theirs, own) = ([0; NONCE_BYTES], nonce());
         stream.read_exact(&mut theirs).await?;
         let nonces = [theirs, own].concat();
-        write_and_flush(stream, &[&own[..], &self.secret.proof(LISTENER_ROLE, &nonces)].concat()).await?;
+        write_and_flush(stream, &[&own[..], &self.secret.compute_proof(LISTENER_ROLE, &nonces)].concat())
+            .await?;
         let mut proof = [0; SharedSecret::PROOF_BYTES];
         stream.read_exact(&mut proof).await?;
-        if self.secret.accepts(DIALER_ROLE, &nonces, &proof) {
+        if self.secret.verify_proof(DIALER_ROLE, &nonces, &proof) {
             Ok(DialerAuthentication::Authenticated)
         } else {
             Err(HandshakeError::BadSecret)

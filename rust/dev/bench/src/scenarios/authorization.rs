@@ -6,7 +6,7 @@ use std::time::Instant;
 use chronik_metadata::Acl;
 use chronik_metadata::acl_kinds::{LITERAL, PREFIXED};
 use chronik_metadata::limits::ACLS_MAX;
-use chronik_node::security::{AclDecision as Decision, AclRequester, Acls, Operation, ResourceType};
+use chronik_node::security::{AclDecision as Decision, AclIndex, AclRequester, Operation, ResourceType};
 
 use super::{Settings, median};
 use crate::error::BenchError;
@@ -28,7 +28,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         permission: ALLOW,
     };
     let entries: Vec<Acl> = (0..ACLS_MAX).map(entry).collect();
-    let acls = Acls::new(&entries);
+    let acls = AclIndex::new(&entries);
     let allowed = |operation| {
         let is_allowed = |entry: &&Acl| {
             let requester =

@@ -7,10 +7,10 @@ use crate::FuzzOutcome;
 /// An input that begins with `RULE:` is a list of mapping rules, and any other a DER name.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let text = String::from_utf8_lossy(data);
-    LegacyPrincipal::of(&format!("User:{text}"), true);
-    DistinguishedName::of_certificate(data);
+    LegacyPrincipal::from_principal(&format!("User:{text}"), true);
+    DistinguishedName::from_certificate(data);
     if text.starts_with("RULE:") {
-        let rules = PrincipalRules::read(&text);
+        let rules = PrincipalRules::parse(&text);
         return FuzzOutcome::accepted(
             rules.is_ok_and(|rules| rules.map("CN=Jürgen,OU=a\\=b,O=Acme").is_ok()),
         );
@@ -26,7 +26,8 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         }
     }
     assert!(text.is_empty() || separators.split([',', '+']).all(|attribute| attribute == "="), "{text}");
-    let legacy = LegacyPrincipal::of(&format!("User:{text}"), true).filter(|legacy| legacy.grants);
+    let legacy =
+        LegacyPrincipal::from_principal(&format!("User:{text}"), true).filter(|legacy| legacy.grants);
     assert!(legacy.is_none_or(|legacy| legacy.name != "User:CN=admin"), "{text}");
     FuzzOutcome::Accepted
 }

@@ -1,6 +1,6 @@
 //! JAAS text. Any password can be quoted, and no comment defines a user.
 
-use chronik_broker::security::plain_users;
+use chronik_broker::security::parse_plain_users;
 
 use crate::FuzzOutcome;
 
@@ -12,10 +12,10 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let quoted = text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n").replace('\r', r"\r");
     let (block, line) = (text.replace("*/", "* /"), text.replace(['\n', '\r'], " "));
     let entry = format!("{MODULE} required /* {block} */ user_a=\"x{quoted}\" // {line}\n;");
-    let users = plain_users(&entry).expect("a valid entry");
+    let users = parse_plain_users(&entry).expect("a valid entry");
     assert_eq!(users.keys().collect::<Vec<_>>(), ["a"]);
-    assert!(users["a"].is(&format!("x{text}")));
-    FuzzOutcome::accepted(plain_users(&text).is_ok())
+    assert!(users["a"].matches(&format!("x{text}")));
+    FuzzOutcome::accepted(parse_plain_users(&text).is_ok())
 }
 
 /// Entries with every kind of token.

@@ -8,10 +8,11 @@ use crate::FuzzOutcome;
 
 /// Reads the input as a key set, and verifies tokens with it.
 pub fn run(data: &[u8]) -> FuzzOutcome {
-    let Ok(keys) = KeySet::read(&String::from_utf8_lossy(data)) else { return FuzzOutcome::Rejected };
+    let Ok(keys) = KeySet::parse(&String::from_utf8_lossy(data)) else { return FuzzOutcome::Rejected };
     let config = [("sasl.enabled.mechanisms", "OAUTHBEARER"), (KEY_SET_URL, "the input")];
     let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-    let settings = SaslSettings::read(&config, "X", &|_| Ok(Arc::new(keys.clone()))).expect("valid settings");
+    let settings =
+        SaslSettings::from_config(&config, "X", &|_| Ok(Arc::new(keys.clone()))).expect("valid settings");
     let rules = settings.token_rules.expect("OAUTHBEARER is enabled");
     for token in tokens() {
         assert!(rules.validate(token, 0).is_err(), "a key set without the issuer's key verified {token}");

@@ -3,8 +3,8 @@
 use std::sync::{Arc, OnceLock};
 
 use chronik_broker::security::{
-    Credentials, Exchange, KeySet, KnownPasswords, Mechanism, SaslSettings, Secret, Step, TokenIssuer,
-    TokenRules, credential_of, decoy_credential,
+    Credentials, KeySet, Mechanism, PasswordCache, SaslExchange, SaslSettings, SaslStep, Secret, TokenIssuer,
+    TokenRules, credential_from_password, decoy_credential,
 };
 use chronik_metadata::{DelegationToken, ScramCredential};
 
@@ -20,11 +20,11 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let Some((choice, messages)) = data.split_first() else { return FuzzOutcome::Rejected };
     let mechanism = Mechanism::ALL[usize::from(*choice) % Mechanism::ALL.len()];
     let users = users();
-    let mut exchange = Exchange::new(mechanism, "nonce".to_owned());
+    let mut exchange = SaslExchange::new(mechanism, "nonce".to_owned());
     for message in messages.split(|byte| *byte == PART) {
         match exchange.step(message, users) {
-            Ok(Step::Challenge(_) | Step::ErrorChallenge(..)) => {}
-            Ok(Step::Done { user, .. }) => {
+            Ok(SaslStep::Challenge(_) | SaslStep::ErrorChallenge(..)) => {}
+            Ok(SaslStep::Done { user, .. }) => {
                 assert_eq!(user, USER, "{mechanism:?} has let in somebody that does not exist");
                 let has_password = message.ends_with(PASSWORD.as_bytes());
                 assert!(has_password || mechanism != Mechanism::Plain, "let in without the password");
@@ -62,7 +62,7 @@ struct Users {
     delegated: DelegationToken,
     issuer: TokenIssuer,
     settings: SaslSettings,
-    password_cache: KnownPasswords,
+    password_cache: PasswordCache,
 }
 
 fn users() -> &'static Users {
@@ -74,10 +74,11 @@ fn users() -> &'static Users {
             ("sasl.oauthbearer.jwks.endpoint.url", "the issuer"),
         ];
         let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let settings = SaslSettings::read(&config, "X", &|_| Ok(Arc::new(KeySet::read(&issuer.key_set())?)))
-            .expect("settings");
+        let settings =
+            SaslSettings::from_config(&config, "X", &|_| Ok(Arc::new(KeySet::parse(&issuer.key_set())?)))
+                .expect("settings");
         // Hashed once: how often makes no difference to what is read.
-        let credential = |mechanism| credential_of(mechanism, PASSWORD, b"salt", 1);
+        let credential = |mechanism| credential_from_password(mechanism, PASSWORD, b"salt", 1);
         Users {
             password: Secret::new(PASSWORD),
             credentials: [Mechanism::ScramSha256, Mechanism::ScramSha512].map(credential),
@@ -89,7 +90,7 @@ fn users() -> &'static Users {
             },
             issuer,
             settings,
-            password_cache: KnownPasswords::default(),
+            password_cache: PasswordCache::default(),
         }
     })
 }
@@ -108,7 +109,7 @@ impl Credentials for Users {
         (id == USER).then_some(&self.delegated)
     }
 
-    fn password_cache(&self) -> &KnownPasswords {
+    fn password_cache(&self) -> &PasswordCache {
         &self.password_cache
     }
 

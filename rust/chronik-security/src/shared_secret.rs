@@ -22,12 +22,12 @@ impl SharedSecret {
     }
 
     /// What only somebody who knows the secret can say of `challenge`, in that role.
-    pub fn proof(&self, role: &str, challenge: &[u8]) -> Vec<u8> {
+    pub fn compute_proof(&self, role: &str, challenge: &[u8]) -> Vec<u8> {
         hmac::sign(&self.key(), &[role.as_bytes(), challenge].concat()).as_ref().to_vec()
     }
 
     /// Whether a proof is right.
-    pub fn accepts(&self, role: &str, challenge: &[u8], proof: &[u8]) -> bool {
+    pub fn verify_proof(&self, role: &str, challenge: &[u8], proof: &[u8]) -> bool {
         hmac::verify(&self.key(), &[role.as_bytes(), challenge].concat(), proof).is_ok()
     }
 }
@@ -37,13 +37,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proof_is_for_one_question_and_one_role() {
+    fn proof_is_valid_only_for_its_secret_role_and_challenge() {
         let secret = SharedSecret::new("tiger");
-        let proof = secret.proof("caller", b"1");
+        let proof = secret.compute_proof("caller", b"1");
         assert_eq!(proof.len(), SharedSecret::PROOF_BYTES);
-        assert!(secret.accepts("caller", b"1", &proof));
-        assert!(!secret.accepts("listener", b"1", &proof) && !secret.accepts("caller", b"2", &proof));
-        assert!(!SharedSecret::new("lion").accepts("caller", b"1", &proof));
+        assert!(secret.verify_proof("caller", b"1", &proof));
+        assert!(
+            !secret.verify_proof("listener", b"1", &proof) && !secret.verify_proof("caller", b"2", &proof)
+        );
+        assert!(!SharedSecret::new("lion").verify_proof("caller", b"1", &proof));
         assert!(!format!("{secret:?}").contains("tiger"));
     }
 }

@@ -15,36 +15,36 @@ use subtle::ConstantTimeEq;
 const USERS_MAX: usize = 1_000;
 
 /// What is known of right passwords: hashes under a key that no one else has, and that ends with the process.
-pub struct KnownPasswords {
+pub struct PasswordCache {
     /// `None` if the system gave no random bytes; then nothing is remembered.
     key: Option<hmac::Key>,
     by_user: Mutex<BTreeMap<String, hmac::Tag>>,
 }
 
-impl Default for KnownPasswords {
-    fn default() -> KnownPasswords {
+impl Default for PasswordCache {
+    fn default() -> PasswordCache {
         let key = hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new()).ok();
-        KnownPasswords { key, by_user: Mutex::default() }
+        PasswordCache { key, by_user: Mutex::default() }
     }
 }
 
-impl KnownPasswords {
-    /// Whether a password fits a credential; `try_out` finds out the slow way. A credential that changes makes the old
+impl PasswordCache {
+    /// Whether a password fits a credential; `verify_uncached` finds out the slow way. A credential that changes makes the old
     /// password unknown.
-    pub(super) fn fits(
+    pub(super) fn verify(
         &self,
         user: &str,
         credential: &ScramCredential,
         password: &str,
-        try_out: impl FnOnce() -> bool,
+        verify_uncached: impl FnOnce() -> bool,
     ) -> bool {
-        let Some(key) = &self.key else { return try_out() };
+        let Some(key) = &self.key else { return verify_uncached() };
         let tag = hmac::sign(key, &[&credential.stored_key, password.as_bytes()].concat());
-        let known = self.by_user.lock().get(user).copied();
-        if known.is_some_and(|known| bool::from(known.as_ref().ct_eq(tag.as_ref()))) {
+        let cached = self.by_user.lock().get(user).copied();
+        if cached.is_some_and(|cached| bool::from(cached.as_ref().ct_eq(tag.as_ref()))) {
             return true;
         }
-        let is_valid = try_out();
+        let is_valid = verify_uncached();
         if is_valid {
             let mut by_user = self.by_user.lock();
             if by_user.len() >= USERS_MAX {
@@ -59,25 +59,25 @@ impl KnownPasswords {
 #[cfg(test)]
 mod tests {
     use super::super::Mechanism;
-    use super::super::scram::credential_of;
+    use super::super::scram::credential_from_password;
     use super::*;
 
     #[test]
-    fn only_the_right_password_of_the_present_credential_is_known() {
-        let known = KnownPasswords::default();
-        let first = credential_of(Mechanism::ScramSha256, "tiger", b"salt", 4_096);
-        let fits = |credential, password, result| {
-            let mut tried = false;
-            let fits = known.fits("alice", credential, password, || {
-                tried = true;
+    fn cache_hits_only_for_the_verified_password_of_the_current_credential() {
+        let cache = PasswordCache::default();
+        let first = credential_from_password(Mechanism::ScramSha256, "tiger", b"salt", 4_096);
+        let verify = |credential, password, result| {
+            let mut was_cache_miss = false;
+            let verify = cache.verify("alice", credential, password, || {
+                was_cache_miss = true;
                 result
             });
-            (fits, tried)
+            (verify, was_cache_miss)
         };
-        assert_eq!(fits(&first, "tiger", true), (true, true));
-        assert_eq!(fits(&first, "tiger", false), (true, false));
-        assert_eq!(fits(&first, "lion", false), (false, true));
-        let second = credential_of(Mechanism::ScramSha256, "lion", b"salt", 4_096);
-        assert_eq!(fits(&second, "tiger", false), (false, true), "the password has changed");
+        assert_eq!(verify(&first, "tiger", true), (true, true));
+        assert_eq!(verify(&first, "tiger", false), (true, false));
+        assert_eq!(verify(&first, "lion", false), (false, true));
+        let second = credential_from_password(Mechanism::ScramSha256, "lion", b"salt", 4_096);
+        assert_eq!(verify(&second, "tiger", false), (false, true), "the password has changed");
     }
 }
