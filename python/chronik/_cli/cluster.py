@@ -14,7 +14,7 @@ from .._kafka.protocol.messages import FieldDict
 from ..errors import AddressError, ChronikError, ClusterTimeoutError
 from . import limits
 from .failures import USAGE_ERRORS, explain
-from .terminal import bar, can_redraw, counted, report, size, table
+from .terminal import bar, can_redraw, counted, format_size, report, table
 from .topics import partition_row
 from .work import Storage, all_work, read_storage, work_by_http
 
@@ -120,7 +120,7 @@ def _lines(state: FieldDict) -> list[str]:
     troubled = state["partitions_in_trouble"]
     controller = "no controller" if state["controller"] is None else f"controller {state['controller']}"
     voters = f", voters {','.join(map(str, state['voters']))}" if state["voters"] else ""
-    nodes = [node | {"size": None if node["bytes"] is None else size(node["bytes"])} for node in state["nodes"]]
+    nodes = [node | {"size": None if node["bytes"] is None else format_size(node["bytes"])} for node in state["nodes"]]
     lines = [
         f"cluster {state['cluster_id']}: {controller}{voters}",
         _health(state),
@@ -153,7 +153,7 @@ def _work_lines(work: list[FieldDict], total: int) -> list[str]:
             "task": one["kind"].replace("_", " "),
             "partition": one["topic"] and f"{one['topic']}/{one['partition']}",
             "progress": bar(one["done"], one["total"], _BAR_WIDTH),
-            "of": size(one["total"]) if one["unit"] == "bytes" else f"{one['total']:,} {one['unit']}",
+            "of": format_size(one["total"]) if one["unit"] == "bytes" else f"{one['total']:,} {one['unit']}",
         }
         for one in work
     ]

@@ -17,7 +17,7 @@ from .._kafka.client.offsets import BEGINNING, END, Offsets, resolve
 from .._kafka.protocol.batch import Record
 from ..errors import ChronikError
 from . import limits
-from .terminal import Progress, counted, is_file, json_line, note, print_lines, size
+from .terminal import Progress, counted, format_size, is_file, json_line, note, print_lines
 
 # In the order of Kafka's numbers.
 ISOLATION_LEVELS = ("read_uncommitted", "read_committed")
@@ -143,4 +143,8 @@ def _shown(data: bytes | None) -> str:
     if data is None:
         return "(null)"
     text = data[: limits.SHOWN_BYTES_MAX].decode(errors="backslashreplace")
-    return text if len(data) <= limits.SHOWN_BYTES_MAX else f"{text}... ({size(len(data))}; use --json for all of it)"
+    return (
+        text
+        if len(data) <= limits.SHOWN_BYTES_MAX
+        else f"{text}... ({format_size(len(data))}; use --json for all of it)"
+    )

@@ -80,7 +80,7 @@ def counted(count: int, thing: str) -> str:
     return f"{count:,} {thing}{'' if count == 1 else 's'}"
 
 
-def size(count: float) -> str:
+def format_size(count: float) -> str:
     """Bytes, in the unit that suits."""
     units = ["B", "KiB", "MiB", "GiB", "TiB"]
     while count >= 1024 and len(units) > 1:

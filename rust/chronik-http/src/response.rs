@@ -18,7 +18,7 @@ impl Status {
 
     /// A refusal that says the cause, then the remedy.
     pub(crate) fn because(self, text: impl Into<String>) -> HttpError {
-        HttpError { status: self, text: text.into() }
+        HttpError { status: self, message: text.into() }
     }
 }
 
@@ -26,7 +26,7 @@ impl Status {
 #[derive(Debug, Clone)]
 pub(crate) struct HttpError {
     pub(crate) status: Status,
-    pub(crate) text: String,
+    pub(crate) message: String,
 }
 
 const OF_EVERY_RESPONSE: &str = "Connection: close\r\n\
@@ -74,7 +74,7 @@ impl Response {
 }
 
 impl From<HttpError> for Response {
-    fn from(HttpError { status, text }: HttpError) -> Response {
-        Response { status, ..Response::json(&json!({ "error": text })) }
+    fn from(HttpError { status, message }: HttpError) -> Response {
+        Response { status, ..Response::json(&json!({ "error": message })) }
     }
 }

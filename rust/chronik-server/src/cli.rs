@@ -8,11 +8,11 @@ use chronik_wire::level::LevelSupport;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use crate::dump::Request;
+use crate::dump::DumpOptions;
 use crate::{compat, env};
 
 /// What stands between the values of a flag that is given several times: no argument can contain it.
-pub(crate) const REPEATED: &str = "\0";
+pub(crate) const VALUE_SEPARATOR: &str = "\0";
 
 /// The output of `--version`. Scripts read its first line, so the levels have a line of their own.
 static VERSION: LazyLock<String> = LazyLock::new(|| {
@@ -46,7 +46,7 @@ enum Command {
     },
     /// Print the partitions, segments, batches and records in a data directory. Read-only, and safe while the
     /// node is running. Exits with 1 if it finds corrupt data.
-    Dump(Request),
+    Dump(DumpOptions),
     /// Print the release and the cluster level of every node, or raise the level after an upgrade.
     Level {
         /// Raise the cluster to the highest level of this release. Older releases cannot be started afterwards
@@ -135,7 +135,7 @@ pub(crate) enum Action {
     /// Cancel the node's removal.
     CancelRemoval,
     /// Show what a data directory holds.
-    Dump(Request),
+    Dump(DumpOptions),
     /// Show the cluster level, after raising it if `raise` is set.
     Level { raise: bool },
 }
@@ -143,7 +143,7 @@ pub(crate) enum Action {
 /// What the command line asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Invocation {
-    /// The given flags by their names with dashes; repeated ones with [`REPEATED`] in between.
+    /// The given flags by their names with dashes; repeated ones with [`VALUE_SEPARATOR`] in between.
     pub(crate) flags: BTreeMap<&'static str, String>,
     /// What to do with the node.
     pub(crate) action: Action,
@@ -156,8 +156,12 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
     let mut command = CommandLine::command().long_version(VERSION.as_str()).after_help(env::help());
     let args: Vec<_> = args.into_iter().collect();
     let matches = command.try_get_matches_from_mut(&args).map_err(|error| {
-        let is_stray = matches!(error.kind(), ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument);
-        if is_stray && sets_secret(&args) { command.error(error.kind(), STRAY_ARGUMENT) } else { error }
+        let is_unexpected = matches!(error.kind(), ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument);
+        if is_unexpected && sets_secret(&args) {
+            command.error(error.kind(), UNEXPECTED_ARGUMENT_MESSAGE)
+        } else {
+            error
+        }
     })?;
     let parsed = CommandLine::from_arg_matches(&matches)?;
     let action = match parsed.command {
@@ -176,7 +180,7 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
 }
 
 /// Replaces clap's message, which repeats the argument: without quotes, a shell splits a secret into several.
-const STRAY_ARGUMENT: &str = "unexpected argument, not shown because it may be part of a secret; check the \
+const UNEXPECTED_ARGUMENT_MESSAGE: &str = "unexpected argument, not shown because it may be part of a secret; check the \
      flags, and quote each setting as in --set 'name=value'";
 
 fn sets_secret(args: &[std::ffi::OsString]) -> bool {
@@ -206,7 +210,7 @@ impl From<Options> for Invocation {
             ("--durability", options.durability),
             ("--shards", options.shards),
             ("--log", options.log),
-            ("--set", (!options.set.is_empty()).then(|| options.set.join(REPEATED))),
+            ("--set", (!options.set.is_empty()).then(|| options.set.join(VALUE_SEPARATOR))),
         ];
         for (name, text) in texts {
             if let Some(text) = text {
@@ -221,41 +225,41 @@ impl From<Options> for Invocation {
 mod tests {
     use super::*;
 
-    fn parsed(line: &str) -> Result<Invocation, clap::Error> {
+    fn parse_line(line: &str) -> Result<Invocation, clap::Error> {
         parse(line.split_whitespace().map(Into::into))
     }
 
     #[test]
-    fn the_command_is_optional_and_flags_stand_on_either_side() {
-        let plain = parsed("chronik-server --config node1.toml --node-id 2").unwrap();
+    fn subcommand_is_optional_and_flags_may_precede_or_follow_it() {
+        let plain = parse_line("chronik-server --config node1.toml --node-id 2").unwrap();
         assert_eq!(plain.flags["--config"], "node1.toml");
         assert_eq!(plain.flags["--node-id"], "2");
-        assert_eq!(parsed("chronik-server start --config node1.toml --node-id 2").unwrap(), plain);
-        assert_eq!(parsed("chronik-server --config node1.toml standalone --node-id 2").unwrap(), plain);
-        assert!(parsed("chronik-server").unwrap().flags.is_empty());
-        let remove = parsed("chronik-server remove --node-id 4 --join host:5001").unwrap();
+        assert_eq!(parse_line("chronik-server start --config node1.toml --node-id 2").unwrap(), plain);
+        assert_eq!(parse_line("chronik-server --config node1.toml standalone --node-id 2").unwrap(), plain);
+        assert!(parse_line("chronik-server").unwrap().flags.is_empty());
+        let remove = parse_line("chronik-server remove --node-id 4 --join host:5001").unwrap();
         assert_eq!((plain.action, remove.action), (Action::Start, Action::Remove));
         assert_eq!(remove.flags["--join"], "host:5001");
-        assert_eq!(parsed("chronik-server remove --cancel").unwrap().action, Action::CancelRemoval);
-        assert_eq!(parsed("chronik-server health").unwrap().action, Action::Health);
-        let dump = parsed("chronik-server dump data/1 --topic orders --from 7").unwrap().action;
+        assert_eq!(parse_line("chronik-server remove --cancel").unwrap().action, Action::CancelRemoval);
+        assert_eq!(parse_line("chronik-server health").unwrap().action, Action::Health);
+        let dump = parse_line("chronik-server dump data/1 --topic orders --from 7").unwrap().action;
         let Action::Dump(request) = dump else { panic!("{dump:?}") };
         assert_eq!(request.path.as_deref(), Some("data/1".as_ref()));
-        assert!(parsed("chronik-server dump --from first").is_err());
+        assert!(parse_line("chronik-server dump --from first").is_err());
     }
 
     #[test]
-    fn repeated_settings_are_kept_and_unknown_flags_refused() {
-        let set = parsed("chronik-server --set num.partitions=3 --set a=b --check").unwrap();
+    fn repeated_settings_are_kept_and_unknown_flags_are_rejected() {
+        let set = parse_line("chronik-server --set num.partitions=3 --set a=b --check").unwrap();
         assert_eq!(set.flags["--set"], "num.partitions=3\0a=b");
         assert!(set.check);
-        assert!(parsed("chronik-server --nodeid 2").is_err());
-        assert!(parsed("chronik-server restart").is_err());
+        assert!(parse_line("chronik-server --nodeid 2").is_err());
+        assert!(parse_line("chronik-server restart").is_err());
     }
 
     #[test]
     fn obsolete_commands_are_recognized() {
-        let message = |line: &str| parsed(line).unwrap_err().to_string();
+        let message = |line: &str| parse_line(line).unwrap_err().to_string();
         assert_eq!(message("chronik-server version"), message("chronik-server --version"));
         for line in ["cluster", "cluster status --config node1.toml", "cluster remove-node 4 --force"] {
             let message = message(&format!("chronik-server {line}"));
@@ -264,8 +268,8 @@ mod tests {
     }
 
     #[test]
-    fn help_ends_with_the_environment() {
-        let help = parsed("chronik-server --help").unwrap_err().to_string();
+    fn help_lists_environment_variables() {
+        let help = parse_line("chronik-server --help").unwrap_err().to_string();
         assert!(help.contains("CHRONIK_CLUSTER_PEERS"), "{help}");
     }
 }

@@ -90,7 +90,7 @@ variables! {
 }
 
 /// Variables of the command `chronik`, which may be set in the same shell.
-pub const OF_THE_COMMAND_LINE: &[&str] = &["CHRONIK_BOOTSTRAP_SERVER", "CHRONIK_COMMAND_CONFIG"];
+pub const CLIENT_VARIABLES: &[&str] = &["CHRONIK_BOOTSTRAP_SERVER", "CHRONIK_COMMAND_CONFIG"];
 
 /// The variable with this name.
 pub fn find(name: &str) -> Option<&'static Variable> {
@@ -98,10 +98,10 @@ pub fn find(name: &str) -> Option<&'static Variable> {
 }
 
 /// A value without the quotes around it: a shell takes them for its own, `docker run --env-file` hands them on.
-pub(crate) fn unquoted(value: &str) -> &str {
+pub(crate) fn unquote(value: &str) -> &str {
     let value = value.trim();
-    let within = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote);
-    within('"').or_else(|| within('\'')).unwrap_or(value).trim()
+    let strip_quotes = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote);
+    strip_quotes('"').or_else(|| strip_quotes('\'')).unwrap_or(value).trim()
 }
 
 /// Whether Kubernetes set this for a Service: one named `chronik-kafka` puts `tcp://10.0.0.1:9092` into
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_unique_and_ours_begin_alike() {
+    fn names_are_unique_and_have_the_chronik_prefix() {
         let mut names: Vec<&str> = ALL.iter().map(|variable| variable.name).collect();
         names.sort_unstable();
         names.dedup();
@@ -140,9 +140,9 @@ mod tests {
     }
 
     #[test]
-    fn quotes_go_in_pairs() {
+    fn only_matching_quotes_are_stripped() {
         for (value, text) in [("\"a b\"", "a b"), (" 'a' ", "a"), ("\"a", "\"a"), ("\"", "\""), ("''", "")] {
-            assert_eq!(unquoted(value), text);
+            assert_eq!(unquote(value), text);
         }
     }
 

@@ -44,7 +44,7 @@ const PEER_KEYS: &[&str] = &["id", "addr", "raft_port", "kafka", "raft", compat:
 
 /// A value as the user wrote it, and where.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Written {
+pub(crate) struct FileValue {
     /// The value without quotes.
     pub(crate) text: String,
     /// File and line.
@@ -57,42 +57,43 @@ pub(crate) struct PeerTable {
     /// File and line of its head.
     pub(crate) location: String,
     /// Its known keys.
-    pub(crate) values: BTreeMap<&'static str, Written>,
+    pub(crate) values: BTreeMap<&'static str, FileValue>,
 }
 
 /// A file's known keys.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ConfigFile {
     /// Single values by their key.
-    pub(crate) values: BTreeMap<&'static str, Written>,
+    pub(crate) values: BTreeMap<&'static str, FileValue>,
     /// Values whose key is one of ours in another spelling.
-    pub(crate) respelt: BTreeMap<&'static str, Written>,
+    pub(crate) variant_spellings: BTreeMap<&'static str, FileValue>,
     /// The members of the cluster.
     pub(crate) peers: Vec<PeerTable>,
     /// `[config]`: Kafka broker configuration by its Kafka names.
-    pub(crate) kafka_config: BTreeMap<String, Written>,
+    pub(crate) kafka_config: BTreeMap<String, FileValue>,
 }
 
 impl ConfigFile {
     /// Reads `text`, which users know as `name`. Syntax errors and repeated keys are mistakes, unknown keys warnings.
     pub(crate) fn read(name: &str, text: &str, findings: &mut Findings) -> ConfigFile {
         let (table, errors) = DeTable::parse_recoverable(text);
-        let reader = Reader { name, text };
+        let reader = TomlReader { name, text };
         for error in &errors {
-            let at = error.span().map_or(0, |span| span.start);
-            let cause = reader.pasted_character(at).unwrap_or_else(|| first_line(error.message()));
-            findings.error(reader.location(at), format!("not valid TOML: {cause}"));
+            let offset = error.span().map_or(0, |span| span.start);
+            let cause =
+                reader.diagnose_pasted_character(offset).unwrap_or_else(|| first_line(error.message()));
+            findings.error(reader.location(offset), format!("not valid TOML: {cause}"));
         }
         let mut file = ConfigFile::default();
         if errors.is_empty() {
-            reader.table("", table.get_ref(), &mut file, findings);
-            reader.misplaced_guards("", table.get_ref(), findings);
+            reader.read_table("", table.get_ref(), &mut file, findings);
+            reader.reject_misplaced_security_settings("", table.get_ref(), findings);
         }
-        for (key, other) in &file.respelt {
-            if let Some(own) = file.values.get(key) {
+        for (key, variant) in &file.variant_spellings {
+            if let Some(canonical) = file.values.get(key) {
                 findings.warn(
-                    &other.location,
-                    format!("ignored because {key} is set at {}; keep only one", own.location),
+                    &variant.location,
+                    format!("ignored because {key} is set at {}; keep only one", canonical.location),
                 );
             }
         }
@@ -100,22 +101,22 @@ impl ConfigFile {
     }
 }
 
-struct Reader<'a> {
+struct TomlReader<'a> {
     name: &'a str,
     text: &'a str,
 }
 
-impl Reader<'_> {
-    fn location(&self, at: usize) -> String {
-        let before = self.text.get(..at).unwrap_or(self.text);
+impl TomlReader<'_> {
+    fn location(&self, offset: usize) -> String {
+        let before = self.text.get(..offset).unwrap_or(self.text);
         format!("{}:{}", self.name, before.matches('\n').count() + 1)
     }
 
-    /// What web pages and word processors put in the line at `at`, and nobody sees.
-    fn pasted_character(&self, at: usize) -> Option<&'static str> {
-        let start = self.text.get(..at)?.rfind('\n').map_or(0, |end| end + 1);
+    /// What web pages and word processors put in the line at `offset`, and nobody sees.
+    fn diagnose_pasted_character(&self, offset: usize) -> Option<&'static str> {
+        let start = self.text.get(..offset)?.rfind('\n').map_or(0, |end| end + 1);
         let line = first_line(&self.text[start..]);
-        line.split('#').next()?.chars().find_map(|letter| match letter {
+        line.split('#').next()?.chars().find_map(|character| match character {
             '\u{a0}' | '\u{202f}' | '\u{200b}' => {
                 Some("the line contains a non-breaking or zero-width space; retype it")
             }
@@ -126,40 +127,42 @@ impl Reader<'_> {
         })
     }
 
-    fn table(&self, prefix: &str, table: &DeTable<'_>, file: &mut ConfigFile, findings: &mut Findings) {
+    fn read_table(&self, prefix: &str, table: &DeTable<'_>, file: &mut ConfigFile, findings: &mut Findings) {
         for (key, value) in table {
-            let full = format!("{prefix}{}", key.get_ref());
+            let full_key = format!("{prefix}{}", key.get_ref());
             // The file is one level deep apart from `[config]`; deeper tables end as unknown keys.
             let location = self.location(key.span().start);
             match value.get_ref() {
-                _ if full == compat::IGNORED_TABLE => {}
-                DeValue::Table(inner) if full == "cluster" => self.table("", inner, file, findings),
-                DeValue::Table(inner) if full == "config" => self.kafka_config("", inner, file, findings),
-                DeValue::Table(inner) if full == "bind" || full == "advertise" => {
-                    self.table(&format!("{full}."), inner, file, findings);
+                _ if full_key == compat::IGNORED_TABLE => {}
+                DeValue::Table(inner) if full_key == "cluster" => self.read_table("", inner, file, findings),
+                DeValue::Table(inner) if full_key == "config" => {
+                    self.read_kafka_config("", inner, file, findings)
                 }
-                DeValue::Array(peers) if full == "peers" => {
+                DeValue::Table(inner) if full_key == "bind" || full_key == "advertise" => {
+                    self.read_table(&format!("{full_key}."), inner, file, findings);
+                }
+                DeValue::Array(peers) if full_key == "peers" => {
                     if !file.peers.is_empty() {
                         findings.error(&location, "peers are listed twice; keep one of the lists");
                     }
                     for peer in peers.iter() {
-                        self.peer(peer, file, findings);
+                        self.read_peer(peer, file, findings);
                     }
                 }
-                _ if full == "peers" => {
+                _ if full_key == "peers" => {
                     findings.error(location, "peers must be [[peers]] tables, one per node");
                 }
-                written => self.value(full, location, written, file, findings),
+                raw_value => self.read_value(full_key, location, raw_value, file, findings),
             }
         }
     }
 
     /// Rejects security settings anywhere outside `[config]`, where they would leave a protection off.
-    fn misplaced_guards(&self, prefix: &str, table: &DeTable<'_>, findings: &mut Findings) {
+    fn reject_misplaced_security_settings(&self, prefix: &str, table: &DeTable<'_>, findings: &mut Findings) {
         for (key, value) in table {
             let (path, value) = (format!("{prefix}{}", key.get_ref()), value.get_ref());
-            if let Some(text) = scalar(value).or_else(|| list(value)) {
-                if let Some(name) = misplaced::guard_in(&path, &text) {
+            if let Some(text) = scalar_text(value).or_else(|| list_text(value)) {
+                if let Some(name) = misplaced::find_security_setting(&path, &text) {
                     let location = self.location(key.span().start);
                     findings.warnings.retain(|warning| warning.location != location);
                     findings.error(
@@ -171,25 +174,30 @@ impl Reader<'_> {
                 let elements =
                     value.as_array().into_iter().flat_map(|array| array.iter().map(Spanned::get_ref));
                 for inner in elements.chain([value]).filter_map(DeValue::as_table) {
-                    self.misplaced_guards(&format!("{path}."), inner, findings);
+                    self.reject_misplaced_security_settings(&format!("{path}."), inner, findings);
                 }
             }
         }
     }
 
     /// Kafka's names that a key is or has below it, and where they stand: TOML reads their dots as tables.
-    fn kafka_names(&self, name: String, location: String, value: &DeValue<'_>) -> Vec<(String, String)> {
+    fn find_kafka_settings(
+        &self,
+        name: String,
+        location: String,
+        value: &DeValue<'_>,
+    ) -> Vec<(String, String)> {
         let DeValue::Table(inner) = value else {
             return config_catalogue::broker_key(&name).map(|_| (name, location)).into_iter().collect();
         };
-        let below = |(key, value): (&Spanned<_>, &Spanned<DeValue<'_>>)| {
+        let search_entry = |(key, value): (&Spanned<_>, &Spanned<DeValue<'_>>)| {
             let location = self.location(key.span().start);
-            self.kafka_names(format!("{name}.{}", key.get_ref()), location, value.get_ref())
+            self.find_kafka_settings(format!("{name}.{}", key.get_ref()), location, value.get_ref())
         };
-        inner.iter().flat_map(below).collect()
+        inner.iter().flat_map(search_entry).collect()
     }
 
-    fn value(
+    fn read_value(
         &self,
         key: String,
         location: String,
@@ -199,7 +207,7 @@ impl Reader<'_> {
     ) {
         let known = KEYS.iter().find(|known| **known == key);
         if known.is_none() || value.is_table() {
-            let misplaced = self.kafka_names(key.clone(), location.clone(), value);
+            let misplaced = self.find_kafka_settings(key.clone(), location.clone(), value);
             if !misplaced.is_empty() {
                 for (name, location) in misplaced {
                     let text = format!("{name} is a Kafka setting; move it to the [config] table");
@@ -213,21 +221,23 @@ impl Reader<'_> {
                 return;
             }
         }
-        let text_of =
-            |known| scalar(value).or_else(|| LIST_KEYS.contains(&known).then(|| list(value)).flatten());
+        let text_of = |known| {
+            scalar_text(value).or_else(|| LIST_KEYS.contains(&known).then(|| list_text(value)).flatten())
+        };
         let Some(known) = known else {
-            if let Some((known, text)) = respelt(&key, KEYS).and_then(|known| Some((known, text_of(known)?)))
+            if let Some((known, text)) =
+                find_key_in_any_spelling(&key, KEYS).and_then(|known| Some((known, text_of(known)?)))
             {
-                file.respelt.insert(known, Written { text, location });
+                file.variant_spellings.insert(known, FileValue { text, location });
             } else if !compat::IGNORED_KEYS.contains(&key.as_str()) {
                 let all = KEYS.iter().copied().chain(["peers", "cluster", "config", "bind", "advertise"]);
-                findings.warn(location, unknown(&key, all));
+                findings.warn(location, unknown_key_message(&key, all));
             }
             return;
         };
         match text_of(known) {
             Some(text) => {
-                let earlier = file.values.insert(known, Written { text, location: location.clone() });
+                let earlier = file.values.insert(known, FileValue { text, location: location.clone() });
                 if let Some(earlier) = earlier {
                     findings.error(
                         location,
@@ -240,31 +250,31 @@ impl Reader<'_> {
         }
     }
 
-    fn peer(&self, peer: &Spanned<DeValue<'_>>, file: &mut ConfigFile, findings: &mut Findings) {
+    fn read_peer(&self, peer: &Spanned<DeValue<'_>>, file: &mut ConfigFile, findings: &mut Findings) {
         let location = self.location(peer.span().start);
         let Some(table) = peer.get_ref().as_table() else {
             findings.error(location, "a peer must be a table with id, addr and raft_port");
             return;
         };
-        let mut read = PeerTable { location, values: BTreeMap::new() };
+        let mut peer_table = PeerTable { location, values: BTreeMap::new() };
         for (key, value) in table {
             let location = self.location(key.span().start);
             let key = key.get_ref().as_ref();
-            match (respelt(key, PEER_KEYS), scalar(value.get_ref())) {
-                (Some(known), Some(text)) if known == key || !read.values.contains_key(known) => {
-                    read.values.insert(known, Written { text, location });
+            match (find_key_in_any_spelling(key, PEER_KEYS), scalar_text(value.get_ref())) {
+                (Some(known), Some(text)) if known == key || !peer_table.values.contains_key(known) => {
+                    peer_table.values.insert(known, FileValue { text, location });
                 }
                 (Some(known), None) if known == key => {
                     findings.error(location, format!("{known} of a peer must be a single value"));
                 }
-                _ => findings.warn(location, unknown_of_a_peer(key)),
+                _ => findings.warn(location, unknown_peer_key_message(key)),
             }
         }
-        file.peers.push(read);
+        file.peers.push(peer_table);
     }
 
     /// Kafka's names have dots, which TOML reads as tables unless the key is quoted: both spellings mean the same.
-    fn kafka_config(
+    fn read_kafka_config(
         &self,
         prefix: &str,
         table: &DeTable<'_>,
@@ -275,13 +285,14 @@ impl Reader<'_> {
             let name = format!("{prefix}{}", key.get_ref());
             let location = self.location(key.span().start);
             if let DeValue::Table(inner) = value.get_ref() {
-                self.kafka_config(&format!("{name}."), inner, file, findings);
+                self.read_kafka_config(&format!("{name}."), inner, file, findings);
                 continue;
             }
-            match scalar(value.get_ref()).or_else(|| list(value.get_ref())) {
+            match scalar_text(value.get_ref()).or_else(|| list_text(value.get_ref())) {
                 Some(text) => {
-                    let earlier =
-                        file.kafka_config.insert(name.clone(), Written { text, location: location.clone() });
+                    let earlier = file
+                        .kafka_config
+                        .insert(name.clone(), FileValue { text, location: location.clone() });
                     if let Some(earlier) = earlier {
                         findings.error(
                             location,
@@ -296,10 +307,10 @@ impl Reader<'_> {
 }
 
 /// A single value as text.
-fn scalar(value: &DeValue<'_>) -> Option<String> {
+fn scalar_text(value: &DeValue<'_>) -> Option<String> {
     match value {
         DeValue::String(text) => Some(text.to_string()),
-        DeValue::Boolean(switch) => Some(switch.to_string()),
+        DeValue::Boolean(boolean) => Some(boolean.to_string()),
         DeValue::Float(number) => Some(number.as_str().to_owned()),
         // A number too large for 64 bits stays as it is, to be refused with its own text by whoever parses it.
         DeValue::Integer(number) => Some(match i64::from_str_radix(number.as_str(), number.radix()) {
@@ -311,20 +322,20 @@ fn scalar(value: &DeValue<'_>) -> Option<String> {
 }
 
 /// A list as Kafka writes it: joined by commas.
-fn list(value: &DeValue<'_>) -> Option<String> {
+fn list_text(value: &DeValue<'_>) -> Option<String> {
     let elements: Option<Vec<String>> =
-        value.as_array()?.iter().map(|element| scalar(element.get_ref())).collect();
+        value.as_array()?.iter().map(|element| scalar_text(element.get_ref())).collect();
     elements.map(|elements| elements.join(","))
 }
 
 /// The known key that this one is but for case and what stands between its words: `node-id`, `nodeId`, `NODE_ID`.
-fn respelt(key: &str, known: &[&'static str]) -> Option<&'static str> {
-    let letters = |key: &str| key.replace(['_', '-'], "").to_ascii_lowercase();
-    known.iter().copied().find(|known| letters(known) == letters(key))
+fn find_key_in_any_spelling(key: &str, known: &[&'static str]) -> Option<&'static str> {
+    let normalize = |key: &str| key.replace(['_', '-'], "").to_ascii_lowercase();
+    known.iter().copied().find(|known| normalize(known) == normalize(key))
 }
 
-fn unknown_of_a_peer(key: &str) -> String {
-    if respelt(key, KEYS).is_some() {
+fn unknown_peer_key_message(key: &str) -> String {
+    if find_key_in_any_spelling(key, KEYS).is_some() {
         format!(
             "{key} is ignored because keys after [[peers]] belong to that peer; move it above the first \
              table"
@@ -332,11 +343,11 @@ fn unknown_of_a_peer(key: &str) -> String {
     } else if ["host", "hostname", "address", "port"].contains(&key) {
         format!("unknown key {key:?} is ignored; use addr = \"host:port\"")
     } else {
-        unknown(key, PEER_KEYS.iter().copied())
+        unknown_key_message(key, PEER_KEYS.iter().copied())
     }
 }
 
-fn unknown<'a>(key: &str, known: impl IntoIterator<Item = &'a str>) -> String {
+fn unknown_key_message<'a>(key: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     format!("unknown key {key:?} is ignored{}", did_you_mean(nearest_among(key, known)))
 }
 
@@ -356,16 +367,16 @@ mod tests {
     }
 
     fn value<'a>(file: &'a ConfigFile, key: &str) -> (&'a str, &'a str) {
-        let written = &file.values[key];
-        (&written.text, &written.location)
+        let entry = &file.values[key];
+        (&entry.text, &entry.location)
     }
 
     #[test]
-    fn flat_and_cluster_shapes_read_alike() {
+    fn flat_and_cluster_layouts_are_equivalent() {
         let flat = "node_id = 1\n[[peers]]\nid = 1\naddr = \"localhost:9092\"\nraft_port = 5001\n";
         let nested = "[cluster]\nnode_id = 1\n[[cluster.peers]]\nid = 1\naddr = \"localhost:9092\"\nraft_port = 5001\n";
-        let ((flat, none), (nested, also_none)) = (read(flat), read(nested));
-        assert_eq!((none, also_none), (Findings::default(), Findings::default()));
+        let ((flat, flat_findings), (nested, nested_findings)) = (read(flat), read(nested));
+        assert_eq!((flat_findings, nested_findings), (Findings::default(), Findings::default()));
         assert_eq!(value(&flat, "node_id"), ("1", "node.toml:1"));
         assert_eq!(value(&nested, "node_id"), ("1", "node.toml:2"));
         for file in [&flat, &nested] {
@@ -375,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn bind_and_advertise_read_with_dots_and_ignored_keys_stay_silent() {
+    fn bind_and_advertise_become_dotted_keys_and_obsolete_keys_do_not_warn() {
         let (file, findings) = read(
             "data_dir = \"/var/lib/chronik\"\n[bind]\nkafka = \"0.0.0.0:9092\"\nwal = \"0.0.0.0:9291\"\n\
              [advertise]\nkafka = \"node1:9092\"\n[gossip]\nport = 7946\n",
@@ -404,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_keys_are_warnings_with_the_nearest_name() {
+    fn unknown_keys_cause_warnings_that_suggest_the_nearest_name() {
         let (_, findings) = read("nod_id = 1\n\n[[peers]]\nid = 1\nraft_prt = 5001\n[zebra]\nx = 1\n");
         let texts: Vec<String> = findings.warnings.iter().map(ToString::to_string).collect();
         assert_eq!(
@@ -419,10 +430,10 @@ mod tests {
     }
 
     #[test]
-    fn broken_toml_and_values_of_the_wrong_shape_are_mistakes_with_their_lines() {
+    fn invalid_toml_and_wrong_value_types_are_errors_with_line_numbers() {
         let (_, findings) = read("node_id = 1\ndata_dir = \n");
         assert_eq!(findings.errors[0].location, "node.toml:2");
-        assert!(findings.errors[0].text.starts_with("not valid TOML: "), "{findings:?}");
+        assert!(findings.errors[0].message.starts_with("not valid TOML: "), "{findings:?}");
         let (_, findings) = read("node_id = [1]\npeers = 3\n[cluster]\nrack = \"a\"\nenabled = { x = 1 }\n");
         let locations: Vec<&str> = findings.errors.iter().map(|error| error.location.as_str()).collect();
         assert_eq!(locations.len(), 3);
@@ -432,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_kafka_are_sent_to_their_table() {
+    fn kafka_settings_outside_the_config_table_are_reported() {
         let (file, findings) = read(
             "log.retention.hours = 24\n\"num.partitions\" = 3\n[cluster]\nauto.create.topics.enable = false\n",
         );
@@ -448,9 +459,9 @@ mod tests {
     }
 
     #[test]
-    fn a_key_set_both_flat_and_under_cluster_is_a_mistake() {
+    fn key_set_both_at_top_level_and_under_cluster_is_an_error() {
         let (_, findings) = read("node_id = 1\n[cluster]\nnode_id = 2\n");
         assert_eq!(findings.errors.len(), 1);
-        assert!(findings.errors[0].text.contains("node_id is already set at node.toml:"));
+        assert!(findings.errors[0].message.contains("node_id is already set at node.toml:"));
     }
 }

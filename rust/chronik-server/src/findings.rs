@@ -10,15 +10,15 @@ pub struct Finding {
     /// The flag, the variable, or the file with its line; empty if no single place is at fault.
     pub location: String,
     /// One line: the value, what is allowed, the next step.
-    pub text: String,
+    pub message: String,
 }
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.location.is_empty() {
-            f.write_str(&self.text)
+            f.write_str(&self.message)
         } else {
-            write!(f, "{}: {}", self.location, self.text)
+            write!(f, "{}: {}", self.location, self.message)
         }
     }
 }
@@ -36,17 +36,17 @@ pub struct Findings {
 
 impl Findings {
     /// Records a mistake.
-    pub(crate) fn error(&mut self, location: impl Into<String>, text: impl Into<String>) {
-        self.errors.push(Finding { location: location.into(), text: text.into() });
+    pub(crate) fn error(&mut self, location: impl Into<String>, message: impl Into<String>) {
+        self.errors.push(Finding { location: location.into(), message: message.into() });
     }
 
     /// Records a warning.
-    pub(crate) fn warn(&mut self, location: impl Into<String>, text: impl Into<String>) {
-        self.warnings.push(Finding { location: location.into(), text: text.into() });
+    pub(crate) fn warn(&mut self, location: impl Into<String>, message: impl Into<String>) {
+        self.warnings.push(Finding { location: location.into(), message: message.into() });
     }
 
     /// Records a note.
-    pub(crate) fn note(&mut self, location: impl Into<String>, text: impl Into<String>) {
-        self.notes.push(Finding { location: location.into(), text: text.into() });
+    pub(crate) fn note(&mut self, location: impl Into<String>, message: impl Into<String>) {
+        self.notes.push(Finding { location: location.into(), message: message.into() });
     }
 }

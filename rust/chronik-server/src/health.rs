@@ -47,7 +47,7 @@ pub(crate) enum HealthError {
          listener for it: HEALTH://127.0.0.1:9099 in listeners, HEALTH://localhost:9099 in \
          advertised.listeners, HEALTH:PLAINTEXT in listener.security.protocol.map"
     )]
-    Secured,
+    NoPlaintextListener,
     /// A port that only the running node knows.
     #[error(
         "the Kafka port is 0 (assigned by the operating system); specify the actual port with --kafka-port"
@@ -74,18 +74,18 @@ pub(crate) enum HealthError {
 pub(crate) fn check(settings: &Settings) -> Result<(), HealthError> {
     let node = settings.node_id.value;
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
-    let (address, metadata) = call(settings, METADATA_VERSION, request)?;
+    let (address, metadata) = send_request(settings, METADATA_VERSION, request)?;
     check_metadata(node, address, &metadata)
 }
 
 /// Sends one request to the node's Kafka listener. Returns the address that was used, and the response.
-pub(crate) fn call<R: Request<Response: Send> + Send + 'static>(
+pub(crate) fn send_request<R: Request<Response: Send> + Send + 'static>(
     settings: &Settings,
     version: i16,
     request: R,
 ) -> Result<(HostPort, R::Response), HealthError> {
     let node = settings.node_id.value;
-    let address = connect_address(&open_listener(settings)?);
+    let address = connect_address(&plaintext_listener(settings)?);
     if address.port == 0 {
         return Err(HealthError::UnknownPort);
     }
@@ -93,7 +93,7 @@ pub(crate) fn call<R: Request<Response: Send> + Send + 'static>(
     let (sender, receiver) = mpsc::channel();
     let target = address.clone();
     let worker = thread::Builder::new()
-        .spawn(move || drop(sender.send(exchange(&target, version, &request))))
+        .spawn(move || drop(sender.send(connect_and_call(&target, version, &request))))
         .map_err(HealthError::System)?;
     match receiver.recv_timeout(TIMEOUT) {
         Ok(Ok(response)) => Ok((address, response)),
@@ -106,7 +106,7 @@ pub(crate) fn call<R: Request<Response: Send> + Send + 'static>(
 }
 
 /// The first listener that asks for nothing; the first of all is where the settings say, whatever Kafka's names do.
-fn open_listener(settings: &Settings) -> Result<HostPort, HealthError> {
+fn plaintext_listener(settings: &Settings) -> Result<HostPort, HealthError> {
     let config =
         settings.kafka_config.iter().map(|(name, value)| (name.clone(), value.value.clone())).collect();
     // They were found valid with the rest of the settings.
@@ -115,7 +115,7 @@ fn open_listener(settings: &Settings) -> Result<HostPort, HealthError> {
         Some(0) => Ok(settings.kafka.value.clone()),
         Some(index) => Ok(listeners[index].bind.clone()),
         None if listeners.is_empty() => Ok(settings.kafka.value.clone()),
-        None => Err(HealthError::Secured),
+        None => Err(HealthError::NoPlaintextListener),
     }
 }
 
@@ -129,7 +129,11 @@ fn connect_address(listener: &HostPort) -> HostPort {
     HostPort { host, port: listener.port }
 }
 
-fn exchange<R: Request>(address: &HostPort, version: i16, request: &R) -> Result<R::Response, ClientError> {
+fn connect_and_call<R: Request>(
+    address: &HostPort,
+    version: i16,
+    request: &R,
+) -> Result<R::Response, ClientError> {
     let mut client = KafkaClient::connect((address.host.as_str(), address.port), CLIENT_OPTIONS)?;
     client.send(version, request)?;
     Ok(client.receive::<R>(version)?.1)
@@ -150,16 +154,16 @@ mod tests {
     use super::*;
     use chronik_wire::messages::metadata::MetadataResponseBroker;
 
-    fn listener(text: &str) -> String {
+    fn connect_address_of(text: &str) -> String {
         connect_address(&HostPort::parse(text).unwrap()).to_string()
     }
 
     #[test]
-    fn a_listener_on_every_interface_is_asked_on_loopback() {
-        assert_eq!(listener("0.0.0.0:9092"), "127.0.0.1:9092");
-        assert_eq!(listener("[::]:9092"), "[::1]:9092");
-        assert_eq!(listener("10.0.0.1:9093"), "10.0.0.1:9093");
-        assert_eq!(listener("node1:9092"), "node1:9092");
+    fn wildcard_listener_is_checked_on_loopback() {
+        assert_eq!(connect_address_of("0.0.0.0:9092"), "127.0.0.1:9092");
+        assert_eq!(connect_address_of("[::]:9092"), "[::1]:9092");
+        assert_eq!(connect_address_of("10.0.0.1:9093"), "10.0.0.1:9093");
+        assert_eq!(connect_address_of("node1:9092"), "node1:9092");
     }
 
     #[test]

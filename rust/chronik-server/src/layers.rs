@@ -87,21 +87,21 @@ impl Layers<'_> {
             return Some(Sourced { value: text.clone(), source: Source::Flag(flag) });
         }
         if let Some(variable) = setting.variable
-            && let Some(text) = self.environment.get(variable.name).map(|text| env::unquoted(text))
+            && let Some(text) = self.environment.get(variable.name).map(|text| env::unquote(text))
             && !text.is_empty()
             && !env::is_service_link(text)
         {
             return Some(Sourced { value: text.to_owned(), source: Source::Environment(variable.name) });
         }
         let key = setting.key?;
-        let written = self.file.values.get(key).or_else(|| self.file.respelt.get(key))?;
-        Some(Sourced { value: written.text.clone(), source: Source::File(written.location.clone()) })
+        let entry = self.file.values.get(key).or_else(|| self.file.variant_spellings.get(key))?;
+        Some(Sourced { value: entry.text.clone(), source: Source::File(entry.location.clone()) })
     }
 
     /// A path, with the home directory for `~/`: in a file or behind `=` no shell puts it there.
-    pub(crate) fn at_home(&self, path: &str) -> PathBuf {
+    pub(crate) fn expand_home(&self, path: &str) -> PathBuf {
         match (path.strip_prefix("~/"), self.environment.get("HOME")) {
-            (Some(below), Some(home)) => PathBuf::from(home).join(below),
+            (Some(relative), Some(home)) => PathBuf::from(home).join(relative),
             _ => PathBuf::from(path),
         }
     }
@@ -129,20 +129,20 @@ impl Layers<'_> {
 }
 
 /// Parses a whole number within a range.
-pub(crate) fn number(smallest: u64, largest: u64) -> impl FnOnce(&str) -> Result<u64, String> {
+pub(crate) fn integer_parser(min: u64, max: u64) -> impl FnOnce(&str) -> Result<u64, String> {
     move |text| match text.parse::<u64>() {
-        Ok(number) if (smallest..=largest).contains(&number) => Ok(number),
-        _ => Err(format!("\"{text}\" is not an integer from {smallest} to {largest}")),
+        Ok(number) if (min..=max).contains(&number) => Ok(number),
+        _ => Err(format!("\"{text}\" is not an integer from {min} to {max}")),
     }
 }
 
 /// Parses a port.
-pub(crate) fn port(text: &str) -> Result<u16, String> {
+pub(crate) fn parse_port(text: &str) -> Result<u16, String> {
     text.parse().map_err(|_| format!("\"{text}\" is not a valid port; expected a number from 0 to 65535"))
 }
 
 /// Parses a switch, in the spellings that environments use.
-pub(crate) fn switch(text: &str) -> Result<bool, String> {
+pub(crate) fn parse_bool(text: &str) -> Result<bool, String> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "1" | "yes" | "on" => Ok(true),
         "false" | "0" | "no" | "off" => Ok(false),
@@ -168,12 +168,12 @@ mod tests {
             variable.map(|text| ("CHRONIK_NODE_ID".to_owned(), text.to_owned())).into_iter().collect();
         let file = ConfigFile::read("node.toml", file, &mut findings);
         let layers = Layers { flags: &flags, environment: &environment, file };
-        let value = layers.value(NODE_ID, &mut findings, number(0, 9));
+        let value = layers.value(NODE_ID, &mut findings, integer_parser(0, 9));
         (value, findings)
     }
 
     #[test]
-    fn flag_before_environment_before_file() {
+    fn flag_overrides_environment_which_overrides_file() {
         let all = resolve_node_id(Some("1"), Some("2"), "node_id = 3").0.unwrap();
         assert_eq!((all.value, all.source), (1, Source::Flag("--node-id")));
         let no_flag = resolve_node_id(None, Some("2"), "node_id = 3").0.unwrap();
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_names_its_place_and_does_not_fall_through() {
+    fn invalid_value_reports_its_source_and_does_not_fall_back() {
         for (flag, variable, file, line) in [
             (Some("x"), None, "node_id = 3", "--node-id: \"x\" is not an integer from 0 to 9"),
             (None, Some("10"), "", "CHRONIK_NODE_ID: \"10\" is not an integer from 0 to 9"),
@@ -197,9 +197,9 @@ mod tests {
     }
 
     #[test]
-    fn switches_have_their_usual_spellings() {
-        assert_eq!(switch("TRUE"), Ok(true));
-        assert_eq!(switch("0"), Ok(false));
-        assert!(switch("maybe").is_err());
+    fn booleans_accept_common_spellings() {
+        assert_eq!(parse_bool("TRUE"), Ok(true));
+        assert_eq!(parse_bool("0"), Ok(false));
+        assert!(parse_bool("maybe").is_err());
     }
 }

@@ -22,14 +22,14 @@ const UPDATE_FEATURES_VERSION: i16 = 1;
 
 /// Raises the level if `raise` is set, then prints the state of the cluster.
 pub(crate) fn run(settings: &Settings, raise: bool) -> Result<(), Box<dyn Error>> {
-    let options = serve::options(settings);
+    let options = serve::node_options(settings);
     let mut addresses: Vec<HostPort> = options.join.iter().chain(options.peers.values()).cloned().collect();
     // Only as a last resort: the default Raft address may belong to another cluster on this machine.
     if addresses.is_empty() {
         addresses.extend(options.raft_advertised.clone().or_else(|| options.raft.clone()));
     }
     let report = if addresses.is_empty() {
-        single_node(settings, raise)?
+        run_on_single_node(settings, raise)?
     } else {
         let client = LevelClient::new(&addresses, &options.cluster_name, &options.config)?;
         if raise {
@@ -50,7 +50,7 @@ fn node_table(nodes: &[NodeRelease]) -> String {
         };
         rows.push([node.to_string(), level, release]);
     }
-    table::aligned(&rows)
+    table::align_columns(&rows)
 }
 
 /// The cluster's level, and what the operator can do next.
@@ -63,23 +63,23 @@ fn summary(nodes: &[NodeRelease]) -> String {
     let (level, latest) = (stored.active, Level::LATEST);
     let is_capable =
         |node: &&NodeRelease| node.levels.as_ref().is_ok_and(|(support, _)| support.includes(latest));
-    let others: Vec<String> =
+    let blocking_nodes: Vec<String> =
         nodes.iter().filter(|node| !is_capable(node)).map(|node| node.node.to_string()).collect();
-    let next = if stored.required > level {
+    let next_step = if stored.required > level {
         format!(" A rise to level {} has begun and completes when all nodes support it.", stored.required)
     } else if level >= latest {
         String::new()
-    } else if others.is_empty() {
+    } else if blocking_nodes.is_empty() {
         format!(" All nodes support level {latest}; raise it with --raise.")
     } else {
-        format!(" To reach level {latest}, upgrade or start these nodes: {}.", others.join(", "))
+        format!(" To reach level {latest}, upgrade or start these nodes: {}.", blocking_nodes.join(", "))
     };
-    format!("The cluster is at level {level}.{next}")
+    format!("The cluster is at level {level}.{next_step}")
 }
 
-fn single_node(settings: &Settings, raise: bool) -> Result<String, Box<dyn Error>> {
-    let failed = |error: HealthError| match error {
-        HealthError::Secured => format!(
+fn run_on_single_node(settings: &Settings, raise: bool) -> Result<String, Box<dyn Error>> {
+    let describe_error = |error: HealthError| match error {
+        HealthError::NoPlaintextListener => format!(
             "this node has neither a Raft listener nor a plaintext Kafka listener; use a Kafka admin client to \
              describe or update the feature {CLUSTER_LEVEL_FEATURE}"
         ),
@@ -93,7 +93,8 @@ fn single_node(settings: &Settings, raise: bool) -> Result<String, Box<dyn Error
             ..Default::default()
         };
         let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-        let (_, response) = health::call(settings, UPDATE_FEATURES_VERSION, request).map_err(failed)?;
+        let (_, response) =
+            health::send_request(settings, UPDATE_FEATURES_VERSION, request).map_err(describe_error)?;
         if response.error_code != ErrorCode::NONE {
             let reason = response.error_message.unwrap_or_else(|| response.error_code.to_string());
             return Err(format!("cannot raise the level: {reason}").into());
@@ -103,7 +104,8 @@ fn single_node(settings: &Settings, raise: bool) -> Result<String, Box<dyn Error
         client_software_name: "chronik-server".to_owned(),
         client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
     };
-    let (_, versions) = health::call(settings, API_VERSIONS_VERSION, request).map_err(failed)?;
+    let (_, versions) =
+        health::send_request(settings, API_VERSIONS_VERSION, request).map_err(describe_error)?;
     let feature = versions.finalized_features.iter().find(|feature| feature.name == CLUSTER_LEVEL_FEATURE);
     Ok(match feature {
         Some(feature) => format!("The cluster is at level {}.\n", feature.max_version_level),
@@ -122,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_summary_names_the_nodes_that_prevent_a_rise() {
+    fn summary_lists_the_nodes_that_prevent_raising_the_level() {
         let node = |id, levels| NodeRelease { node: NodeId(id), address: "host:1".to_owned(), levels };
         let level_1 = StoredLevels::at(Level::V1);
         let nodes = [

@@ -39,10 +39,10 @@ use chronik_log::LogError;
 use chronik_node::config_catalogue;
 
 use cli::Action;
-use dump::{DumpError, Outcome};
+use dump::{DumpError, DumpOutcome};
 use findings::Findings;
 pub use layers::{Source, Sourced};
-use settings::{Inputs, Settings};
+use settings::{ConfigInputs, Settings};
 
 /// The process ended in order.
 const EXIT_OK: i32 = 0;
@@ -62,14 +62,16 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
             return if error.use_stderr() { EXIT_USAGE } else { EXIT_OK };
         }
     };
-    if let Action::Dump(request) = &invocation.action
+    if let Action::Dump(options) = &invocation.action
         && !invocation.check
     {
-        return show_data(request, &invocation.flags);
+        return run_dump(options, &invocation.flags);
     }
     // Whoever runs health checks knows two answers; Docker reserves the 2.
-    let exit_wrong = if invocation.action == Action::Health { EXIT_FAILED } else { EXIT_USAGE };
-    let Some((settings, mut findings)) = resolve_or_report(&invocation.flags) else { return exit_wrong };
+    let config_error_code = if invocation.action == Action::Health { EXIT_FAILED } else { EXIT_USAGE };
+    let Some((settings, mut findings)) = resolve_or_report(&invocation.flags) else {
+        return config_error_code;
+    };
     if invocation.action == Action::Health && !invocation.check {
         return report_health(&settings);
     }
@@ -78,7 +80,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     {
         return level::run(&settings, raise).map_or_else(
             |error| {
-                output::complain(format_args!("chronik-server: {error}"));
+                output::write_stderr_line(format_args!("chronik-server: {error}"));
                 EXIT_FAILED
             },
             |()| EXIT_OK,
@@ -87,26 +89,26 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     if invocation.action == Action::Start || invocation.check {
         security::review(&settings, &mut findings);
         if !findings.errors.is_empty() {
-            output::complain(settings::format_errors(&findings).trim_end());
-            return exit_wrong;
+            output::write_stderr_line(settings::format_errors(&findings).trim_end());
+            return config_error_code;
         }
     }
     let summary = match invocation.check.then(|| security::check(&settings, &mut findings)).transpose() {
         Ok(summary) => summary,
         Err(message) => {
-            output::complain(format_args!("chronik-server: {message}"));
-            return exit_wrong;
+            output::write_stderr_line(format_args!("chronik-server: {message}"));
+            return config_error_code;
         }
     };
-    let shown = output::write_stdout(&table::table(&settings));
+    let printed = output::write_stdout(&table::settings_table(&settings));
     if let Some(summary) = summary {
         for finding in findings.warnings.iter().chain(&findings.notes) {
-            output::complain(finding);
+            output::write_stderr_line(finding);
         }
-        return match shown.and_then(|()| output::write_stdout(&format!("\n{summary}"))) {
+        return match printed.and_then(|()| output::write_stdout(&format!("\n{summary}"))) {
             Ok(()) => EXIT_OK,
             Err(error) => {
-                output::complain(format_args!(
+                output::write_stderr_line(format_args!(
                     "chronik-server: cannot print the configuration: {error}; redirect standard output \
                      elsewhere"
                 ));
@@ -121,12 +123,12 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     for note in &findings.notes {
         tracing::info!("{note}");
     }
-    let ended = match invocation.action {
+    let result = match invocation.action {
         Action::Remove => serve::remove(&settings),
         Action::CancelRemoval => serve::cancel_removal(&settings),
         _ => serve::run(&settings),
     };
-    match ended {
+    match result {
         Ok(()) => EXIT_OK,
         Err(error) => {
             tracing::error!("{error}");
@@ -144,15 +146,15 @@ fn report_health(settings: &Settings) -> i32 {
             EXIT_OK
         }
         Err(error) => {
-            output::complain(format_args!("chronik-server: {error}"));
+            output::write_stderr_line(format_args!("chronik-server: {error}"));
             EXIT_FAILED
         }
     }
 }
 
 /// Shows what a data directory holds: the one that is named, or else the one of this node's settings.
-fn show_data(request: &dump::Request, flags: &BTreeMap<&'static str, String>) -> i32 {
-    let path = match &request.path {
+fn run_dump(options: &dump::DumpOptions, flags: &BTreeMap<&'static str, String>) -> i32 {
+    let path = match &options.path {
         Some(path) => path.clone(),
         None => match resolve_or_report(flags) {
             Some((settings, _)) => settings.data_dir.value,
@@ -160,33 +162,33 @@ fn show_data(request: &dump::Request, flags: &BTreeMap<&'static str, String>) ->
         },
     };
     let mut out = BufWriter::new(std::io::stdout().lock());
-    match dump::dump(request, &path, &mut out) {
-        Ok(Outcome::Whole) => EXIT_OK,
-        Ok(Outcome::Corrupt(count)) => {
-            output::complain(format_args!(
+    match dump::dump(options, &path, &mut out) {
+        Ok(DumpOutcome::Clean) => EXIT_OK,
+        Ok(DumpOutcome::Corrupt(count)) => {
+            output::write_stderr_line(format_args!(
                 "chronik-server: found corrupt data; see the output for each location ({count} in total)"
             ));
             EXIT_FAILED
         }
         Err(error) => {
-            output::complain(format_args!("chronik-server: {error}"));
-            if matches!(error, DumpError::NothingThere(_)) { EXIT_USAGE } else { EXIT_FAILED }
+            output::write_stderr_line(format_args!("chronik-server: {error}"));
+            if matches!(error, DumpError::NotFound(_)) { EXIT_USAGE } else { EXIT_FAILED }
         }
     }
 }
 
 /// The settings, or `None` after the user was told what is wrong with them.
 fn resolve_or_report(flags: &BTreeMap<&'static str, String>) -> Option<(Settings, Findings)> {
-    match resolve(flags) {
+    match load_settings(flags) {
         Ok((Some(settings), findings)) => return Some((settings, findings)),
-        Ok((None, findings)) => output::complain(settings::format_errors(&findings).trim_end()),
-        Err(line) => output::complain(format_args!("chronik-server: {line}")),
+        Ok((None, findings)) => output::write_stderr_line(settings::format_errors(&findings).trim_end()),
+        Err(line) => output::write_stderr_line(format_args!("chronik-server: {line}")),
     }
     None
 }
 
 /// Reads what the process was given and resolves it. `Err` is a file that cannot be read.
-fn resolve(flags: &BTreeMap<&'static str, String>) -> Result<(Option<Settings>, Findings), String> {
+fn load_settings(flags: &BTreeMap<&'static str, String>) -> Result<(Option<Settings>, Findings), String> {
     // A variable that is not Unicode is not one of ours, and none of ours needs such a value.
     let environment: BTreeMap<String, String> = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
@@ -196,7 +198,7 @@ fn resolve(flags: &BTreeMap<&'static str, String>) -> Result<(Option<Settings>, 
         None => None,
         Some(path) => match std::fs::read(&path.value)
             .map_err(|error| error.to_string())
-            .and_then(encoding::decoded)
+            .and_then(encoding::decode_config_file)
         {
             Ok(text) => Some((path.value.display().to_string(), text)),
             Err(error) => {
@@ -204,7 +206,7 @@ fn resolve(flags: &BTreeMap<&'static str, String>) -> Result<(Option<Settings>, 
             }
         },
     };
-    let inputs = Inputs {
+    let inputs = ConfigInputs {
         flags,
         environment: &environment,
         file: text.as_ref().map(|(name, text)| (name.as_str(), text.as_str())),
@@ -215,8 +217,8 @@ fn resolve(flags: &BTreeMap<&'static str, String>) -> Result<(Option<Settings>, 
     Ok(Settings::resolve(&inputs))
 }
 
-fn holds_data(folder: &std::path::Path) -> bool {
-    let identity = chronik_log::read_identity(&chronik_log::ReadOnlyDisk::new(folder));
+fn holds_data(directory: &std::path::Path) -> bool {
+    let identity = chronik_log::read_identity(&chronik_log::ReadOnlyDisk::new(directory));
     matches!(identity, Ok(Some(_)) | Err(LogError::Corrupt { .. } | LogError::UnsupportedLevel { .. }))
 }
 

@@ -38,11 +38,11 @@ pub(crate) fn init(filter: &str) {
     // Whoever calls has had the text checked already; the default stands in for one that was not.
     let default = Targets::new().with_default(tracing_subscriber::filter::LevelFilter::INFO);
     let filter = parse_filter(filter).unwrap_or(default);
-    let lines = tracing_subscriber::fmt::layer()
+    let layer = tracing_subscriber::fmt::layer()
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal())
         .with_filter(filter);
-    let _ = tracing_subscriber::registry().with(lines).try_init();
+    let _ = tracing_subscriber::registry().with(layer).try_init();
 }
 
 #[cfg(test)]

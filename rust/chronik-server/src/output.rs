@@ -14,6 +14,6 @@ pub(crate) fn write_stdout(text: &str) -> io::Result<()> {
 }
 
 /// Writes a line to standard error. Where that fails there is nobody left to tell; the exit code says it all the same.
-pub(crate) fn complain(line: impl Display) {
+pub(crate) fn write_stderr_line(line: impl Display) {
     let _ = writeln!(io::stderr(), "{line}");
 }

@@ -7,11 +7,11 @@ use chronik_node::{PortSecurity, SecuritySummary, kafka_listeners, review_securi
 
 use crate::findings::Findings;
 use crate::settings::Settings;
-use crate::table::aligned;
+use crate::table::align_columns;
 
 /// Adds the settings that would leave a protection off, or that have no effect, to the findings. Reads no files.
 pub(crate) fn review(settings: &Settings, findings: &mut Findings) {
-    match review_security(&config(settings), settings.raft.is_some()) {
+    match review_security(&broker_config(settings), settings.raft.is_some()) {
         Ok(warnings) => warnings.into_iter().for_each(|text| findings.warn("", text)),
         Err(errors) => errors.into_iter().for_each(|text| findings.error("", text)),
     }
@@ -19,19 +19,19 @@ pub(crate) fn review(settings: &Settings, findings: &mut Findings) {
 
 /// Loads the keys, certificates and users, and returns a table of what protects each port.
 pub(crate) fn check(settings: &Settings, findings: &mut Findings) -> Result<String, String> {
-    let config = config(settings);
+    let config = broker_config(settings);
     let SecuritySummary { listeners, raft, warnings } = chronik_node::check_security(&config)?;
     warnings.into_iter().for_each(|text| findings.warn("", text));
     let mut rows =
         vec![["port", "address", "encryption", "authentication", "authorization"].map(str::to_owned)];
-    let mut row = |name: &str, address: &HostPort, security: &PortSecurity| {
+    let mut add_row = |name: &str, address: &HostPort, security: &PortSecurity| {
         let PortSecurity { encryption, authentication, authorization } = security.clone();
         rows.push([name.to_owned(), address.to_string(), encryption, authentication, authorization]);
     };
     let kafka = &settings.kafka.value;
     let others = kafka_listeners(&config)?.into_iter().skip(1).map(|listener| listener.bind);
     for ((name, security), address) in listeners.iter().zip(std::iter::once(kafka.clone()).chain(others)) {
-        row(name, &address, security);
+        add_row(name, &address, security);
     }
     // These ports have the security of the first listener.
     let on_kafka_host = |port: u16| HostPort { host: kafka.host.clone(), port };
@@ -41,15 +41,19 @@ pub(crate) fn check(settings: &Settings, findings: &mut Findings) -> Result<Stri
         ("metrics", settings.http.metrics_port.as_ref().map(|port| on_kafka_host(port.value))),
     ] {
         if let Some((address, (_, first))) = address.zip(listeners.first()) {
-            row(name, &address, first);
+            add_row(name, &address, first);
         }
     }
     if let Some(address) = &settings.raft {
-        row("raft", &address.value, &raft);
+        add_row("raft", &address.value, &raft);
     }
-    Ok(aligned(&rows))
+    Ok(align_columns(&rows))
 }
 
-fn config(settings: &Settings) -> BTreeMap<String, String> {
-    settings.kafka_config.iter().map(|(name, set)| (name.clone(), set.value.trim().to_owned())).collect()
+fn broker_config(settings: &Settings) -> BTreeMap<String, String> {
+    settings
+        .kafka_config
+        .iter()
+        .map(|(name, sourced)| (name.clone(), sourced.value.trim().to_owned()))
+        .collect()
 }

@@ -16,7 +16,7 @@ use crate::settings::replication::{KAFKA_MIN_INSYNC_REPLICAS, KAFKA_REPLICATION_
 use crate::settings::storage::KAFKA_SEGMENT_BYTES;
 
 /// How long a start may look for its peers before it says that it still does.
-const READY_NOTICE: Duration = Duration::from_secs(10);
+const NOT_READY_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Why the program ended with a failure.
 #[derive(Debug, Error)]
@@ -54,7 +54,7 @@ pub(crate) enum ServeError {
          peers are configured; start the node with that cluster's configuration, or with another data \
          directory"
     )]
-    OutOfReach {
+    PeersNotConfigured {
         /// The node.
         node: NodeId,
         /// The other nodes of its cluster.
@@ -77,55 +77,55 @@ pub(crate) fn run(settings: &Settings) -> Result<(), ServeError> {
     let mut signals = runtime.block_on(async { Signals::listen() }).map_err(ServeError::Signals)?;
     tracing::info!("this is chronik {}", LevelSupport::CURRENT);
     loop {
-        let started = runtime.block_on(start(options(settings), &mut signals))?;
+        let started = runtime.block_on(start_node(node_options(settings), &mut signals))?;
         let Some(started) = started else { return Ok(()) };
         let node = started.map_err(|error| start_error(error, settings))?;
         announce_listening(&node);
-        match runtime.block_on(until_end(&node, &mut signals)) {
-            End::Orderly(reason) => {
+        match runtime.block_on(wait_for_stop_reason(&node, &mut signals)) {
+            StopReason::Shutdown(reason) => {
                 tracing::info!("{reason}, stopping node {}", node.node());
                 notify::notify(notify::STOPPING);
                 node.stop().map_err(ServeError::Stop)?;
                 tracing::info!("node {} has stopped", node.node());
                 return Ok(());
             }
-            End::StartAgain => node.stop().map_err(ServeError::Stop)?,
-            End::OutOfReach(others) => {
+            StopReason::Restart => node.stop().map_err(ServeError::Stop)?,
+            StopReason::PeersNotConfigured(others) => {
                 node.stop().map_err(ServeError::Stop)?;
                 let others = others.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-                return Err(ServeError::OutOfReach { node: node.node(), others });
+                return Err(ServeError::PeersNotConfigured { node: node.node(), others });
             }
         }
     }
 }
 
 /// Why a node does not go on.
-enum End {
+enum StopReason {
     /// Somebody wants it to stop.
-    Orderly(&'static str),
+    Shutdown(&'static str),
     /// It began with the wrong nodes.
-    StartAgain,
+    Restart,
     /// It cannot call these nodes of its cluster, and does not become ready without them.
-    OutOfReach(Vec<NodeId>),
+    PeersNotConfigured(Vec<NodeId>),
 }
 
-async fn until_end(node: &NodeServer, signals: &mut Signals) -> End {
-    let ended = async {
+async fn wait_for_stop_reason(node: &NodeServer, signals: &mut Signals) -> StopReason {
+    let stop_reason = async {
         tokio::select! {
-            signal = signals.next() => End::Orderly(signal),
-            () = node.wait_removed() => End::Orderly("removed from the cluster"),
-            () = node.wait_restart_required() => End::StartAgain,
+            signal = signals.next() => StopReason::Shutdown(signal),
+            () = node.wait_removed() => StopReason::Shutdown("removed from the cluster"),
+            () = node.wait_restart_required() => StopReason::Restart,
         }
     };
-    tokio::pin!(ended);
+    tokio::pin!(stop_reason);
     // Waiting blocks its thread, and the signal must be heard meanwhile.
     let ready = tokio::select! {
-        end = &mut ended => return end,
+        reason = &mut stop_reason => return reason,
         ready = announce_ready(node) => ready,
     };
     match ready {
-        Ok(()) => ended.await,
-        Err(others) => End::OutOfReach(others),
+        Ok(()) => stop_reason.await,
+        Err(others) => StopReason::PeersNotConfigured(others),
     }
 }
 
@@ -142,7 +142,7 @@ fn announce_listening(node: &NodeServer) {
 
 /// Starts the node on a thread of its own, since that takes as long as its logs take to read. `None` if a signal came
 /// first: the process may end at any moment then, as it may by `kill -9`.
-async fn start(
+async fn start_node(
     options: NodeOptions,
     signals: &mut Signals,
 ) -> Result<Option<Result<NodeServer, NodeError>>, ServeError> {
@@ -165,12 +165,15 @@ async fn start(
 fn start_error(error: NodeError, settings: &Settings) -> ServeError {
     match &error {
         NodeError::Bind { address, source } if source.kind() == io::ErrorKind::AddrInUse => {
-            match listeners(settings).into_iter().find(|(_, listener)| listener.to_string() == *address) {
+            match listeners_with_flags(settings)
+                .into_iter()
+                .find(|(_, listener)| listener.to_string() == *address)
+            {
                 Some((flag, HostPort { port, .. })) => ServeError::PortInUse { port, flag },
                 None => ServeError::Start(error),
             }
         }
-        NodeError::Start { problem, .. } => match problem.strip_suffix(REMEDY_OF_A_PARTITION) {
+        NodeError::Start { problem, .. } => match problem.strip_suffix(PARTITION_REMEDY_SUFFIX) {
             Some(corruption) => {
                 let has_peers = !settings.peers.is_empty() || !settings.join.value.is_empty();
                 let remedy = if has_peers {
@@ -187,14 +190,14 @@ fn start_error(error: NodeError, settings: &Settings) -> ServeError {
 }
 
 /// What the log says of damaged data. A partition's peers do replace it, but only for a node that runs.
-const REMEDY_OF_A_PARTITION: &str = "; restore the partition from another replica";
+const PARTITION_REMEDY_SUFFIX: &str = "; restore the partition from another replica";
 
 /// The node's listeners, and the flags that change their ports.
-fn listeners(settings: &Settings) -> Vec<(&'static str, HostPort)> {
-    let kafka = host_port(&settings.kafka.value);
+fn listeners_with_flags(settings: &Settings) -> Vec<(&'static str, HostPort)> {
+    let kafka = listen_address(&settings.kafka.value);
     let pinned = settings.pinned_port.as_ref().map(|port| HostPort { port: port.value, ..kafka.clone() });
-    let raft = settings.raft.as_ref().map(|raft| host_port(&raft.value));
-    let http = settings.http.address.as_ref().map(|http| host_port(&http.value));
+    let raft = settings.raft.as_ref().map(|raft| listen_address(&raft.value));
+    let http = settings.http.address.as_ref().map(|http| listen_address(&http.value));
     let all =
         [("--http", http), ("--kafka-port", Some(kafka)), ("--pinned-port", pinned), ("--raft-addr", raft)];
     all.into_iter().filter_map(|(flag, listener)| Some((flag, listener?))).collect()
@@ -202,7 +205,7 @@ fn listeners(settings: &Settings) -> Vec<(&'static str, HostPort)> {
 
 /// Takes the node out of its cluster, by way of any other of its nodes. The node itself need not run.
 pub(crate) fn remove(settings: &Settings) -> Result<(), ServeError> {
-    let options = options(settings);
+    let options = node_options(settings);
     removal_client(&options).and_then(RemovalClient::remove).map_err(ServeError::Remove)?;
     tracing::info!("node {} has been removed from the cluster; its files were not deleted", options.node);
     Ok(())
@@ -210,7 +213,7 @@ pub(crate) fn remove(settings: &Settings) -> Result<(), ServeError> {
 
 /// Cancels the node's removal, by way of any other node of its cluster.
 pub(crate) fn cancel_removal(settings: &Settings) -> Result<(), ServeError> {
-    let options = options(settings);
+    let options = node_options(settings);
     removal_client(&options).and_then(RemovalClient::cancel).map_err(ServeError::Remove)?;
     tracing::info!("the removal of node {} is cancelled; its replicas are moving back", options.node);
     Ok(())
@@ -235,13 +238,13 @@ async fn announce_ready(node: &NodeServer) -> Result<(), Vec<NodeId>> {
             notify::notify(notify::READY);
             return Ok(());
         }
-        tokio::time::sleep(READY_POLL).await;
-        waited += READY_POLL;
-        if waited >= READY_NOTICE {
+        tokio::time::sleep(READY_POLL_INTERVAL).await;
+        waited += READY_POLL_INTERVAL;
+        if waited >= NOT_READY_LOG_INTERVAL {
             waited = Duration::ZERO;
-            let out_of_reach = node.unreachable_members();
-            if !out_of_reach.is_empty() {
-                return Err(out_of_reach);
+            let unreachable_nodes = node.unreachable_members();
+            if !unreachable_nodes.is_empty() {
+                return Err(unreachable_nodes);
             }
             if !node.log_loading_progress() {
                 tracing::info!("node {} is still waiting for enough peers", node.node());
@@ -251,7 +254,7 @@ async fn announce_ready(node: &NodeServer) -> Result<(), Vec<NodeId>> {
 }
 
 /// How often a start asks whether it is done. Only the log line depends on it: clients are served meanwhile.
-const READY_POLL: Duration = Duration::from_millis(50);
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The signals that end the program, and one that does not.
 struct Signals {
@@ -279,8 +282,8 @@ impl Signals {
 }
 
 /// What the node is told. What `[config]` also has a name for is in the settings already, checked against ours.
-pub(crate) fn options(settings: &Settings) -> NodeOptions {
-    let own = settings.node_id.value;
+pub(crate) fn node_options(settings: &Settings) -> NodeOptions {
+    let own_id = settings.node_id.value;
     let mut config: std::collections::BTreeMap<String, String> =
         settings.kafka_config.iter().map(|(name, value)| (name.clone(), value.value.clone())).collect();
     config.insert(KAFKA_REPLICATION_FACTOR.to_owned(), settings.replication_factor.value.to_string());
@@ -288,19 +291,19 @@ pub(crate) fn options(settings: &Settings) -> NodeOptions {
     config.insert(KAFKA_SEGMENT_BYTES.to_owned(), settings.segment_bytes.value.to_string());
     let advertised = &settings.advertised.value;
     NodeOptions {
-        kafka: host_port(&settings.kafka.value),
+        kafka: listen_address(&settings.kafka.value),
         advertised: Some(HostPort { host: advertised.host.clone(), port: advertised.port.unwrap_or(0) }),
         pinned_port: settings.pinned_port.as_ref().map(|port| port.value),
-        http: settings.http.address.as_ref().map(|http| host_port(&http.value)),
+        http: settings.http.address.as_ref().map(|http| listen_address(&http.value)),
         metrics_port: settings.http.metrics_port.as_ref().map(|port| port.value),
         http_hosts: settings.http.hosts.iter().flat_map(|hosts| hosts.value.clone()).collect(),
-        raft: settings.raft.as_ref().map(|raft| host_port(&raft.value)),
-        raft_advertised: settings.raft_advertised.as_ref().map(host_port),
+        raft: settings.raft.as_ref().map(|raft| listen_address(&raft.value)),
+        raft_advertised: settings.raft_advertised.as_ref().map(listen_address),
         join: settings.join.value.clone(),
         peers: settings
             .peers
             .iter()
-            .filter(|peer| peer.id != own)
+            .filter(|peer| peer.id != own_id)
             .map(|peer| (NodeId(peer.id), peer.raft.clone()))
             .collect(),
         rack: settings.rack.as_ref().map(|rack| rack.value.clone()),
@@ -310,11 +313,11 @@ pub(crate) fn options(settings: &Settings) -> NodeOptions {
         config,
         fetch_from_followers: settings.fetch_from_followers.value,
         gate_cap_ms: settings.gate_cap_ms.value,
-        ..NodeOptions::new(NodeId(own))
+        ..NodeOptions::new(NodeId(own_id))
     }
 }
 
 /// Where the node listens and says that it does. `localhost` is the address that everybody tries.
-fn host_port(address: &HostPort) -> HostPort {
+fn listen_address(address: &HostPort) -> HostPort {
     HostPort { host: listen_host(&address.host).to_owned(), port: address.port }
 }

@@ -10,7 +10,7 @@ pub struct SizeError(String);
 /// Parses a size into bytes. A KB is 1,024 bytes.
 pub fn parse_size(text: &str) -> Result<u64, SizeError> {
     let trimmed = text.trim();
-    let digits_end = trimmed.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(trimmed.len());
+    let digits_end = trimmed.find(|character: char| !character.is_ascii_digit()).unwrap_or(trimmed.len());
     let (digits, unit) = trimmed.split_at(digits_end);
     let factor = match unit.trim_start().to_ascii_uppercase().as_str() {
         "" | "B" => 1,

@@ -68,7 +68,7 @@ async fn all_groups(
     for node in leaders.into_iter().flatten() {
         match groups::list(context, node).await {
             Ok(groups) => all.extend(groups.into_iter().filter(|group| fits(&group.name))),
-            Err(error) => cause = Some(error.text),
+            Err(error) => cause = Some(error.message),
         }
     }
     all.sort_unstable_by(|one, other| one.name.cmp(&other.name));

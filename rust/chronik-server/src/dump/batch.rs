@@ -8,35 +8,39 @@ use chronik_log::{EntryKind, LogError};
 use chronik_metadata::describe_command;
 use chronik_wire::batch::{BatchError, BatchHeader, BatchView, EndTransaction, Record};
 
-use super::{Dump, DumpError, METADATA_NAME, Replica, text};
+use super::{DumpError, Dumper, METADATA_NAME, ReplicaDirectory, text};
 
-impl Dump<'_> {
+impl Dumper<'_> {
     /// All batches from the wanted offset on, file by file, as many as were asked for.
-    pub(super) fn batches(&mut self, replica: &Replica, files: &LogFiles) -> Result<(), DumpError> {
-        let from = self.request.from();
-        let mut left = self.request.limit.unwrap_or(u64::MAX);
-        for at in 0..files.segment_count() {
-            if left == 0 {
+    pub(super) fn print_batches(
+        &mut self,
+        replica: &ReplicaDirectory,
+        files: &LogFiles,
+    ) -> Result<(), DumpError> {
+        let from = self.options.start_offset();
+        let mut remaining = self.options.limit.unwrap_or(u64::MAX);
+        for segment_index in 0..files.segment_count() {
+            if remaining == 0 {
                 break;
             }
-            let Some(segment) = files.segment(at)? else { continue };
+            let Some(segment) = files.segment(segment_index)? else { continue };
             let is_in_range = segment.end_offset > from || from.0 == 0;
-            let Some(entries) = files.entries(at, from)?.filter(|_| is_in_range) else { continue };
+            let Some(entries) = files.entries(segment_index, from)?.filter(|_| is_in_range) else { continue };
             writeln!(self.out, "{}", segment.name)?;
             let path = format!("{}/{}", replica.dir, segment.name);
             for entry in entries {
-                if left == 0 {
+                if remaining == 0 {
                     break;
                 }
                 match entry {
                     Ok(entry) if entry.entry.kind == EntryKind::Batch => {
-                        self.batch(&replica.topic, &path, &entry, &mut left)?;
+                        self.print_batch(&replica.topic, &path, &entry, &mut remaining)?;
                     }
                     Ok(StoredEntry { entry, .. }) => {
                         let description = describe_entry(&entry).unwrap_or_else(|error| error.to_string());
                         writeln!(self.out, "  entry {}  term {}  {description}", entry.index, entry.term)?;
                     }
-                    Err(fault) => self.report_corruption(&fault)?,
+                    Err(error) => self.report_corruption(&error)?,
                 }
             }
         }
@@ -44,91 +48,104 @@ impl Dump<'_> {
     }
 
     /// One batch of a file, and its records as far as they are asked for.
-    fn batch(
+    fn print_batch(
         &mut self,
         topic: &str,
         file: &str,
         stored: &StoredEntry,
-        left: &mut u64,
+        remaining: &mut u64,
     ) -> Result<(), DumpError> {
-        let unreadable = |error: BatchError| {
+        let to_log_error = |error: BatchError| {
             let reason = error.to_string();
             LogError::Corrupt { file: file.to_owned(), position: stored.position, reason }
         };
         let batch = match BatchView::parse(stored.entry.data.clone()) {
             Ok(batch) => batch,
-            Err(error) => return self.report_corruption(&unreadable(error)),
+            Err(error) => return self.report_corruption(&to_log_error(error)),
         };
-        writeln!(self.out, "  {}", described(&batch, stored.position))?;
-        if !self.request.records {
-            *left -= 1;
+        writeln!(self.out, "  {}", format_batch_header(&batch, stored.position))?;
+        if !self.options.records {
+            *remaining -= 1;
             return Ok(());
         }
         let records = match batch.records() {
             Ok(records) => records,
-            Err(error) => return self.report_corruption(&unreadable(error)),
+            Err(error) => return self.report_corruption(&to_log_error(error)),
         };
-        let end = EndTransaction::read(&batch);
+        let end_marker = EndTransaction::read(&batch);
         for record in records {
             match record {
-                Ok(record) if record.offset < self.request.from() => {}
-                Ok(_) if *left == 0 => break,
+                Ok(record) if record.offset < self.options.start_offset() => {}
+                Ok(_) if *remaining == 0 => break,
                 Ok(record) => {
-                    *left -= 1;
-                    let description = match end {
-                        Some(end) => {
-                            format!("{:?} by coordinator epoch {}", end.marker, end.coordinator_epoch)
+                    *remaining -= 1;
+                    let description = match end_marker {
+                        Some(end_marker) => {
+                            format!(
+                                "{:?} by coordinator epoch {}",
+                                end_marker.marker, end_marker.coordinator_epoch
+                            )
                         }
-                        None => self.record(&record, topic),
+                        None => self.format_record(&record, topic),
                     };
                     writeln!(
                         self.out,
                         "    {}  {}  {description}",
                         record.offset,
-                        text::time(record.timestamp)
+                        text::format_timestamp(record.timestamp)
                     )?;
                 }
-                Err(error) => self.report_corruption(&unreadable(error))?,
+                Err(error) => self.report_corruption(&to_log_error(error))?,
             }
         }
         Ok(())
     }
 
     /// Key, value and headers; of a record that belongs to an internal topic, what it means.
-    fn record(&self, record: &Record, topic: &str) -> String {
-        let bound = |longest| if self.request.full { usize::MAX } else { longest };
+    fn format_record(&self, record: &Record, topic: &str) -> String {
+        let effective_limit = |max_chars| if self.options.full { usize::MAX } else { max_chars };
         let value = record.value.clone();
-        let meaning = match topic {
+        let decoded = match topic {
             METADATA_NAME => describe_command(&value.unwrap_or_default()).ok(),
             topic => {
                 let record = CoordinatorRecord { key: record.key.clone().unwrap_or_default(), value };
                 describe_record(topic, &record).ok().flatten()
             }
         };
-        if let Some(meaning) = meaning {
-            return text::shortened(&meaning, bound(text::LONGEST_MEANING));
+        if let Some(decoded) = decoded {
+            return text::truncate(&decoded, effective_limit(text::DECODED_RECORD_CHARS_MAX));
         }
-        let quoted = |bytes: Option<&bytes::Bytes>| {
-            bytes.map_or_else(|| "null".to_owned(), |bytes| text::quoted(bytes, bound(text::LONGEST)))
+        let quote_nullable = |bytes: Option<&bytes::Bytes>| {
+            bytes.map_or_else(
+                || "null".to_owned(),
+                |bytes| text::quote(bytes, effective_limit(text::VALUE_CHARS_MAX)),
+            )
         };
-        let mut line =
-            format!("key {}  value {}", quoted(record.key.as_ref()), quoted(record.value.as_ref()));
+        let mut line = format!(
+            "key {}  value {}",
+            quote_nullable(record.key.as_ref()),
+            quote_nullable(record.value.as_ref())
+        );
         for header in record.headers.iter() {
-            line += &format!("  header {} {}", quoted(Some(&header.key)), quoted(header.value.as_ref()));
+            line += &format!(
+                "  header {} {}",
+                quote_nullable(Some(&header.key)),
+                quote_nullable(header.value.as_ref())
+            );
         }
         line
     }
 }
 
 /// One line about a batch.
-fn described(batch: &BatchView, position: u64) -> String {
+fn format_batch_header(batch: &BatchView, position: u64) -> String {
     let header = batch.header();
     let BatchHeader { base_offset, record_count, partition_leader_epoch, attributes, .. } = header;
     let codec = attributes.compression().map_or("unknown codec", |codec| codec.name());
     let mut parts = vec![
         format!("offsets {base_offset}-{}", header.last_offset()),
         format!("records {record_count}"),
-        format!("time {}", text::time(header.max_timestamp)),
+        format!("time {}", text::format_timestamp(header.max_timestamp)),
         format!("codec {codec}"),
         format!("epoch {partition_leader_epoch}"),
     ];
@@ -143,10 +160,11 @@ fn described(batch: &BatchView, position: u64) -> String {
         parts.push("transactional".to_owned());
     }
     if attributes.is_control() {
-        let end = EndTransaction::read(batch).map_or_else(String::new, |end| format!(" {:?}", end.marker));
-        parts.push(format!("control{}", end.to_lowercase()));
+        let end_marker = EndTransaction::read(batch)
+            .map_or_else(String::new, |end_marker| format!(" {:?}", end_marker.marker));
+        parts.push(format!("control{}", end_marker.to_lowercase()));
     }
     parts.push(format!("at byte {position}"));
-    parts.push(text::size(batch.bytes().len() as u64));
+    parts.push(text::format_size(batch.bytes().len() as u64));
     parts.join("  ")
 }

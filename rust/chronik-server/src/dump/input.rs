@@ -9,7 +9,7 @@ use chronik_log::{Disk, LogError, ReadOnlyDisk, read_identity};
 use super::DumpError;
 
 /// Data directories that are named to somebody who named the one above them.
-const HINTS_MAX: usize = 5;
+const SUGGESTIONS_MAX: usize = 5;
 
 /// What is to be shown, on a disk that is only looked at.
 pub(super) enum DumpInput {
@@ -18,44 +18,50 @@ pub(super) enum DumpInput {
     Segment { disk: Arc<dyn Disk>, dir: String, name: String },
 }
 
-pub(super) fn find(path: &Path) -> Result<DumpInput, DumpError> {
-    let shown = path.display();
+pub(super) fn classify_path(path: &Path) -> Result<DumpInput, DumpError> {
+    let display_path = path.display();
     let path = path.canonicalize().map_err(|error| {
-        DumpError::NothingThere(format!("cannot open {shown}: {error}; specify the data directory of a node"))
+        DumpError::NotFound(format!(
+            "cannot open {display_path}: {error}; specify the data directory of a node"
+        ))
     })?;
     let name =
         |path: &Path| path.file_name().map_or_else(|| ".".into(), |name| name.to_string_lossy().into_owned());
-    let above = |path: &Path| path.parent().unwrap_or(path).to_path_buf();
+    let parent_of = |path: &Path| path.parent().unwrap_or(path).to_path_buf();
     let disk_at = |path: &Path| -> Arc<dyn Disk> { Arc::new(ReadOnlyDisk::new(path)) };
     if path.is_file() {
-        let dir = above(&path);
-        return Ok(DumpInput::Segment { disk: disk_at(&above(&dir)), dir: name(&dir), name: name(&path) });
+        let dir = parent_of(&path);
+        return Ok(DumpInput::Segment {
+            disk: disk_at(&parent_of(&dir)),
+            dir: name(&dir),
+            name: name(&path),
+        });
     }
     // A directory that may not be read says so here, and not that it is empty.
     std::fs::read_dir(&path).map_err(|error| {
-        DumpError::NothingThere(format!(
-            "cannot read {shown}: {error}; run this command as the user that runs the node"
+        DumpError::NotFound(format!(
+            "cannot read {display_path}: {error}; run this command as the user that runs the node"
         ))
     })?;
     let disk = disk_at(&path);
     if is_data_directory(&disk)? {
         return Ok(DumpInput::DataDirectory(disk));
     }
-    let has_log = |name: &String| name == "state" || name.ends_with(".log");
-    if disk.list(".").map_err(LogError::from)?.iter().any(has_log) {
-        return Ok(DumpInput::Partition { disk: disk_at(&above(&path)), dir: name(&path) });
+    let is_log_file = |name: &String| name == "state" || name.ends_with(".log");
+    if disk.list(".").map_err(LogError::from)?.iter().any(is_log_file) {
+        return Ok(DumpInput::Partition { disk: disk_at(&parent_of(&path)), dir: name(&path) });
     }
-    let mut below = disk.list_dirs().map_err(LogError::from)?;
-    below.retain(|name| is_data_directory(&disk_at(&path.join(name))).unwrap_or(false));
-    below.truncate(HINTS_MAX);
-    Err(DumpError::NothingThere(match &*below {
+    let mut data_directories = disk.list_dirs().map_err(LogError::from)?;
+    data_directories.retain(|name| is_data_directory(&disk_at(&path.join(name))).unwrap_or(false));
+    data_directories.truncate(SUGGESTIONS_MAX);
+    Err(DumpError::NotFound(match &*data_directories {
         [] => format!(
-            "{shown} is not a data directory: it has no node identity file and no partitions; specify the \
+            "{display_path} is not a data directory: it has no node identity file and no partitions; specify the \
              node's --data-dir"
         ),
         _ => format!(
-            "{shown} is not a data directory, but contains some; specify one of: {}",
-            below.join(", ")
+            "{display_path} is not a data directory, but contains some; specify one of: {}",
+            data_directories.join(", ")
         ),
     }))
 }

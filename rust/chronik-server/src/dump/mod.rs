@@ -31,41 +31,41 @@ use input::DumpInput;
 const METADATA_NAME: &str = "__meta";
 
 /// Where the help lists these options, apart from those of every command.
-const HEADING: &str = "Dump options";
+const HELP_HEADING: &str = "Dump options";
 
 /// Damaged places that are remembered, so that none of them is named twice.
-const NAMED_MAX: usize = 10_000;
+const REPORTED_ERRORS_MAX: usize = 10_000;
 
 /// What is to be shown.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
-pub(crate) struct Request {
+pub(crate) struct DumpOptions {
     /// A data directory, a partition directory or a segment file (default: the configured data directory)
     #[arg(value_name = "DIR")]
     pub(crate) path: Option<PathBuf>,
     /// Show the segments of this topic's partitions
-    #[arg(help_heading = HEADING, long, value_name = "NAME")]
+    #[arg(help_heading = HELP_HEADING, long, value_name = "NAME")]
     topic: Option<String>,
     /// Show the segments of the partitions with this number
-    #[arg(help_heading = HEADING, long, value_name = "NUMBER")]
+    #[arg(help_heading = HELP_HEADING, long, value_name = "NUMBER")]
     partition: Option<i32>,
     /// Also show record batches
-    #[arg(help_heading = HEADING, long)]
+    #[arg(help_heading = HELP_HEADING, long)]
     batches: bool,
     /// Also show records
-    #[arg(help_heading = HEADING, long)]
+    #[arg(help_heading = HELP_HEADING, long)]
     records: bool,
     /// Start at this offset
-    #[arg(help_heading = HEADING, long, value_name = "OFFSET", default_value_t = 0)]
+    #[arg(help_heading = HELP_HEADING, long, value_name = "OFFSET", default_value_t = 0)]
     from: i64,
     /// Maximum number of batches per partition, or of records with --records
-    #[arg(help_heading = HEADING, long, value_name = "NUMBER")]
+    #[arg(help_heading = HELP_HEADING, long, value_name = "NUMBER")]
     limit: Option<u64>,
     /// Do not truncate long keys and values
-    #[arg(help_heading = HEADING, long)]
+    #[arg(help_heading = HELP_HEADING, long)]
     full: bool,
 }
 
-impl Request {
+impl DumpOptions {
     /// Whether partitions are shown one by one.
     fn is_detailed(&self) -> bool {
         self.topic.is_some() || self.partition.is_some() || self.shows_batches()
@@ -75,16 +75,16 @@ impl Request {
         self.batches || self.records
     }
 
-    fn from(&self) -> Offset {
+    fn start_offset(&self) -> Offset {
         Offset(self.from)
     }
 }
 
 /// How a dump ended that reached its end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum DumpOutcome {
     /// All bytes that were read are whole.
-    Whole,
+    Clean,
     /// So many places cannot be read; the output names them.
     Corrupt(u64),
 }
@@ -94,7 +94,7 @@ pub(crate) enum Outcome {
 pub(crate) enum DumpError {
     /// The path, the topic or the partition is not there.
     #[error("{0}")]
-    NothingThere(String),
+    NotFound(String),
     /// The files cannot be read.
     #[error(transparent)]
     Log(#[from] LogError),
@@ -105,71 +105,82 @@ pub(crate) enum DumpError {
 
 /// Writes what the request asks for about the files at `path`. An output that is closed early, as by `head`, is no
 /// error.
-pub(crate) fn dump(request: &Request, path: &Path, out: &mut dyn Write) -> Result<Outcome, DumpError> {
-    let mut dump = Dump { request, out, error_count: 0, named: BTreeSet::new() };
-    match dump.show(path).and_then(|()| Ok(dump.out.flush()?)) {
-        Err(DumpError::Output(error)) if error.kind() == ErrorKind::BrokenPipe => Ok(Outcome::Whole),
+pub(crate) fn dump(
+    options: &DumpOptions,
+    path: &Path,
+    out: &mut dyn Write,
+) -> Result<DumpOutcome, DumpError> {
+    let mut dump = Dumper { options, out, error_count: 0, reported_errors: BTreeSet::new() };
+    match dump.print_path(path).and_then(|()| Ok(dump.out.flush()?)) {
+        Err(DumpError::Output(error)) if error.kind() == ErrorKind::BrokenPipe => Ok(DumpOutcome::Clean),
         Err(error) => Err(error),
-        Ok(()) if dump.error_count == 0 => Ok(Outcome::Whole),
-        Ok(()) => Ok(Outcome::Corrupt(dump.error_count)),
+        Ok(()) if dump.error_count == 0 => Ok(DumpOutcome::Clean),
+        Ok(()) => Ok(DumpOutcome::Corrupt(dump.error_count)),
     }
 }
 
 /// A dump on its way.
-struct Dump<'a> {
-    request: &'a Request,
+struct Dumper<'a> {
+    options: &'a DumpOptions,
     out: &'a mut dyn Write,
     error_count: u64,
     /// What was named already: the end of a log is looked at first, and read with the other batches.
-    named: BTreeSet<String>,
+    reported_errors: BTreeSet<String>,
 }
 
 /// The directory of a partition.
-struct Replica {
+struct ReplicaDirectory {
     dir: String,
     /// Name of the topic, or what stands for it.
     topic: String,
     partition: i32,
 }
 
-impl Dump<'_> {
-    fn show(&mut self, path: &Path) -> Result<(), DumpError> {
-        match input::find(path)? {
-            DumpInput::DataDirectory(disk) if self.request.is_detailed() => {
+impl Dumper<'_> {
+    fn print_path(&mut self, path: &Path) -> Result<(), DumpError> {
+        match input::classify_path(path)? {
+            DumpInput::DataDirectory(disk) if self.options.is_detailed() => {
                 let image = read_metadata(&disk)?;
-                for replica in self.select_replicas(&replicas(&disk, &image)?)? {
-                    self.partition(replica, &LogFiles::open(&disk, &replica.dir)?)?;
+                for replica in self.select_replicas(&list_replicas(&disk, &image)?)? {
+                    self.print_partition(replica, &LogFiles::open(&disk, &replica.dir)?)?;
                 }
                 Ok(())
             }
-            DumpInput::DataDirectory(disk) => self.overview(&disk),
+            DumpInput::DataDirectory(disk) => self.print_overview(&disk),
             DumpInput::Partition { disk, dir } => {
                 let files = LogFiles::open(&disk, &dir)?;
-                self.partition(&copied(&disk, dir)?, &files)
+                self.print_partition(&identify_directory(&disk, dir)?, &files)
             }
             DumpInput::Segment { disk, dir, name } => {
                 let files = LogFiles::open_file(&disk, &dir, &name)?.ok_or_else(|| {
-                    DumpError::NothingThere(format!(
+                    DumpError::NotFound(format!(
                         "{name} is not a log segment; specify a data directory or a .log file"
                     ))
                 })?;
-                self.partition(&copied(&disk, dir)?, &files)
+                self.print_partition(&identify_directory(&disk, dir)?, &files)
             }
         }
     }
 
     /// The partitions that the request names.
-    fn select_replicas<'r>(&self, replicas: &'r [Replica]) -> Result<Vec<&'r Replica>, DumpError> {
-        let Request { topic, partition, .. } = self.request;
-        let of_topic = |replica: &&Replica| topic.as_ref().is_none_or(|topic| *topic == replica.topic);
-        if let Some(topic) = topic.as_ref().filter(|_| !replicas.iter().any(|replica| of_topic(&replica))) {
+    fn select_replicas<'r>(
+        &self,
+        replicas: &'r [ReplicaDirectory],
+    ) -> Result<Vec<&'r ReplicaDirectory>, DumpError> {
+        let DumpOptions { topic, partition, .. } = self.options;
+        let matches_topic =
+            |replica: &&ReplicaDirectory| topic.as_ref().is_none_or(|topic| *topic == replica.topic);
+        if let Some(topic) =
+            topic.as_ref().filter(|_| !replicas.iter().any(|replica| matches_topic(&replica)))
+        {
             let problem = format!("no replica of topic {topic} found; omit --topic to list all replicas");
-            return Err(DumpError::NothingThere(problem));
+            return Err(DumpError::NotFound(problem));
         }
-        let of_number = |replica: &&Replica| partition.is_none_or(|number| number == replica.partition);
-        let selected: Vec<_> = replicas.iter().filter(of_topic).filter(of_number).collect();
+        let matches_partition =
+            |replica: &&ReplicaDirectory| partition.is_none_or(|number| number == replica.partition);
+        let selected: Vec<_> = replicas.iter().filter(matches_topic).filter(matches_partition).collect();
         match partition {
-            Some(number) if selected.is_empty() => Err(DumpError::NothingThere(format!(
+            Some(number) if selected.is_empty() => Err(DumpError::NotFound(format!(
                 "no replica of partition {number} found; omit --partition to list all replicas"
             ))),
             _ => Ok(selected),
@@ -177,39 +188,40 @@ impl Dump<'_> {
     }
 
     /// Names damage, or another fault of one file, and counts it. Once.
-    fn report_corruption(&mut self, fault: &LogError) -> Result<(), DumpError> {
-        let message = fault.to_string();
-        if self.named.contains(&message) {
+    fn report_corruption(&mut self, error: &LogError) -> Result<(), DumpError> {
+        let message = error.to_string();
+        if self.reported_errors.contains(&message) {
             return Ok(());
         }
         self.error_count += 1;
         writeln!(self.out, "{message}")?;
-        if self.named.len() < NAMED_MAX {
-            self.named.insert(message);
+        if self.reported_errors.len() < REPORTED_ERRORS_MAX {
+            self.reported_errors.insert(message);
         }
         Ok(())
     }
 }
 
 /// All partitions on a disk, by topic name and number.
-fn replicas(disk: &Arc<dyn Disk>, image: &MetaImage) -> Result<Vec<Replica>, DumpError> {
+fn list_replicas(disk: &Arc<dyn Disk>, image: &MetaImage) -> Result<Vec<ReplicaDirectory>, DumpError> {
     let dirs = disk.list_dirs().map_err(LogError::from)?;
-    let mut replicas: Vec<Replica> = dirs.into_iter().filter_map(|dir| replica(dir, image)).collect();
+    let mut replicas: Vec<ReplicaDirectory> =
+        dirs.into_iter().filter_map(|dir| parse_replica_directory(dir, image)).collect();
     replicas.sort_by(|a, b| (&a.topic, a.partition, &a.dir).cmp(&(&b.topic, b.partition, &b.dir)));
     Ok(replicas)
 }
 
-fn replica(dir: String, image: &MetaImage) -> Option<Replica> {
+fn parse_replica_directory(dir: String, image: &MetaImage) -> Option<ReplicaDirectory> {
     let (PartitionKey { topic, partition }, _) = partition_of_directory(&dir)?;
     let name = match topic {
         TopicId::META => METADATA_NAME.to_owned(),
         id => image.topic_by_id(id).map_or_else(|| format!("unknown:{id}"), |topic| topic.name.to_string()),
     };
-    Some(Replica { dir, topic: name, partition: partition.0 })
+    Some(ReplicaDirectory { dir, topic: name, partition: partition.0 })
 }
 
 /// A directory that was named by itself; what lies beside it may tell the name of its topic.
-fn copied(disk: &Arc<dyn Disk>, dir: String) -> Result<Replica, DumpError> {
-    let known = replica(dir.clone(), &*read_metadata(disk)?);
-    Ok(known.unwrap_or_else(|| Replica { topic: dir.clone(), partition: 0, dir }))
+fn identify_directory(disk: &Arc<dyn Disk>, dir: String) -> Result<ReplicaDirectory, DumpError> {
+    let known = parse_replica_directory(dir.clone(), &*read_metadata(disk)?);
+    Ok(known.unwrap_or_else(|| ReplicaDirectory { topic: dir.clone(), partition: 0, dir }))
 }

@@ -10,7 +10,7 @@ use chronik_metadata::MetaImage;
 use chronik_wire::level::Level;
 
 use super::text::Align;
-use super::{Dump, DumpError, Replica, replicas, text};
+use super::{DumpError, Dumper, ReplicaDirectory, list_replicas, text};
 
 const COLUMNS: [(&str, Align); 10] = [
     ("topic", Align::Left),
@@ -25,9 +25,9 @@ const COLUMNS: [(&str, Align); 10] = [
     ("directory", Align::Left),
 ];
 
-impl Dump<'_> {
+impl Dumper<'_> {
     /// The whole data directory. Reads the ends of logs only, so that terabytes take no longer than kilobytes.
-    pub(super) fn overview(&mut self, disk: &Arc<dyn Disk>) -> Result<(), DumpError> {
+    pub(super) fn print_overview(&mut self, disk: &Arc<dyn Disk>) -> Result<(), DumpError> {
         let image = read_metadata(disk)?;
         match read_identity(&**disk) {
             Ok(Some((directory, members))) => {
@@ -36,49 +36,55 @@ impl Dump<'_> {
                 let node = registered.map(|broker| broker.id).or(initial);
                 let node = node.map_or_else(|| "unknown node".to_owned(), |id| format!("node {id}"));
                 let format = read_levels(&**disk)?.map_or(Level::V1, |levels| levels.required);
-                writeln!(self.out, "{node} of {}, disk {directory}, format {format}\n", cluster(&image))?;
+                writeln!(
+                    self.out,
+                    "{node} of {}, disk {directory}, format {format}\n",
+                    describe_cluster(&image)
+                )?;
             }
-            Ok(None) => writeln!(self.out, "unknown node (no identity file) of {}\n", cluster(&image))?,
+            Ok(None) => {
+                writeln!(self.out, "unknown node (no identity file) of {}\n", describe_cluster(&image))?
+            }
             Err(error @ LogError::UnsupportedLevel { .. }) => return Err(error.into()),
             Err(error) => self.report_corruption(&error)?,
         }
-        let replicas = replicas(disk, &image)?;
+        let replicas = list_replicas(disk, &image)?;
         let mut rows = Vec::new();
-        let (mut size_bytes, mut segments, mut faults) = (0, 0, Vec::new());
+        let (mut size_bytes, mut segments, mut errors) = (0, 0, Vec::new());
         for replica in &replicas {
             match LogFiles::open(disk, &replica.dir) {
                 Ok(files) => {
                     size_bytes += files.size_bytes();
                     segments += files.segment_count();
-                    rows.push(row(replica, &files));
-                    faults.extend(files.into_corruptions());
+                    rows.push(replica_row(replica, &files));
+                    errors.extend(files.into_corruptions());
                 }
-                Err(error) => faults.push(error),
+                Err(error) => errors.push(error),
             }
         }
-        write!(self.out, "{}", text::aligned(&COLUMNS, &rows))?;
-        for fault in &faults {
-            self.report_corruption(fault)?;
+        write!(self.out, "{}", text::format_table(&COLUMNS, &rows))?;
+        for error in &errors {
+            self.report_corruption(error)?;
         }
         let topics: BTreeSet<_> = replicas.iter().map(|replica| &replica.topic).collect();
-        let size = text::size(size_bytes);
+        let size = text::format_size(size_bytes);
         let (topics, partitions) = (topics.len(), replicas.len());
         writeln!(self.out, "\n{topics} topics, {partitions} partitions, {segments} segments, {size}")?;
         Ok(())
     }
 }
 
-fn cluster(image: &MetaImage) -> String {
+fn describe_cluster(image: &MetaImage) -> String {
     image.cluster_id.as_ref().map_or_else(|| "an unknown cluster".to_owned(), |id| format!("cluster {id}"))
 }
 
-fn row(replica: &Replica, files: &LogFiles) -> Vec<String> {
+fn replica_row(replica: &ReplicaDirectory, files: &LogFiles) -> Vec<String> {
     vec![
         replica.topic.clone(),
         replica.partition.to_string(),
         files.log_start().to_string(),
         files.log_end().to_string(),
-        text::size(files.size_bytes()),
+        text::format_size(files.size_bytes()),
         files.segment_count().to_string(),
         text::or_dash(files.snapshots().last()),
         text::or_dash(files.last_term()),

@@ -4,7 +4,7 @@ use chronik_log::LogError;
 use chronik_log::inspect::{IndexCheck, LogFiles, StoredSegment};
 
 use super::text::Align;
-use super::{Dump, DumpError, Replica, text};
+use super::{DumpError, Dumper, ReplicaDirectory, text};
 
 const COLUMNS: [(&str, Align); 8] = [
     ("segment", Align::Left),
@@ -17,36 +17,40 @@ const COLUMNS: [(&str, Align); 8] = [
     ("index", Align::Left),
 ];
 
-impl Dump<'_> {
-    pub(super) fn partition(&mut self, replica: &Replica, files: &LogFiles) -> Result<(), DumpError> {
-        let Replica { dir, topic, partition } = replica;
+impl Dumper<'_> {
+    pub(super) fn print_partition(
+        &mut self,
+        replica: &ReplicaDirectory,
+        files: &LogFiles,
+    ) -> Result<(), DumpError> {
+        let ReplicaDirectory { dir, topic, partition } = replica;
         let (start, end) = (files.log_start(), files.log_end());
         write!(
             self.out,
             "{topic} partition {partition}: first offset {start}, end {end}, {}",
-            text::size(files.size_bytes())
+            text::format_size(files.size_bytes())
         )?;
         if let Some(state) = files.hard_state() {
             write!(self.out, ", term {}, committed through entry {}", state.term, state.commit)?;
         }
         writeln!(self.out, ", directory {dir}")?;
-        for fault in files.corruptions() {
-            self.report_corruption(fault)?;
+        for error in files.corruptions() {
+            self.report_corruption(error)?;
         }
         let mut rows = Vec::new();
-        let mut faults = Vec::new();
-        for at in 0..files.segment_count() {
+        let mut errors = Vec::new();
+        for segment_index in 0..files.segment_count() {
             // What a running node has dropped since is not missing.
-            if let Some(mut segment) = files.segment(at)? {
+            if let Some(mut segment) = files.segment(segment_index)? {
                 // The end of the log was looked at before.
-                let is_last = at + 1 == files.segment_count();
-                faults.extend(segment.corruptions.drain(..).filter(|_| !is_last));
-                rows.push(row(&segment));
+                let is_last = segment_index + 1 == files.segment_count();
+                errors.extend(segment.corruptions.drain(..).filter(|_| !is_last));
+                rows.push(segment_row(&segment));
             }
         }
-        write!(self.out, "{}", text::aligned(&COLUMNS, &rows))?;
-        for fault in &faults {
-            self.report_corruption(fault)?;
+        write!(self.out, "{}", text::format_table(&COLUMNS, &rows))?;
+        for error in &errors {
+            self.report_corruption(error)?;
         }
         for index in files.snapshots() {
             match files.snapshot(*index) {
@@ -55,22 +59,22 @@ impl Dump<'_> {
                     "snapshot after entry {index} of term {}, offset {}, {} of state",
                     snapshot.term,
                     snapshot.next_offset,
-                    text::size(snapshot.state_machine.len() as u64)
+                    text::format_size(snapshot.state_machine.len() as u64)
                 )?,
-                Err(fault @ LogError::Corrupt { .. }) => self.report_corruption(&fault)?,
+                Err(error @ LogError::Corrupt { .. }) => self.report_corruption(&error)?,
                 // Gone since, or replaced.
                 Err(_) => {}
             }
         }
-        if self.request.shows_batches() {
-            self.batches(replica, files)?;
+        if self.options.shows_batches() {
+            self.print_batches(replica, files)?;
         }
         writeln!(self.out)?;
         Ok(())
     }
 }
 
-fn row(segment: &StoredSegment) -> Vec<String> {
+fn segment_row(segment: &StoredSegment) -> Vec<String> {
     let StoredSegment { base_offset, end_offset, first_index, .. } = segment;
     let has_records = end_offset > base_offset;
     let offset = |offset: i64| text::or_dash(has_records.then_some(offset));
@@ -86,9 +90,9 @@ fn row(segment: &StoredSegment) -> Vec<String> {
         offset(base_offset.0),
         offset(end_offset.0 - 1),
         text::or_dash(entries.filter(|_| !segment.is_compacted)),
-        text::size(segment.size_bytes),
-        text::or_dash(segment.first_timestamp_ms.map(text::time)),
-        text::or_dash(segment.max_timestamp_ms.map(text::time)),
+        text::format_size(segment.size_bytes),
+        text::or_dash(segment.first_timestamp_ms.map(text::format_timestamp)),
+        text::or_dash(segment.max_timestamp_ms.map(text::format_timestamp)),
         index.to_owned(),
     ]
 }

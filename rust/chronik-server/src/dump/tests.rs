@@ -15,7 +15,7 @@ use chronik_metadata::{
 use chronik_wire::batch::{BatchBuilder, Compression};
 use chronik_wire::types::{DirectoryId, NodeId, Offset, TopicId};
 
-use super::{DumpError, Outcome, Request, dump};
+use super::{DumpError, DumpOptions, DumpOutcome, dump};
 
 const META: &str = "00000000000000000000000000000001-0";
 const ORDERS: &str = "00000000000000000000000000000abc-0";
@@ -25,9 +25,9 @@ const DISK: DirectoryId = DirectoryId(0xd15c);
 const TIME_MS: i64 = 1_797_745_267_123;
 
 /// The data directory of node 3 of a cluster with one topic.
-fn data() -> tempfile::TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    let disk: Arc<dyn Disk> = Arc::new(FileDisk::open(folder.path()).unwrap());
+fn create_data_directory() -> tempfile::TempDir {
+    let data_dir = tempfile::tempdir().unwrap();
+    let disk: Arc<dyn Disk> = Arc::new(FileDisk::open(data_dir.path()).unwrap());
     NodeIdentity::open(Arc::clone(&disk), DISK, NODE).unwrap();
     let endpoint = Endpoint { host: "localhost".to_owned(), port: 9092 };
     let broker = BrokerRegistration {
@@ -54,11 +54,11 @@ fn data() -> tempfile::TempDir {
         Action::RegisterBroker(broker),
         Action::CreateTopics(CreateTopics { topics: vec![topic], live: Vec::new(), defaults }),
     ];
-    let commands = actions.into_iter().enumerate().map(|(at, action)| {
-        let id = CommandId { node: NODE, incarnation: 1, sequence: at as u64 };
+    let commands = actions.into_iter().enumerate().map(|(index, action)| {
+        let id = CommandId { node: NODE, incarnation: 1, sequence: index as u64 };
         let command = Command { id, action }.encode().unwrap();
         BatchBuilder::new()
-            .base_offset(Offset(at as i64))
+            .base_offset(Offset(index as i64))
             .record(TIME_MS, None, Some(&command))
             .build()
             .unwrap()
@@ -79,38 +79,38 @@ fn data() -> tempfile::TempDir {
             .unwrap(),
     ];
     write_log(&disk, ORDERS, orders);
-    folder
+    data_dir
 }
 
 fn write_log(disk: &Arc<dyn Disk>, dir: &str, batches: Vec<Bytes>) {
     let mut log = PartitionLog::open(Arc::clone(disk), dir, Arc::new(LogConfig::default())).unwrap();
-    for (at, batch) in batches.into_iter().enumerate() {
-        log.append(&[Entry::new(Index(at as u64 + 1), Term(2), EntryKind::Batch, batch)]).unwrap();
+    for (index, batch) in batches.into_iter().enumerate() {
+        log.append(&[Entry::new(Index(index as u64 + 1), Term(2), EntryKind::Batch, batch)]).unwrap();
     }
     log.set_hard_state(HardState { term: Term(5), vote: 4, commit: Index(1) }, true).unwrap();
     log.sync_now().unwrap();
 }
 
-fn shown(request: &Request, path: &Path) -> (String, Outcome) {
+fn run_dump(options: &DumpOptions, path: &Path) -> (String, DumpOutcome) {
     let mut out = Vec::new();
-    let outcome = dump(request, path, &mut out).unwrap();
+    let outcome = dump(options, path, &mut out).unwrap();
     (String::from_utf8(out).unwrap(), outcome)
 }
 
-fn of_orders() -> Request {
-    Request { topic: Some("orders".to_owned()), records: true, ..Request::default() }
+fn orders_options() -> DumpOptions {
+    DumpOptions { topic: Some("orders".to_owned()), records: true, ..DumpOptions::default() }
 }
 
-fn segment(folder: &Path) -> PathBuf {
-    let mut files = fs::read_dir(folder.join(ORDERS)).unwrap().map(|entry| entry.unwrap().path());
-    files.find(|path| path.extension().is_some_and(|ending| ending == "log")).unwrap()
+fn orders_segment_path(data_dir: &Path) -> PathBuf {
+    let mut files = fs::read_dir(data_dir.join(ORDERS)).unwrap().map(|entry| entry.unwrap().path());
+    files.find(|path| path.extension().is_some_and(|extension| extension == "log")).unwrap()
 }
 
 #[test]
 fn a_data_directory_is_listed_with_the_names_of_its_topics() {
-    let folder = data();
-    let (text, outcome) = shown(&Request::default(), folder.path());
-    assert_eq!(outcome, Outcome::Whole, "{text}");
+    let data_dir = create_data_directory();
+    let (text, outcome) = run_dump(&DumpOptions::default(), data_dir.path());
+    assert_eq!(outcome, DumpOutcome::Clean, "{text}");
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(lines[0], format!("node 3 of cluster MkU3OEVBNTcwNTJENDM2Qg, disk {DISK}, format 1"));
     let columns = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
@@ -122,8 +122,8 @@ fn a_data_directory_is_listed_with_the_names_of_its_topics() {
 
 #[test]
 fn batches_and_records_are_shown_as_text() {
-    let folder = data();
-    let (text, _) = shown(&of_orders(), folder.path());
+    let data_dir = create_data_directory();
+    let (text, _) = run_dump(&orders_options(), data_dir.path());
     for expected in [
         "  offsets 0-1  records 2  time 2026-12-20T05:41:07.123Z  codec gzip  epoch ",
         "    0  2026-12-20T05:41:07.123Z  key \"k\"  value \"{\"customer\": 7}\"\n",
@@ -133,79 +133,88 @@ fn batches_and_records_are_shown_as_text() {
     ] {
         assert!(text.contains(expected), "no {expected:?} in\n{text}");
     }
-    assert!(shown(&Request { full: true, ..of_orders() }, folder.path()).0.contains(&"x".repeat(500)));
-    let later = shown(&Request { from: 1, limit: Some(1), ..of_orders() }, folder.path()).0;
     assert!(
-        later.contains("    1  2026") && !later.contains("    0  2026") && !later.contains("    2  2026")
+        run_dump(&DumpOptions { full: true, ..orders_options() }, data_dir.path())
+            .0
+            .contains(&"x".repeat(500))
     );
-    let meta = Request { topic: Some("__meta".to_owned()), ..of_orders() };
+    let from_offset_1 =
+        run_dump(&DumpOptions { from: 1, limit: Some(1), ..orders_options() }, data_dir.path()).0;
     assert!(
-        shown(&meta, folder.path()).0.contains("SetClusterId { cluster_id: \"MkU3OEVBNTcwNTJENDM2Qg\" }")
+        from_offset_1.contains("    1  2026")
+            && !from_offset_1.contains("    0  2026")
+            && !from_offset_1.contains("    2  2026")
+    );
+    let meta = DumpOptions { topic: Some("__meta".to_owned()), ..orders_options() };
+    assert!(
+        run_dump(&meta, data_dir.path())
+            .0
+            .contains("SetClusterId { cluster_id: \"MkU3OEVBNTcwNTJENDM2Qg\" }")
     );
 }
 
 #[test]
-fn a_copy_of_a_partition_or_of_a_segment_is_shown() {
-    let folder = data();
-    for path in [folder.path().join(ORDERS), segment(folder.path())] {
-        let (text, outcome) = shown(&Request { records: true, ..Request::default() }, &path);
+fn partition_directory_or_segment_file_can_be_dumped_directly() {
+    let data_dir = create_data_directory();
+    for path in [data_dir.path().join(ORDERS), orders_segment_path(data_dir.path())] {
+        let (text, outcome) = run_dump(&DumpOptions { records: true, ..DumpOptions::default() }, &path);
         assert!(text.starts_with("orders partition 0: first offset 0, end 3"), "{text}");
-        assert!(text.contains("customer") && outcome == Outcome::Whole);
+        assert!(text.contains("customer") && outcome == DumpOutcome::Clean);
     }
-    let alone = tempfile::tempdir().unwrap();
-    let copy = alone.path().join(segment(folder.path()).file_name().unwrap());
-    fs::copy(segment(folder.path()), &copy).unwrap();
-    assert!(shown(&Request { records: true, ..Request::default() }, &copy).0.contains("customer"));
+    let copy_dir = tempfile::tempdir().unwrap();
+    let copy = copy_dir.path().join(orders_segment_path(data_dir.path()).file_name().unwrap());
+    fs::copy(orders_segment_path(data_dir.path()), &copy).unwrap();
+    assert!(run_dump(&DumpOptions { records: true, ..DumpOptions::default() }, &copy).0.contains("customer"));
 }
 
 #[test]
-fn damage_is_named_and_the_rest_is_shown() {
-    let folder = data();
-    let path = segment(folder.path());
+fn corruption_is_reported_and_intact_batches_are_still_printed() {
+    let data_dir = create_data_directory();
+    let path = orders_segment_path(data_dir.path());
     let mut bytes = fs::read(&path).unwrap();
     let name = path.file_name().unwrap().to_str().unwrap();
     let last = bytes.len() - 1;
     bytes[last] ^= 1;
     fs::write(&path, &bytes).unwrap();
-    for request in [Request::default(), of_orders()] {
-        let (text, outcome) = shown(&request, folder.path());
+    for options in [DumpOptions::default(), orders_options()] {
+        let (text, outcome) = run_dump(&options, data_dir.path());
         assert_eq!(text.matches(&format!("{ORDERS}/{name} is corrupt at byte ")).count(), 1, "{text}");
-        assert_eq!(outcome, Outcome::Corrupt(1), "{text}");
+        assert_eq!(outcome, DumpOutcome::Corrupt(1), "{text}");
     }
     bytes[last] ^= 1;
     bytes[48 + 64 + 70] ^= 1;
     fs::write(&path, &bytes).unwrap();
-    let (text, outcome) = shown(&of_orders(), folder.path());
-    assert_eq!(outcome, Outcome::Corrupt(1), "{text}");
+    let (text, outcome) = run_dump(&orders_options(), data_dir.path());
+    assert_eq!(outcome, DumpOutcome::Corrupt(1), "{text}");
     assert!(text.contains(&format!("{ORDERS}/{name} is corrupt at byte 48: ")), "{text}");
     assert!(text.contains("xxx") && !text.contains("customer"));
     assert_eq!(fs::read(&path).unwrap(), bytes, "it is only looked at");
 }
 
 #[test]
-fn what_is_not_there_is_said_with_a_way_out() {
-    let folder = data();
-    let problem = |request: &Request, path: &Path| match dump(request, path, &mut Vec::new()) {
-        Err(DumpError::NothingThere(problem)) => problem,
+fn missing_path_or_topic_is_reported_with_a_remedy() {
+    let data_dir = create_data_directory();
+    let not_found_message = |options: &DumpOptions, path: &Path| match dump(options, path, &mut Vec::new()) {
+        Err(DumpError::NotFound(not_found_message)) => not_found_message,
         other => panic!("{other:?}"),
     };
     let empty = tempfile::tempdir().unwrap();
-    assert!(problem(&Request::default(), empty.path()).contains("is not a data directory"));
-    assert!(problem(&Request::default(), &empty.path().join("none")).contains("cannot open"));
-    fs::rename(folder.path().join(META), empty.path().join(META)).unwrap();
-    let above = tempfile::tempdir().unwrap();
-    fs::rename(empty.path(), above.path().join("node-1")).unwrap();
-    assert!(problem(&Request::default(), above.path()).ends_with("specify one of: node-1"));
-    let other = Request { topic: Some("payments".to_owned()), ..Request::default() };
-    assert!(problem(&other, folder.path()).contains("no replica of topic payments"));
-    let unnamed = shown(&Request::default(), folder.path()).0;
+    assert!(not_found_message(&DumpOptions::default(), empty.path()).contains("is not a data directory"));
+    assert!(not_found_message(&DumpOptions::default(), &empty.path().join("none")).contains("cannot open"));
+    fs::rename(data_dir.path().join(META), empty.path().join(META)).unwrap();
+    let parent = tempfile::tempdir().unwrap();
+    fs::rename(empty.path(), parent.path().join("node-1")).unwrap();
+    assert!(not_found_message(&DumpOptions::default(), parent.path()).ends_with("specify one of: node-1"));
+    let other = DumpOptions { topic: Some("payments".to_owned()), ..DumpOptions::default() };
+    assert!(not_found_message(&other, data_dir.path()).contains("no replica of topic payments"));
+    let unnamed = run_dump(&DumpOptions::default(), data_dir.path()).0;
     assert!(unnamed.contains("unknown:00000000000000000000000000000abc"), "{unnamed}");
 }
 
 #[test]
-fn a_reader_that_has_seen_enough_is_no_error() {
-    struct Closed;
-    impl Write for Closed {
+fn closed_output_pipe_is_not_an_error() {
+    struct ClosedPipe;
+    impl Write for ClosedPipe {
         fn write(&mut self, _: &[u8]) -> io::Result<usize> {
             Err(io::ErrorKind::BrokenPipe.into())
         }
@@ -213,5 +222,8 @@ fn a_reader_that_has_seen_enough_is_no_error() {
             Ok(())
         }
     }
-    assert_eq!(dump(&Request::default(), data().path(), &mut Closed).unwrap(), Outcome::Whole);
+    assert_eq!(
+        dump(&DumpOptions::default(), create_data_directory().path(), &mut ClosedPipe).unwrap(),
+        DumpOutcome::Clean
+    );
 }

@@ -3,9 +3,9 @@
 use std::fmt::{Display, Write};
 
 /// Characters of a key or a value that are shown unless all are asked for.
-pub(super) const LONGEST: usize = 120;
+pub(super) const VALUE_CHARS_MAX: usize = 120;
 /// The same of what a record of an internal topic means: enough for an offset or a transaction.
-pub(super) const LONGEST_MEANING: usize = 500;
+pub(super) const DECODED_RECORD_CHARS_MAX: usize = 500;
 
 const DAY_MS: i64 = 24 * 3_600_000;
 /// From here on a year has five digits.
@@ -19,62 +19,62 @@ pub(super) enum Align {
 }
 
 /// A size with its unit, of 1,024 bytes a KB.
-pub(super) fn size(bytes: u64) -> String {
+pub(super) fn format_size(bytes: u64) -> String {
     let units = ["KB", "MB", "GB", "TB"];
     if bytes < 1 << 10 {
         return format!("{bytes} B");
     }
-    let at = ((bytes.ilog2() / 10) as usize).min(units.len());
-    format!("{:.1} {}", bytes as f64 / (1_u64 << (10 * at)) as f64, units[at - 1])
+    let exponent = ((bytes.ilog2() / 10) as usize).min(units.len());
+    format!("{:.1} {}", bytes as f64 / (1_u64 << (10 * exponent)) as f64, units[exponent - 1])
 }
 
 /// A timestamp in milliseconds as UTC; the number itself, where producers send something else.
-pub(super) fn time(ms: i64) -> String {
+pub(super) fn format_timestamp(ms: i64) -> String {
     if !(0..YEAR_10000_MS).contains(&ms) {
         return ms.to_string();
     }
-    let (year, month, day) = date(ms / DAY_MS);
+    let (year, month, day) = civil_date(ms / DAY_MS);
     let (second, ms) = (ms % DAY_MS / 1000, ms % 1000);
     let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z")
 }
 
 /// Year, month and day of a day since 1970.
-fn date(days: i64) -> (i64, i64, i64) {
+fn civil_date(days: i64) -> (i64, i64, i64) {
     // Counted from March of the year 0, leap days come last. An era is 400 years, which repeat to the day.
     let days = days + 719_468;
-    let (era, of_era) = (days / 146_097, days % 146_097);
-    let year_of_era = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * month + 2) / 5 + 1;
+    let (era, day_of_era) = (days / 146_097, days % 146_097);
+    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
+    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+    let month = (5 * day_of_year + 2) / 153;
+    let day = day_of_year - (153 * month + 2) / 5 + 1;
     let (year, month) = if month < 10 { (0, month + 3) } else { (1, month - 9) };
     (era * 400 + year_of_era + year, month, day)
 }
 
 /// Bytes in quotes: as text if they are some, else with their escapes. Never more than one line, and nothing that a
 /// terminal would obey.
-pub(super) fn quoted(bytes: &[u8], longest: usize) -> String {
+pub(super) fn quote(bytes: &[u8], max_chars: usize) -> String {
     let mut out = String::from("\"");
-    let mut shown = 0;
+    let mut shown_bytes = 0;
     match std::str::from_utf8(bytes) {
         Ok(text) => {
-            for letter in text.chars().take(longest) {
-                shown += letter.len_utf8();
-                match letter {
+            for character in text.chars().take(max_chars) {
+                shown_bytes += character.len_utf8();
+                match character {
                     // JSON stays readable.
-                    '"' | '\'' => out.push(letter),
-                    _ => out.extend(letter.escape_debug()),
+                    '"' | '\'' => out.push(character),
+                    _ => out.extend(character.escape_debug()),
                 }
             }
         }
         Err(_) => {
-            shown = bytes.len().min(longest);
-            out.extend(bytes.iter().take(shown).flat_map(|byte| byte.escape_ascii()).map(char::from));
+            shown_bytes = bytes.len().min(max_chars);
+            out.extend(bytes.iter().take(shown_bytes).flat_map(|byte| byte.escape_ascii()).map(char::from));
         }
     }
     out.push('"');
-    if shown < bytes.len() {
+    if shown_bytes < bytes.len() {
         // Writing to a string never fails.
         let _ = write!(out, "... of {} bytes", bytes.len());
     }
@@ -82,8 +82,8 @@ pub(super) fn quoted(bytes: &[u8], longest: usize) -> String {
 }
 
 /// The beginning of a text that is too long.
-pub(super) fn shortened(text: &str, longest: usize) -> String {
-    match text.char_indices().nth(longest) {
+pub(super) fn truncate(text: &str, max_chars: usize) -> String {
+    match text.char_indices().nth(max_chars) {
         Some((end, _)) => format!("{}... of {} bytes", &text[..end], text.len()),
         None => text.to_owned(),
     }
@@ -94,16 +94,16 @@ pub(super) fn or_dash(value: Option<impl Display>) -> String {
 }
 
 /// Rows of a table below its heads. Words stand on the left and numbers on the right.
-pub(super) fn aligned(heads: &[(&str, Align)], rows: &[Vec<String>]) -> String {
-    let head: Vec<String> = heads.iter().map(|(name, _)| (*name).to_owned()).collect();
-    let all = || std::iter::once(&head).chain(rows);
+pub(super) fn format_table(columns: &[(&str, Align)], rows: &[Vec<String>]) -> String {
+    let header: Vec<String> = columns.iter().map(|(name, _)| (*name).to_owned()).collect();
+    let all_rows = || std::iter::once(&header).chain(rows);
     let width =
-        |column: usize| all().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max();
-    let widths: Vec<usize> = (0..heads.len()).map(|column| width(column).unwrap_or(0)).collect();
+        |column: usize| all_rows().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max();
+    let widths: Vec<usize> = (0..columns.len()).map(|column| width(column).unwrap_or(0)).collect();
     let mut out = String::new();
-    for row in all() {
+    for row in all_rows() {
         let mut line = String::new();
-        for ((cell, width), (_, align)) in row.iter().zip(&widths).zip(heads) {
+        for ((cell, width), (_, align)) in row.iter().zip(&widths).zip(columns) {
             let _ = match align {
                 Align::Left => write!(line, "{cell:<width$}  "),
                 Align::Right => write!(line, "{cell:>width$}  "),
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn sizes_and_times_are_readable() {
-        let sizes = [0, 1023, 1024, 1 << 20, 5 << 30, u64::MAX].map(size);
+        let sizes = [0, 1023, 1024, 1 << 20, 5 << 30, u64::MAX].map(format_size);
         assert_eq!(sizes, ["0 B", "1023 B", "1.0 KB", "1.0 MB", "5.0 GB", "16777216.0 TB"]);
         for (ms, text) in [
             (0, "1970-01-01T00:00:00.000Z"),
@@ -131,26 +131,23 @@ mod tests {
             (YEAR_10000_MS, "253402300800000"),
             (-1, "-1"),
         ] {
-            assert_eq!(time(ms), text);
+            assert_eq!(format_timestamp(ms), text);
         }
     }
 
     #[test]
-    fn columns_stand_below_each_other() {
+    fn table_columns_are_aligned() {
         let rows = [vec!["a".to_owned(), "10".to_owned()], vec!["long".to_owned(), "9".to_owned()]];
-        let table = aligned(&[("name", Align::Left), ("n", Align::Right)], &rows);
+        let table = format_table(&[("name", Align::Left), ("n", Align::Right)], &rows);
         assert_eq!(table, "name   n\na     10\nlong   9\n");
     }
 
     #[test]
-    fn bytes_take_one_line_and_no_terminal_obeys_them() {
-        assert_eq!(quoted("a \"b\" é\n\u{1b}[2J".as_bytes(), LONGEST), "\"a \"b\" é\\n\\u{1b}[2J\"");
-        assert_eq!(quoted(&[0xc3, b'x', 0], LONGEST), "\"\\xc3x\\x00\"");
-        assert_eq!(quoted("ééé".as_bytes(), 2), "\"éé\"... of 6 bytes");
-        assert_eq!(quoted("éé".as_bytes(), 2), "\"éé\"");
-        assert_eq!(
-            (shortened("ééé", 2), shortened("éé", 2)),
-            ("éé... of 6 bytes".to_owned(), "éé".to_owned())
-        );
+    fn control_characters_are_escaped_and_long_values_are_truncated() {
+        assert_eq!(quote("a \"b\" é\n\u{1b}[2J".as_bytes(), VALUE_CHARS_MAX), "\"a \"b\" é\\n\\u{1b}[2J\"");
+        assert_eq!(quote(&[0xc3, b'x', 0], VALUE_CHARS_MAX), "\"\\xc3x\\x00\"");
+        assert_eq!(quote("ééé".as_bytes(), 2), "\"éé\"... of 6 bytes");
+        assert_eq!(quote("éé".as_bytes(), 2), "\"éé\"");
+        assert_eq!((truncate("ééé", 2), truncate("éé", 2)), ("éé... of 6 bytes".to_owned(), "éé".to_owned()));
     }
 }

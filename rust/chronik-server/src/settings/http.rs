@@ -6,7 +6,7 @@ use super::listeners::{LOOPBACK, Listeners};
 use super::membership::Peer;
 use crate::env;
 use crate::findings::Findings;
-use crate::layers::{Layers, Setting, Sourced, port};
+use crate::layers::{Layers, Setting, Sourced, parse_port};
 
 const HTTP: Setting = Setting { flag: Some("--http"), variable: Some(env::HTTP), key: Some("http") };
 const HOSTS: Setting =
@@ -16,7 +16,7 @@ const METRICS_PORT: Setting =
 
 /// The HTTP listeners.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Http {
+pub struct HttpSettings {
     /// Where the web UI, metrics and health are served.
     pub address: Option<Sourced<HostPort>>,
     /// Port for metrics and health alone, on the host of the Kafka listener.
@@ -30,26 +30,26 @@ pub(super) fn resolve(
     listeners: &Listeners,
     peers: &[Peer],
     findings: &mut Findings,
-) -> Http {
+) -> HttpSettings {
     let kafka = &listeners.kafka.value;
-    let beside_kafka = |port: u16| HostPort { host: kafka.host.clone(), port };
-    let mut taken = vec![kafka.clone()];
-    taken.extend(listeners.pinned_port.as_ref().map(|port| beside_kafka(port.value)));
-    taken.extend(listeners.raft.as_ref().map(|raft| raft.value.clone()));
+    let on_kafka_host = |port: u16| HostPort { host: kafka.host.clone(), port };
+    let mut used_addresses = vec![kafka.clone()];
+    used_addresses.extend(listeners.pinned_port.as_ref().map(|port| on_kafka_host(port.value)));
+    used_addresses.extend(listeners.raft.as_ref().map(|raft| raft.value.clone()));
     // Nodes on this machine that start later need their ports.
-    let of_peers = peers.iter().flat_map(|peer| peer.kafka.iter().chain([&peer.raft]));
-    taken.extend(of_peers.filter(|address| address.is_loopback()).cloned());
-    let free = |address: HostPort| match taken
+    let peer_addresses = peers.iter().flat_map(|peer| peer.kafka.iter().chain([&peer.raft]));
+    used_addresses.extend(peer_addresses.filter(|address| address.is_loopback()).cloned());
+    let check_unused = |address: HostPort| match used_addresses
         .iter()
         .find(|other| address.port != 0 && other.collides_with(&address))
     {
         Some(other) => Err(format!("{other} is the address of another listener; choose another port")),
         None => Ok(address),
     };
-    let address = layers.value(HTTP, findings, |text| free(port_or_address(text)?));
+    let address = layers.value(HTTP, findings, |text| check_unused(parse_port_or_address(text)?));
     // No mistake: earlier releases started with any value.
     let metrics_port = layers.text(METRICS_PORT).and_then(|Sourced { value, source }| {
-        match port(&value).and_then(|port| free(beside_kafka(port))) {
+        match parse_port(&value).and_then(|port| check_unused(on_kafka_host(port))) {
             Ok(address) => Some(Sourced { value: address.port, source }),
             Err(problem) => {
                 findings.warn(source.to_string(), format!("metrics port is disabled: {problem}"));
@@ -61,12 +61,12 @@ pub(super) fn resolve(
         let names = value.split(',').map(str::trim).filter(|name| !name.is_empty());
         Sourced { value: names.map(str::to_owned).collect(), source }
     });
-    Http { address, metrics_port, hosts }
+    HttpSettings { address, metrics_port, hosts }
 }
 
-fn port_or_address(text: &str) -> Result<HostPort, String> {
+fn parse_port_or_address(text: &str) -> Result<HostPort, String> {
     if text.contains(':') {
         return HostPort::parse(text).map_err(|error| error.to_string());
     }
-    Ok(HostPort { host: LOOPBACK.to_owned(), port: port(text)? })
+    Ok(HostPort { host: LOOPBACK.to_owned(), port: parse_port(text)? })
 }

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use super::CheckKafkaKey;
-use crate::cli::REPEATED;
+use crate::cli::VALUE_SEPARATOR;
 use crate::findings::Findings;
 use crate::layers::{Layers, Setting, Source, Sourced};
 use crate::{env, misplaced};
 
 /// Security settings that only a broker has, as `KAFKA_*` variables spell them. Client applications in the same
 /// shell may use the variables of other settings, such as `KAFKA_SSL_KEYSTORE_LOCATION`.
-const BROKER_ONLY: [&str; 6] = [
+const BROKER_ONLY_VARIABLES: [&str; 6] = [
     "AUTHORIZER_CLASS_NAME",
     "LISTENERS",
     "LISTENER_SECURITY_PROTOCOL_MAP",
@@ -29,23 +29,23 @@ impl KafkaConfig {
     /// Reads and checks them, each on its own, so that a finding keeps its place.
     pub(super) fn read(layers: &Layers<'_>, check: &CheckKafkaKey, findings: &mut Findings) -> KafkaConfig {
         let mut config = BTreeMap::new();
-        for (name, written) in &layers.file.kafka_config {
-            let source = Source::File(written.location.clone());
-            config.insert(name.clone(), Sourced { value: written.text.clone(), source });
+        for (name, entry) in &layers.file.kafka_config {
+            let source = Source::File(entry.location.clone());
+            config.insert(name.clone(), Sourced { value: entry.text.clone(), source });
         }
         // Unlike other variables, an empty one counts as set: it is an error, not a cluster without a secret.
         if let Some(secret) = layers.environment.get(env::RAFT_SECRET.name) {
             let (value, source) =
-                (env::unquoted(secret).to_owned(), Source::Environment(env::RAFT_SECRET.name));
+                (env::unquote(secret).to_owned(), Source::Environment(env::RAFT_SECRET.name));
             config.insert("chronik.raft.secret".to_owned(), Sourced { value, source });
         }
-        for line in layers.flags.get("--set").iter().flat_map(|text| text.split(REPEATED)) {
-            match line.split_once('=') {
+        for assignment in layers.flags.get("--set").iter().flat_map(|text| text.split(VALUE_SEPARATOR)) {
+            match assignment.split_once('=') {
                 Some((name, value)) => {
                     let value = value.trim().to_owned();
                     config.insert(name.trim().to_owned(), Sourced { value, source: Source::Flag("--set") });
                 }
-                None => findings.error("--set", misplaced::argument_without_value(line)),
+                None => findings.error("--set", misplaced::missing_value_message(assignment)),
             }
         }
         for (name, value) in &config {
@@ -66,18 +66,22 @@ impl KafkaConfig {
         findings: &mut Findings,
     ) {
         // A variable has underscores in place of dots, dashes and underscores.
-        let letters = |name: &str| name.to_uppercase().replace(['.', '-', '_'], "");
+        let normalize = |name: &str| name.to_uppercase().replace(['.', '-', '_'], "");
         for (variable, value) in environment {
             let Some(name) = variable.strip_prefix("KAFKA_") else { continue };
-            let Some(guard) = misplaced::guard_in(variable, value) else { continue };
+            let Some(setting) = misplaced::find_security_setting(variable, value) else { continue };
             let name = name.strip_prefix("CFG_").unwrap_or(name);
-            let is_of_listener = name.starts_with("LISTENER_NAME_");
-            let lacks_prefix = is_of_listener && !guard.starts_with("listener.name.");
+            let is_listener_scoped = name.starts_with("LISTENER_NAME_");
+            let lacks_prefix = is_listener_scoped && !setting.starts_with("listener.name.");
             let prefix = if lacks_prefix { " with the same prefix" } else { "" };
-            let text =
-                format!("this variable is ignored; set {guard}{prefix} in the [config] table or with --set");
-            let is_set = self.0.keys().any(|key| letters(key) == letters(name));
-            if (is_of_listener || BROKER_ONLY.contains(&name)) && !is_set && !value.trim().is_empty() {
+            let text = format!(
+                "this variable is ignored; set {setting}{prefix} in the [config] table or with --set"
+            );
+            let is_set = self.0.keys().any(|key| normalize(key) == normalize(name));
+            if (is_listener_scoped || BROKER_ONLY_VARIABLES.contains(&name))
+                && !is_set
+                && !value.trim().is_empty()
+            {
                 findings.error(variable, format!("{text}, or unset the variable"));
             } else {
                 findings.warn(variable, text);
@@ -86,7 +90,7 @@ impl KafkaConfig {
     }
 
     /// A value that has a name of ours and a Kafka name. Two different values are a mistake.
-    pub(super) fn either<T: PartialEq + Display>(
+    pub(super) fn resolve_with_alias<T: PartialEq + Display>(
         &self,
         layers: &Layers<'_>,
         own: Setting,
@@ -95,7 +99,7 @@ impl KafkaConfig {
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> Option<Sourced<T>> {
         let own = layers.value(own, findings, &parse);
-        match (own, self.parsed(kafka_name, parse)) {
+        match (own, self.parse_value(kafka_name, parse)) {
             (Some(own), Some(kafka)) if own.value != kafka.value => {
                 findings.error(
                     kafka.source.to_string(),
@@ -111,7 +115,7 @@ impl KafkaConfig {
     }
 
     /// A value by its Kafka name, as a setting of ours.
-    pub(super) fn parsed<T>(
+    pub(super) fn parse_value<T>(
         &self,
         name: &str,
         parse: impl Fn(&str) -> Result<T, String>,
@@ -122,17 +126,17 @@ impl KafkaConfig {
     }
 
     /// Takes out those of these names whose value is not the one in force, each with a warning that gives the cause.
-    pub(super) fn drop_unless(
+    pub(super) fn remove_conflicting(
         &mut self,
         names: &[&str],
-        is_in_force: impl Fn(&str) -> bool,
+        matches_effective: impl Fn(&str) -> bool,
         cause: &str,
         findings: &mut Findings,
     ) {
-        self.0.retain(|name, given| {
-            let is_ignored = names.contains(&name.as_str()) && !is_in_force(&given.value);
+        self.0.retain(|name, entry| {
+            let is_ignored = names.contains(&name.as_str()) && !matches_effective(&entry.value);
             if is_ignored {
-                findings.warn(given.source.to_string(), format!("{name} is ignored: {cause}"));
+                findings.warn(entry.source.to_string(), format!("{name} is ignored: {cause}"));
             }
             !is_ignored
         });

@@ -11,7 +11,7 @@ use super::kafka_config::KafkaConfig;
 use super::membership::{Membership, RAFT_ADDR};
 use crate::env;
 use crate::findings::Findings;
-use crate::layers::{Layers, Setting, Source, Sourced, port};
+use crate::layers::{Layers, Setting, Source, Sourced, parse_port};
 
 const KAFKA_PORT_DEFAULT: u16 = 9092;
 const RAFT_PORT_DEFAULT: u16 = 5001;
@@ -49,7 +49,7 @@ pub(super) struct Listeners {
 }
 
 /// The Raft listener of a node that has no entry and no address of its own.
-pub(super) fn raft_default() -> HostPort {
+pub(super) fn default_raft_address() -> HostPort {
     HostPort { host: LOOPBACK.to_owned(), port: RAFT_PORT_DEFAULT }
 }
 
@@ -62,23 +62,24 @@ pub(super) fn resolve(
 ) -> Option<Listeners> {
     let errors_before = findings.errors.len();
     let bind = layers.value(BIND, findings, split);
-    let kafka_port = layers.value(KAFKA_PORT, findings, port);
+    let kafka_port = layers.value(KAFKA_PORT, findings, parse_port);
     let advertise = layers.value(ADVERTISE, findings, split);
-    let advertised_port = layers.value(ADVERTISED_PORT, findings, port);
-    let pinned_port = layers.value(PINNED_PORT, findings, port);
+    let advertised_port = layers.value(ADVERTISED_PORT, findings, parse_port);
+    let pinned_port = layers.value(PINNED_PORT, findings, parse_port);
     let raft_addr = layers.value(RAFT_ADDR, findings, HostPort::parse);
-    let (named_bind, named_advertise) = by_kafka_names(kafka_config, findings);
-    let port_set = kafka_port.as_ref().map(|port| port.source.to_string());
-    let bind = one_of(bind, named_bind, port_set, LISTENERS, findings);
-    let port_set = advertised_port.as_ref().map(|port| port.source.to_string());
-    let advertise = one_of(advertise, named_advertise, port_set, ADVERTISED_LISTENERS, findings);
+    let (kafka_bind, kafka_advertise) = first_listener_from_kafka_config(kafka_config, findings);
+    let port_source = kafka_port.as_ref().map(|port| port.source.to_string());
+    let bind = native_or_kafka_address(bind, kafka_bind, port_source, LISTENERS, findings);
+    let port_source = advertised_port.as_ref().map(|port| port.source.to_string());
+    let advertise =
+        native_or_kafka_address(advertise, kafka_advertise, port_source, ADVERTISED_LISTENERS, findings);
     if findings.errors.len() > errors_before {
         return None;
     }
-    let own_kafka = members.own().and_then(|own| own.kafka.as_ref());
-    let kafka = kafka_listener(bind.as_ref(), kafka_port, advertise.as_ref(), own_kafka);
-    let advertised = advertised(advertise, advertised_port, own_kafka, &kafka, findings);
-    let raft = match (raft_addr, members.own()) {
+    let own_kafka = members.own_peer().and_then(|own| own.kafka.as_ref());
+    let kafka = resolve_kafka_listener(bind.as_ref(), kafka_port, advertise.as_ref(), own_kafka);
+    let advertised = resolve_advertised(advertise, advertised_port, own_kafka, &kafka, findings);
+    let raft = match (raft_addr, members.own_peer()) {
         (Some(address), _) => Some(address),
         (None, Some(own)) => {
             let host = listen_host(&own.raft.host).to_owned();
@@ -87,20 +88,20 @@ pub(super) fn resolve(
                 format!("this node's peer entry ({})", own.source),
             ))
         }
-        (None, None) if members.is_cluster() => Some(Sourced::default_value(raft_default())),
+        (None, None) if members.is_cluster() => Some(Sourced::default_value(default_raft_address())),
         (None, None) => None,
     };
     let raft_advertised =
-        raft.as_ref().map(|raft| raft_advertised(members, &raft.value, &advertised.value.host));
-    check_own(&kafka, pinned_port.as_ref(), raft.as_ref(), findings);
+        raft.as_ref().map(|raft| resolve_raft_advertised(members, &raft.value, &advertised.value.host));
+    check_listener_collisions(&kafka, pinned_port.as_ref(), raft.as_ref(), findings);
     if let Some(raft) = raft.as_ref().filter(|raft| raft.value.is_loopback())
-        && let Some(far) = members.peers.iter().find(|peer| !peer.raft.is_loopback())
+        && let Some(remote_peer) = members.peers.iter().find(|peer| !peer.raft.is_loopback())
     {
         findings.warn(
             raft.source.to_string(),
             format!(
                 "the Raft listener {} is on loopback, where peer {} ({}) cannot reach it",
-                raft.value, far.id, far.raft
+                raft.value, remote_peer.id, remote_peer.raft
             ),
         );
     }
@@ -108,10 +109,13 @@ pub(super) fn resolve(
     valid.then_some(Listeners { kafka, advertised, pinned_port, raft, raft_advertised })
 }
 
-type Address = Sourced<(String, Option<u16>)>;
+type SourcedAddress = Sourced<(String, Option<u16>)>;
 
 /// Where `listeners` and `advertised.listeners` bind the first listener, and what they tell its clients.
-fn by_kafka_names(kafka_config: &KafkaConfig, findings: &mut Findings) -> (Option<Address>, Option<Address>) {
+fn first_listener_from_kafka_config(
+    kafka_config: &KafkaConfig,
+    findings: &mut Findings,
+) -> (Option<SourcedAddress>, Option<SourcedAddress>) {
     let config = kafka_config.values();
     let source =
         |name: &str| kafka_config.get(name).map(|value| value.source.clone()).unwrap_or(Source::Default);
@@ -122,16 +126,19 @@ fn by_kafka_names(kafka_config: &KafkaConfig, findings: &mut Findings) -> (Optio
     let found = chronik_node::kafka_listeners(&config)
         .and_then(|listeners| Ok((listeners, chronik_node::advertised_without_listeners(&config)?)));
     match found {
-        Ok((listeners, alone)) => {
+        Ok((listeners, advertised_only)) => {
             let has_several = listeners.len() > 1;
             let first = listeners.into_iter().next();
             // One of several is not the address that the list of peers has.
-            let of_its_own = first
+            let specific_bind = first
                 .as_ref()
                 .map(|first| first.bind.clone())
                 .filter(|bind| has_several && !bind.is_unspecified());
-            let advertised =
-                first.as_ref().and_then(|first| first.advertised.clone()).or(alone).or(of_its_own);
+            let advertised = first
+                .as_ref()
+                .and_then(|first| first.advertised.clone())
+                .or(advertised_only)
+                .or(specific_bind);
             let bind = first.map(|first| {
                 let port = Some(first.bind.port);
                 Sourced { value: (first.bind.host, port), source: source(LISTENERS) }
@@ -146,21 +153,24 @@ fn by_kafka_names(kafka_config: &KafkaConfig, findings: &mut Findings) -> (Optio
 }
 
 /// An address by our name for it or by Kafka's, not by both.
-fn one_of(
-    own: Option<Address>,
-    named: Option<Address>,
-    port_set: Option<String>,
+fn native_or_kafka_address(
+    own: Option<SourcedAddress>,
+    from_kafka_config: Option<SourcedAddress>,
+    port_source: Option<String>,
     kafka_name: &str,
     findings: &mut Findings,
-) -> Option<Address> {
-    let own_source = own.as_ref().map(|own| own.source.to_string()).or(port_set);
-    if let (Some(own), Some(named)) = (own_source, &named) {
-        findings.error(named.source.to_string(), format!("{kafka_name} conflicts with {own}; keep only one"));
+) -> Option<SourcedAddress> {
+    let own_source = own.as_ref().map(|own| own.source.to_string()).or(port_source);
+    if let (Some(own), Some(from_kafka_config)) = (own_source, &from_kafka_config) {
+        findings.error(
+            from_kafka_config.source.to_string(),
+            format!("{kafka_name} conflicts with {own}; keep only one"),
+        );
     }
-    own.or(named)
+    own.or(from_kafka_config)
 }
 
-fn kafka_listener(
+fn resolve_kafka_listener(
     bind: Option<&Sourced<(String, Option<u16>)>>,
     kafka_port: Option<Sourced<u16>>,
     advertise: Option<&Sourced<(String, Option<u16>)>>,
@@ -197,7 +207,7 @@ fn kafka_listener(
     Sourced { value: HostPort { host, port }, source }
 }
 
-fn advertised(
+fn resolve_advertised(
     advertise: Option<Sourced<(String, Option<u16>)>>,
     advertised_port: Option<Sourced<u16>>,
     own: Option<&HostPort>,
@@ -242,8 +252,8 @@ fn advertised(
 
 /// Where the other nodes are told to call this one: as the list of peers says, else where it listens, and if that is
 /// everywhere, at the host that clients are told.
-fn raft_advertised(members: &Membership, raft: &HostPort, client_host: &str) -> HostPort {
-    match members.own() {
+fn resolve_raft_advertised(members: &Membership, raft: &HostPort, client_host: &str) -> HostPort {
+    match members.own_peer() {
         Some(own) if !own.raft.is_unspecified() => own.raft.clone(),
         _ if !raft.is_unspecified() => raft.clone(),
         _ => HostPort { host: client_host.to_owned(), port: raft.port },
@@ -251,7 +261,7 @@ fn raft_advertised(members: &Membership, raft: &HostPort, client_host: &str) -> 
 }
 
 /// No two listeners of this node on one address.
-fn check_own(
+fn check_listener_collisions(
     kafka: &Sourced<HostPort>,
     pinned_port: Option<&Sourced<u16>>,
     raft: Option<&Sourced<HostPort>>,

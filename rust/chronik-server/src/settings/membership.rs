@@ -11,7 +11,7 @@ use chronik_node::address::{HostPort, split_parts};
 use crate::env;
 use crate::file::PeerTable;
 use crate::findings::Findings;
-use crate::layers::{Layers, Setting, Source, Sourced, port, switch};
+use crate::layers::{Layers, Setting, Source, Sourced, parse_bool, parse_port};
 
 /// Most members of one cluster: as many as a metadata group of voters can reasonably have.
 const PEERS_MAX: usize = 64;
@@ -51,7 +51,7 @@ pub(super) struct Membership {
 
 impl Membership {
     /// This node's own entry.
-    pub(super) fn own(&self) -> Option<&Peer> {
+    pub(super) fn own_peer(&self) -> Option<&Peer> {
         self.peers.iter().find(|peer| peer.id == self.node_id.value)
     }
 
@@ -69,23 +69,24 @@ impl Membership {
 /// Resolves members and node id. `None` only after a mistake was recorded.
 pub(super) fn resolve(layers: &Layers<'_>, findings: &mut Findings) -> Option<Membership> {
     let errors_before = findings.errors.len();
-    let enabled = layers.value(ENABLED, findings, switch);
-    let node_id = layers.value(NODE_ID, findings, node_id);
-    let join = layers.value(JOIN, findings, addresses).unwrap_or(Sourced::default_value(Vec::new()));
+    let enabled = layers.value(ENABLED, findings, parse_bool);
+    let node_id = layers.value(NODE_ID, findings, parse_node_id);
+    let join =
+        layers.value(JOIN, findings, parse_join_addresses).unwrap_or(Sourced::default_value(Vec::new()));
     let peers = match layers.text(CLUSTER_PEERS) {
         // The variable enables the cluster, whatever the file says; only the variable next to it may switch it off.
-        Some(list) if !disabled_by_environment(&enabled) => peers_from_list(&list, findings),
+        Some(list) if !is_disabled_by_environment(&enabled) => peers_from_list(&list, findings),
         _ if enabled.as_ref().is_some_and(|enabled| !enabled.value) => Vec::new(),
         _ => layers.file.peers.iter().filter_map(|peer| peer_from_table(peer, findings)).collect(),
     };
     let raft_peers = match layers.text(RAFT_PEERS) {
-        Some(list) if !disabled_by_environment(&enabled) => raft_peers(&list, findings),
+        Some(list) if !is_disabled_by_environment(&enabled) => parse_raft_peers(&list, findings),
         _ => BTreeMap::new(),
     };
     if findings.errors.len() > errors_before {
         return None;
     }
-    let peers = with_raft_peers(peers, raft_peers, node_id.as_ref(), layers, findings);
+    let peers = merge_raft_peers(peers, raft_peers, node_id.as_ref(), layers, findings);
     if let Some(enabled) =
         enabled.filter(|enabled| enabled.value && peers.is_empty() && join.value.is_empty())
     {
@@ -95,15 +96,15 @@ pub(super) fn resolve(layers: &Layers<'_>, findings: &mut Findings) -> Option<Me
         );
     }
     check_peers(&peers, findings);
-    let node_id = own_id(node_id, &peers, &join.value, findings)?;
+    let node_id = resolve_node_id(node_id, &peers, &join.value, findings)?;
     (findings.errors.len() == errors_before).then_some(Membership { node_id, peers, join })
 }
 
-fn disabled_by_environment(enabled: &Option<Sourced<bool>>) -> bool {
+fn is_disabled_by_environment(enabled: &Option<Sourced<bool>>) -> bool {
     enabled.as_ref().is_some_and(|enabled| !enabled.value && matches!(enabled.source, Source::Environment(_)))
 }
 
-fn node_id(text: &str) -> Result<i32, String> {
+fn parse_node_id(text: &str) -> Result<i32, String> {
     match text.parse::<i32>() {
         Ok(id) if id >= 0 => Ok(id),
         _ => Err(format!("\"{text}\" is not a valid node id; expected a number from 0 to {}", i32::MAX)),
@@ -124,7 +125,7 @@ fn peers_from_list(list: &Sourced<String>, findings: &mut Findings) -> Vec<Peer>
                 continue;
             }
         };
-        match (port(kafka), port(raft)) {
+        match (parse_port(kafka), parse_port(raft)) {
             (Ok(kafka), Ok(raft)) => peers.push(Peer {
                 id,
                 kafka: Some(HostPort { host: host.to_owned(), port: kafka }),
@@ -143,7 +144,7 @@ fn peers_from_list(list: &Sourced<String>, findings: &mut Findings) -> Vec<Peer>
 
 /// A `[[peers]]` table: `addr` and `raft_port`, or `kafka` and `raft`.
 fn peer_from_table(table: &PeerTable, findings: &mut Findings) -> Option<Peer> {
-    let id = match table.values.get("id").map(|id| (id, node_id(&id.text))) {
+    let id = match table.values.get("id").map(|id| (id, parse_node_id(&id.text))) {
         Some((_, Ok(id))) => Some(id),
         Some((id, Err(error))) => {
             findings.error(format!("{}: id", id.location), error);
@@ -155,11 +156,11 @@ fn peer_from_table(table: &PeerTable, findings: &mut Findings) -> Option<Peer> {
         }
     };
     let address = |key: &str, findings: &mut Findings| {
-        let written = table.values.get(key)?;
-        match HostPort::parse(&written.text) {
+        let entry = table.values.get(key)?;
+        match HostPort::parse(&entry.text) {
             Ok(address) => Some(address),
             Err(error) => {
-                findings.error(format!("{}: {key}", written.location), error.to_string());
+                findings.error(format!("{}: {key}", entry.location), error.to_string());
                 None
             }
         }
@@ -167,11 +168,11 @@ fn peer_from_table(table: &PeerTable, findings: &mut Findings) -> Option<Peer> {
     let errors_before = findings.errors.len();
     let kafka = address("addr", findings).or_else(|| address("kafka", findings));
     let raft = match (table.values.get("raft_port"), &kafka) {
-        (Some(written), kafka) => match (port(&written.text), kafka) {
+        (Some(entry), kafka) => match (parse_port(&entry.text), kafka) {
             (Ok(port), Some(kafka)) => Some(HostPort { host: kafka.host.clone(), port }),
             (Ok(_), None) => None,
             (Err(error), _) => {
-                findings.error(format!("{}: raft_port", written.location), error);
+                findings.error(format!("{}: raft_port", entry.location), error);
                 None
             }
         },
@@ -189,11 +190,11 @@ fn peer_from_table(table: &PeerTable, findings: &mut Findings) -> Option<Peer> {
 }
 
 /// `2@host:port`, separated by commas.
-fn raft_peers(list: &Sourced<String>, findings: &mut Findings) -> BTreeMap<i32, (HostPort, Source)> {
+fn parse_raft_peers(list: &Sourced<String>, findings: &mut Findings) -> BTreeMap<i32, (HostPort, Source)> {
     let mut peers = BTreeMap::new();
     for element in list.value.split(',').map(str::trim).filter(|element| !element.is_empty()) {
         let parsed = match element.split_once('@') {
-            Some((id, address)) => node_id(id).and_then(|id| {
+            Some((id, address)) => parse_node_id(id).and_then(|id| {
                 HostPort::parse(address).map(|address| (id, address)).map_err(|error| error.to_string())
             }),
             None => Err(format!("\"{element}\" is not a valid Raft peer; expected id@host:port")),
@@ -213,7 +214,7 @@ fn raft_peers(list: &Sourced<String>, findings: &mut Findings) -> BTreeMap<i32, 
 
 /// Raft addresses by variable replace those of listed peers. With no peers listed they are the cluster, together with
 /// this node.
-fn with_raft_peers(
+fn merge_raft_peers(
     mut peers: Vec<Peer>,
     raft_peers: BTreeMap<i32, (HostPort, Source)>,
     node_id: Option<&Sourced<i32>>,
@@ -229,7 +230,7 @@ fn with_raft_peers(
         }
         if let Some(own) = node_id.filter(|own| peers.iter().all(|peer| peer.id != own.value)) {
             let raft = layers.value(RAFT_ADDR, findings, HostPort::parse);
-            let raft = raft.unwrap_or(Sourced::default_value(super::listeners::raft_default()));
+            let raft = raft.unwrap_or(Sourced::default_value(super::listeners::default_raft_address()));
             peers.push(Peer { id: own.value, kafka: None, raft: raft.value, source: raft.source });
         }
         return peers;
@@ -285,7 +286,7 @@ fn check_peers(peers: &[Peer], findings: &mut Findings) {
 }
 
 /// `host:port`, separated by commas.
-fn addresses(text: &str) -> Result<Vec<HostPort>, String> {
+fn parse_join_addresses(text: &str) -> Result<Vec<HostPort>, String> {
     let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
     let addresses: Vec<HostPort> =
         parts.map(HostPort::parse).collect::<Result<_, _>>().map_err(|error| error.to_string())?;
@@ -304,7 +305,7 @@ fn addresses(text: &str) -> Result<Vec<HostPort>, String> {
 }
 
 /// This node's id, which must be one of the peers', unless the node joins a cluster.
-fn own_id(
+fn resolve_node_id(
     node_id: Option<Sourced<i32>>,
     peers: &[Peer],
     join: &[HostPort],

@@ -21,16 +21,16 @@ use crate::compat;
 use crate::env;
 use crate::file::ConfigFile;
 use crate::findings::Findings;
-use crate::layers::{Layers, Setting, Sourced, number, switch};
+use crate::layers::{Layers, Setting, Sourced, integer_parser, parse_bool};
 use crate::{logging, misplaced};
 
-pub use http::Http;
+pub use http::HttpSettings;
 use kafka_config::KafkaConfig;
 pub use listeners::Advertised;
 pub use membership::Peer;
 
 /// Everything the resolution looks at.
-pub struct Inputs<'a> {
+pub struct ConfigInputs<'a> {
     /// Flags by their names with dashes.
     pub flags: &'a BTreeMap<&'static str, String>,
     /// The whole environment.
@@ -64,7 +64,7 @@ pub struct Settings {
     /// Port of the listener whose reads are all served by this node.
     pub pinned_port: Option<Sourced<u16>>,
     /// The web UI, metrics and health.
-    pub http: Http,
+    pub http: HttpSettings,
     /// Where the Raft listener is bound; `None` for a single node that nobody gave one.
     pub raft: Option<Sourced<HostPort>>,
     /// Where the other nodes are told to call it.
@@ -101,7 +101,7 @@ const GATE_CAP_MS_MAX: u64 = 600_000;
 const RACK_BYTES_MAX: usize = 249;
 
 /// What our environment variables begin with.
-const OWN_PREFIX: &str = "CHRONIK_";
+const VARIABLE_PREFIX: &str = "CHRONIK_";
 
 const FETCH_FROM_FOLLOWERS: Setting =
     Setting { flag: None, variable: Some(env::FETCH_FROM_FOLLOWERS), key: Some("fetch_from_followers") };
@@ -119,7 +119,7 @@ const LOG: Setting = Setting { flag: Some("--log"), variable: Some(env::RUST_LOG
 
 impl Settings {
     /// Resolves the inputs. The findings' mistakes are empty exactly if there are settings.
-    pub fn resolve(inputs: &Inputs<'_>) -> (Option<Settings>, Findings) {
+    pub fn resolve(inputs: &ConfigInputs<'_>) -> (Option<Settings>, Findings) {
         let mut findings = Findings::default();
         let file = match inputs.file {
             Some((name, text)) => ConfigFile::read(name, text, &mut findings),
@@ -133,7 +133,11 @@ impl Settings {
     }
 
     /// `None` only after a mistake was recorded. Parts that do not depend on each other are all looked at regardless.
-    fn from_layers(layers: &Layers<'_>, inputs: &Inputs<'_>, findings: &mut Findings) -> Option<Settings> {
+    fn from_layers(
+        layers: &Layers<'_>,
+        inputs: &ConfigInputs<'_>,
+        findings: &mut Findings,
+    ) -> Option<Settings> {
         let mut kafka_config = KafkaConfig::read(layers, inputs.check_kafka_key, findings);
         kafka_config.check_image_variables(inputs.environment, findings);
         let membership = membership::resolve(layers, findings);
@@ -143,36 +147,49 @@ impl Settings {
         let replication = membership
             .as_ref()
             .and_then(|members| replication::resolve(layers, members.known_size(), &kafka_config, findings));
-        let member = membership.as_ref().filter(|members| members.is_cluster());
-        let member = member.map(|members| members.node_id.value);
-        let storage = storage::resolve(layers, inputs, member, &kafka_config, findings);
-        let rack = layers.value(RACK, findings, rack).or_else(|| kafka_config.parsed(KAFKA_RACK, rack));
-        let fetch_from_followers =
-            kafka_config.either(layers, FETCH_FROM_FOLLOWERS, KAFKA_FETCH_FROM_FOLLOWERS, findings, switch);
-        let gate_cap_ms = kafka_config.either(layers, GATE_CAP_MS, KAFKA_GATE_CAP_MS, findings, |text| {
-            number(1, GATE_CAP_MS_MAX)(text)
-        });
+        let cluster_node_id = membership.as_ref().filter(|members| members.is_cluster());
+        let cluster_node_id = cluster_node_id.map(|members| members.node_id.value);
+        let storage = storage::resolve(layers, inputs, cluster_node_id, &kafka_config, findings);
+        let rack = layers
+            .value(RACK, findings, parse_rack)
+            .or_else(|| kafka_config.parse_value(KAFKA_RACK, parse_rack));
+        let fetch_from_followers = kafka_config.resolve_with_alias(
+            layers,
+            FETCH_FROM_FOLLOWERS,
+            KAFKA_FETCH_FROM_FOLLOWERS,
+            findings,
+            parse_bool,
+        );
+        let gate_cap_ms =
+            kafka_config.resolve_with_alias(layers, GATE_CAP_MS, KAFKA_GATE_CAP_MS, findings, |text| {
+                integer_parser(1, GATE_CAP_MS_MAX)(text)
+            });
         let log_filter = layers.value(LOG, findings, |text| {
             logging::parse_filter(text).map(|_| text.to_owned()).map_err(|error| error.to_string())
         });
         let (membership, listeners, replication) = (membership?, listeners?, replication?);
         let is_own_id = |id: &str| id == "-1" || id == membership.node_id.value.to_string();
-        let own_id =
+        let id_cause =
             format!("this is node {}; set node_id, CHRONIK_NODE_ID or --node-id", membership.node_id.value);
-        kafka_config.drop_unless(&["node.id", "broker.id"], is_own_id, &own_id, findings);
+        kafka_config.remove_conflicting(&["node.id", "broker.id"], is_own_id, &id_cause, findings);
         if let Some(rack) = &rack {
-            let own_rack = format!("{} sets it to {}", rack.source, rack.value);
-            kafka_config.drop_unless(&[KAFKA_RACK], |other| other == rack.value, &own_rack, findings);
+            let rack_cause = format!("{} sets it to {}", rack.source, rack.value);
+            kafka_config.remove_conflicting(
+                &[KAFKA_RACK],
+                |other| other == rack.value,
+                &rack_cause,
+                findings,
+            );
         }
         let data_dir = &storage.data_dir.value;
-        let own_dir = format!(
+        let data_dir_cause = format!(
             "the data is in {}; a node has a single data directory, set by data_dir",
             data_dir.display()
         );
-        kafka_config.drop_unless(
+        kafka_config.remove_conflicting(
             &storage::KAFKA_DATA_DIR,
-            |dir| layers.at_home(dir) == *data_dir,
-            &own_dir,
+            |dir| layers.expand_home(dir) == *data_dir,
+            &data_dir_cause,
             findings,
         );
         Some(Settings {
@@ -206,15 +223,15 @@ pub fn config_path(
     flags: &BTreeMap<&'static str, String>,
     environment: &BTreeMap<String, String>,
 ) -> Option<Sourced<PathBuf>> {
-    let from = Setting { flag: Some("--config"), variable: Some(env::CLUSTER_CONFIG), key: None };
+    let setting = Setting { flag: Some("--config"), variable: Some(env::CLUSTER_CONFIG), key: None };
     let layers = Layers { flags, environment, file: ConfigFile::default() };
-    let path = layers.text(from)?;
-    Some(Sourced { value: layers.at_home(&path.value), source: path.source })
+    let path = layers.text(setting)?;
+    Some(Sourced { value: layers.expand_home(&path.value), source: path.source })
 }
 
 /// Variables without effect give a note, unknown ones of our name space a warning.
 fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Findings) {
-    for (name, value) in environment.iter().filter(|(name, _)| name.starts_with(OWN_PREFIX)) {
+    for (name, value) in environment.iter().filter(|(name, _)| name.starts_with(VARIABLE_PREFIX)) {
         if env::is_service_link(value) {
             findings.note(
                 name,
@@ -223,21 +240,23 @@ fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Find
             );
             continue;
         }
-        if env::find(name).is_some() || env::OF_THE_COMMAND_LINE.contains(&name.as_str()) {
+        if env::find(name).is_some() || env::CLIENT_VARIABLES.contains(&name.as_str()) {
             continue;
         }
-        match (compat::reason_for_ignoring(name), misplaced::guard_in(name, value)) {
+        match (compat::reason_for_ignoring(name), misplaced::find_security_setting(name, value)) {
             (Some(reason), _) => findings.note(name, format!("no effect: {reason}")),
-            (None, Some(guard)) => {
+            (None, Some(setting)) => {
                 findings.error(
                     name,
-                    format!("unknown variable; set {guard} in the [config] table or with --set"),
+                    format!("unknown variable; set {setting} in the [config] table or with --set"),
                 );
             }
             (None, None) => {
-                let text = match meant_variables(name).as_slice() {
+                let text = match suggest_variables(name).as_slice() {
                     [] => "unknown variable is ignored".to_owned(),
-                    meant => format!("unknown variable is ignored; did you mean {}?", meant.join(" or ")),
+                    suggestions => {
+                        format!("unknown variable is ignored; did you mean {}?", suggestions.join(" or "))
+                    }
                 };
                 findings.warn(name, text);
             }
@@ -246,17 +265,21 @@ fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Find
 }
 
 /// The variables in use whose name is nearest to an unknown one, the beginning that all have in common left out.
-fn meant_variables(name: &str) -> Vec<&'static str> {
-    let own = |name: &'static str| name.strip_prefix(OWN_PREFIX).unwrap_or(name);
-    let used = || env::ALL.iter().map(|used| own(used.name));
-    let name = name.strip_prefix(OWN_PREFIX).unwrap_or(name);
-    let meant =
-        nearest_among(name, used()).map_or_else(|| with_words_of(name, used()), |nearest| vec![nearest]);
-    env::ALL.iter().map(|variable| variable.name).filter(|full| meant.contains(&own(full))).collect()
+fn suggest_variables(name: &str) -> Vec<&'static str> {
+    let without_prefix = |name: &'static str| name.strip_prefix(VARIABLE_PREFIX).unwrap_or(name);
+    let known = || env::ALL.iter().map(|known| without_prefix(known.name));
+    let name = name.strip_prefix(VARIABLE_PREFIX).unwrap_or(name);
+    let suggestions = nearest_among(name, known())
+        .map_or_else(|| names_with_all_words(name, known()), |nearest| vec![nearest]);
+    env::ALL
+        .iter()
+        .map(|variable| variable.name)
+        .filter(|full| suggestions.contains(&without_prefix(full)))
+        .collect()
 }
 
 /// Those among `known` that have every word of `name`, words being what stands between underscores.
-fn with_words_of<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
+fn names_with_all_words<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
     let has_all = |candidate: &&str| {
         let words: Vec<&str> = candidate.split('_').collect();
         name.split('_').all(|word| words.contains(&word))
@@ -264,7 +287,7 @@ fn with_words_of<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Ve
     known.into_iter().filter(has_all).collect()
 }
 
-fn rack(text: &str) -> Result<String, String> {
+fn parse_rack(text: &str) -> Result<String, String> {
     if text.is_empty() || text.len() > RACK_BYTES_MAX || text.chars().any(char::is_control) {
         return Err(format!(
             "\"{text}\" is not a valid rack name; use 1 to {RACK_BYTES_MAX} printable characters"

@@ -7,7 +7,7 @@
 use super::kafka_config::KafkaConfig;
 use crate::env;
 use crate::findings::Findings;
-use crate::layers::{Layers, Setting, Source, Sourced, number};
+use crate::layers::{Layers, Setting, Source, Sourced, integer_parser};
 
 const REPLICATION_FACTOR: Setting =
     Setting { flag: None, variable: Some(env::REPLICATION_FACTOR), key: Some("replication_factor") };
@@ -36,16 +36,28 @@ pub(super) fn resolve(
     findings: &mut Findings,
 ) -> Option<Replication> {
     let errors_before = findings.errors.len();
-    let parse = |text: &str| number(1, i16::MAX as u64)(text).map(|number| number as usize);
-    let factor = kafka_config.either(layers, REPLICATION_FACTOR, KAFKA_REPLICATION_FACTOR, findings, parse);
-    let min_insync =
-        kafka_config.either(layers, MIN_INSYNC_REPLICAS, KAFKA_MIN_INSYNC_REPLICAS, findings, parse);
+    let parse = |text: &str| integer_parser(1, i16::MAX as u64)(text).map(|number| number as usize);
+    let factor = kafka_config.resolve_with_alias(
+        layers,
+        REPLICATION_FACTOR,
+        KAFKA_REPLICATION_FACTOR,
+        findings,
+        parse,
+    );
+    let min_insync = kafka_config.resolve_with_alias(
+        layers,
+        MIN_INSYNC_REPLICAS,
+        KAFKA_MIN_INSYNC_REPLICAS,
+        findings,
+        parse,
+    );
     if findings.errors.len() > errors_before {
         return None;
     }
-    let factor = fit(factor, REPLICATION_FACTOR_DEFAULT, nodes, "replication factor", "nodes", findings);
+    let factor =
+        apply_limit(factor, REPLICATION_FACTOR_DEFAULT, nodes, "replication factor", "nodes", findings);
     // Measured against the factor in force: a capped factor must not leave topics that nobody can produce to.
-    let min_insync = fit(
+    let min_insync = apply_limit(
         min_insync,
         MIN_INSYNC_REPLICAS_DEFAULT,
         factor.value,
@@ -56,24 +68,29 @@ pub(super) fn resolve(
     (findings.errors.len() == errors_before).then_some(Replication { factor, min_insync })
 }
 
-fn fit(
+fn apply_limit(
     requested: Option<Sourced<usize>>,
     default: usize,
-    most: usize,
-    what: &str,
-    of: &str,
+    limit: usize,
+    setting_name: &str,
+    limit_name: &str,
     findings: &mut Findings,
 ) -> Sourced<usize> {
     match requested {
-        None if default > most => Sourced::derived(most, format!("default, limited by the number of {of}")),
+        None if default > limit => {
+            Sourced::derived(limit, format!("default, limited by the number of {limit_name}"))
+        }
         None => Sourced::default_value(default),
-        Some(requested) if requested.value <= most => requested,
+        Some(requested) if requested.value <= limit => requested,
         Some(requested) => {
-            let text = format!("{what} {} is larger than the number of {of} ({most})", requested.value);
+            let text = format!(
+                "{setting_name} {} is larger than the number of {limit_name} ({limit})",
+                requested.value
+            );
             match &requested.source {
                 Source::Environment(name) => {
-                    findings.warn(*name, format!("{text}; using {most}"));
-                    Sourced::derived(most, format!("{name}, capped"))
+                    findings.warn(*name, format!("{text}; using {limit}"));
+                    Sourced::derived(limit, format!("{name}, capped"))
                 }
                 source => {
                     findings.error(source.to_string(), text);

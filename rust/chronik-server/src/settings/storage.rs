@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use chronik_node::Durability;
 
-use super::Inputs;
+use super::ConfigInputs;
 use super::kafka_config::KafkaConfig;
 use crate::env;
 use crate::findings::Findings;
-use crate::layers::{Layers, Setting, Source, Sourced, number};
+use crate::layers::{Layers, Setting, Source, Sourced, integer_parser};
 use crate::size::parse_size;
 
 /// Kafka's name for the segment size.
@@ -42,23 +42,23 @@ pub(super) struct Storage {
     pub(super) shards: Sourced<usize>,
 }
 
-/// Resolves it; after a recorded mistake the default stands in. `member`: this node's id in a cluster.
+/// Resolves it; after a recorded mistake the default stands in. `cluster_node_id`: this node's id in a cluster.
 pub(super) fn resolve(
     layers: &Layers<'_>,
-    inputs: &Inputs<'_>,
-    member: Option<i32>,
+    inputs: &ConfigInputs<'_>,
+    cluster_node_id: Option<i32>,
     kafka_config: &KafkaConfig,
     findings: &mut Findings,
 ) -> Storage {
-    let shards = layers.value(SHARDS, findings, number(1, SHARDS_MAX as u64));
+    let shards = layers.value(SHARDS, findings, integer_parser(1, SHARDS_MAX as u64));
     let cores = inputs.cores.clamp(1, SHARDS_MAX);
     Storage {
-        data_dir: data_dir(layers, inputs, default_data_dir(member), kafka_config, findings),
+        data_dir: resolve_data_dir(layers, inputs, default_data_dir(cluster_node_id), kafka_config, findings),
         durability: layers
-            .value(DURABILITY, findings, durability)
+            .value(DURABILITY, findings, parse_durability)
             .unwrap_or(Sourced::default_value(Durability::Fsync)),
         segment_bytes: kafka_config
-            .either(layers, SEGMENT_SIZE, KAFKA_SEGMENT_BYTES, findings, segment_bytes)
+            .resolve_with_alias(layers, SEGMENT_SIZE, KAFKA_SEGMENT_BYTES, findings, parse_segment_bytes)
             .unwrap_or(Sourced::default_value(SEGMENT_BYTES_DEFAULT)),
         shards: match shards {
             Some(shards) => Sourced { value: shards.value as usize, source: shards.source },
@@ -69,54 +69,57 @@ pub(super) fn resolve(
 
 /// Earlier releases passed over other spellings of the key and Kafka's names for it: a node that has its data in the
 /// default directory for that reason must not start on an empty one.
-fn data_dir(
+fn resolve_data_dir(
     layers: &Layers<'_>,
-    inputs: &Inputs<'_>,
+    inputs: &ConfigInputs<'_>,
     default: PathBuf,
     kafka_config: &KafkaConfig,
     findings: &mut Findings,
 ) -> Sourced<PathBuf> {
-    let path = |text: &str| match text {
+    let parse_path = |text: &str| match text {
         "" => Err("the path of the data directory is empty; specify a path".to_owned()),
-        text => Ok(layers.at_home(text)),
+        text => Ok(layers.expand_home(text)),
     };
-    let own = layers.value(DATA_DIR, findings, path);
-    let is_respelt = |own: &Sourced<PathBuf>| {
-        matches!(own.source, Source::File(_)) && !layers.file.values.contains_key("data_dir")
+    let native = layers.value(DATA_DIR, findings, parse_path);
+    let is_variant_spelling = |native: &Sourced<PathBuf>| {
+        matches!(native.source, Source::File(_)) && !layers.file.values.contains_key("data_dir")
     };
-    let is_new_name = own.as_ref().is_none_or(is_respelt);
-    let first_of_list = |list: &str| path(list.split(',').next().unwrap_or(list).trim());
-    let named =
-        own.or_else(|| KAFKA_DATA_DIR.iter().find_map(|name| kafka_config.parsed(name, first_of_list)));
-    let Some(named) = named else { return Sourced::default_value(default) };
-    if is_new_name && (inputs.holds_data)(&default) && !(inputs.holds_data)(&named.value) {
-        let (found, configured_path) = (default.display(), named.value.display());
+    let was_ignored_by_older_releases = native.as_ref().is_none_or(is_variant_spelling);
+    let first_of_list = |list: &str| parse_path(list.split(',').next().unwrap_or(list).trim());
+    let configured = native
+        .or_else(|| KAFKA_DATA_DIR.iter().find_map(|name| kafka_config.parse_value(name, first_of_list)));
+    let Some(configured) = configured else { return Sourced::default_value(default) };
+    if was_ignored_by_older_releases
+        && (inputs.holds_data)(&default)
+        && !(inputs.holds_data)(&configured.value)
+    {
+        let (default_path, configured_path) = (default.display(), configured.value.display());
         let text = format!(
-            "using {found}, which contains this node's data; stop the node and move the data to {configured_path}"
+            "using {default_path}, which contains this node's data; stop the node and move the data to {configured_path}"
         );
-        findings.warn(named.source.to_string(), text);
+        findings.warn(configured.source.to_string(), text);
         return Sourced::default_value(default);
     }
-    if named.value.to_string_lossy().starts_with('~') {
+    if configured.value.to_string_lossy().starts_with('~') {
         let text = format!(
             "cannot expand the home directory in {}; using the path literally",
-            named.value.display()
+            configured.value.display()
         );
-        findings.warn(named.source.to_string(), text);
+        findings.warn(configured.source.to_string(), text);
     }
-    named
+    configured
 }
 
 /// Members of one cluster are often tried out in one directory, and each needs files of its own.
-fn default_data_dir(member: Option<i32>) -> PathBuf {
+fn default_data_dir(cluster_node_id: Option<i32>) -> PathBuf {
     let directory = PathBuf::from(DATA_DIR_DEFAULT);
-    match member {
+    match cluster_node_id {
         Some(id) => directory.join(format!("node-{id}")),
         None => directory,
     }
 }
 
-fn durability(text: &str) -> Result<Durability, String> {
+fn parse_durability(text: &str) -> Result<Durability, String> {
     match text.to_ascii_lowercase().as_str() {
         "fsync" => Ok(Durability::Fsync),
         "os" => Ok(Durability::Os),
@@ -124,7 +127,7 @@ fn durability(text: &str) -> Result<Durability, String> {
     }
 }
 
-fn segment_bytes(text: &str) -> Result<u64, String> {
+fn parse_segment_bytes(text: &str) -> Result<u64, String> {
     let bytes = parse_size(text).map_err(|error| error.to_string())?;
     if (SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&bytes) {
         return Ok(bytes);

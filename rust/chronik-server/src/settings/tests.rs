@@ -21,18 +21,18 @@ fn resolve(flags: &[(&'static str, &str)], env: &[(&str, &str)], file: &str) -> 
         ("zookeeper.connect", _) => Ok(vec!["zookeeper.connect has no effect".to_owned()]),
         _ => Ok(Vec::new()),
     };
-    Settings::resolve(&Inputs {
+    Settings::resolve(&ConfigInputs {
         flags: &flags,
         environment: &environment,
         file: (!file.is_empty()).then_some(("node.toml", file)),
         cores: 2,
         check_kafka_key: &check_kafka_key,
-        holds_data: &|folder| folder.ends_with("node-3") || folder.ends_with("moved"),
+        holds_data: &|directory| directory.ends_with("node-3") || directory.ends_with("moved"),
     })
 }
 
 #[track_caller]
-fn valid(flags: &[(&'static str, &str)], env: &[(&str, &str)], file: &str) -> Settings {
+fn resolve_valid(flags: &[(&'static str, &str)], env: &[(&str, &str)], file: &str) -> Settings {
     let (settings, findings) = resolve(flags, env, file);
     settings.unwrap_or_else(|| panic!("{}", format_errors(&findings)))
 }
@@ -45,8 +45,8 @@ fn resolve_errors(flags: &[(&'static str, &str)], env: &[(&str, &str)], file: &s
 }
 
 #[test]
-fn secrets_are_not_in_the_table_of_a_start() {
-    let settings = valid(
+fn secrets_are_hidden_in_the_startup_table() {
+    let settings = resolve_valid(
         &[(
             "--set",
             "listener.name.clients.plain.sasl.jaas.config=user_admin=tiger\0ssl.keystore.key=-----BEGIN\ntiger\0num.partitions=3",
@@ -58,7 +58,7 @@ fn secrets_are_not_in_the_table_of_a_start() {
         settings.kafka_config["ssl.keystore.key"].value.ends_with("tiger"),
         "a value may have several lines"
     );
-    let table = crate::table::table(&settings);
+    let table = crate::table::settings_table(&settings);
     assert_eq!(table.matches("[hidden]").count(), 3, "{table}");
     assert!(!table.contains("tiger"), "{table}");
     assert!(table.contains("num.partitions"), "{table}");
@@ -68,7 +68,7 @@ fn address(text: &str) -> HostPort {
     HostPort::parse(text).unwrap()
 }
 
-fn parts(settings: &Settings) -> (String, String, String, String) {
+fn id_and_addresses(settings: &Settings) -> (String, String, String, String) {
     let advertised = &settings.advertised.value;
     (
         settings.node_id.value.to_string(),
@@ -83,11 +83,11 @@ fn expected(id: &str, kafka: &str, advertised: &str, raft: &str) -> (String, Str
 }
 
 #[test]
-fn nothing_set_is_a_single_node_on_loopback() {
+fn default_configuration_is_a_single_node_on_loopback() {
     let (settings, findings) = resolve(&[], &[], "");
     assert_eq!(findings, Findings::default());
     let settings = settings.unwrap();
-    assert_eq!(parts(&settings), expected("1", "127.0.0.1:9092", "127.0.0.1:0", ""));
+    assert_eq!(id_and_addresses(&settings), expected("1", "127.0.0.1:9092", "127.0.0.1:0", ""));
     assert!(settings.peers.is_empty());
     assert_eq!((settings.replication_factor.value, settings.min_insync_replicas.value), (1, 1));
     assert_eq!(settings.durability, Sourced { value: Durability::Fsync, source: Source::Default });
@@ -108,7 +108,7 @@ fn the_three_node_files_resolve_for_every_node() {
         let kafka = 9091 + id;
         let raft = format!("127.0.0.1:{}", 5000 + id);
         assert_eq!(
-            parts(&settings),
+            id_and_addresses(&settings),
             expected(&id.to_string(), &format!("127.0.0.1:{kafka}"), &format!("localhost:{kafka}"), &raft)
         );
         assert_eq!(settings.data_dir.value, PathBuf::from(format!("./data/node-{id}")));
@@ -119,10 +119,10 @@ fn the_three_node_files_resolve_for_every_node() {
 }
 
 #[test]
-fn all_three_shapes_mean_the_same() {
+fn all_three_file_layouts_are_equivalent() {
     let flat = node_file(2);
     let nested = format!("[cluster]\n{}", flat.replace("[[peers]]", "[[cluster.peers]]"));
-    let later: String = (1..=3)
+    let bind_layout: String = (1..=3)
         .map(|id| {
             format!(
                 "[[peers]]\nid = {id}\nkafka = \"localhost:{}\"\nwal = \"localhost:929{id}\"\nraft = \"localhost:{}\"\n",
@@ -131,16 +131,16 @@ fn all_three_shapes_mean_the_same() {
             )
         })
         .collect();
-    let later = format!(
+    let bind_layout = format!(
         "node_id = 2\ndata_dir = \"./data\"\n[bind]\nkafka = \"127.0.0.1:9093\"\nwal = \"127.0.0.1:9292\"\n\
-         raft = \"127.0.0.1:5002\"\n[advertise]\nkafka = \"localhost:9093\"\nraft = \"localhost:5002\"\n{later}"
+         raft = \"127.0.0.1:5002\"\n[advertise]\nkafka = \"localhost:9093\"\nraft = \"localhost:5002\"\n{bind_layout}"
     );
-    let flat = valid(&[], &[], &flat);
-    for file in [nested, later] {
+    let flat = resolve_valid(&[], &[], &flat);
+    for file in [nested, bind_layout] {
         let (settings, findings) = resolve(&[], &[], &file);
         assert_eq!(findings, Findings::default());
         let settings = settings.unwrap();
-        assert_eq!(parts(&settings), parts(&flat));
+        assert_eq!(id_and_addresses(&settings), id_and_addresses(&flat));
         let members = |settings: &Settings| -> Vec<_> {
             settings.peers.iter().map(|peer| (peer.id, peer.kafka.clone(), peer.raft.clone())).collect()
         };
@@ -149,31 +149,31 @@ fn all_three_shapes_mean_the_same() {
 }
 
 #[test]
-fn the_short_list_of_peers_enables_the_cluster_in_both_lengths() {
+fn cluster_peers_variable_enables_cluster_mode_with_two_or_three_ports() {
     let env = [
         ("CHRONIK_NODE_ID", "2"),
         ("CHRONIK_CLUSTER_PEERS", "a:9092:5001, b:9093:9292:5002,[::1]:9094:5003"),
     ];
-    let settings = valid(&[], &env, "enabled = false");
+    let settings = resolve_valid(&[], &env, "enabled = false");
     assert_eq!(settings.peers[1].kafka, Some(address("b:9093")));
     assert_eq!(settings.peers[1].raft, address("b:5002"));
     assert_eq!(settings.peers[2].raft, address("[::1]:5003"));
-    assert_eq!(parts(&settings), expected("2", "0.0.0.0:9093", "b:9093", "b:5002"));
-    let off = valid(&[], &[env[0], env[1], ("CHRONIK_CLUSTER_ENABLED", "false")], "");
-    assert!(off.peers.is_empty());
+    assert_eq!(id_and_addresses(&settings), expected("2", "0.0.0.0:9093", "b:9093", "b:5002"));
+    let disabled = resolve_valid(&[], &[env[0], env[1], ("CHRONIK_CLUSTER_ENABLED", "false")], "");
+    assert!(disabled.peers.is_empty());
 }
 
 #[test]
-fn raft_peers_alone_are_a_cluster_and_with_peers_replace_their_addresses() {
-    let alone = valid(
+fn raft_peers_variable_defines_the_cluster_or_overrides_peer_addresses() {
+    let alone = resolve_valid(
         &[],
         &[("CHRONIK_NODE_ID", "1"), ("CHRONIK_RAFT_PEERS", "2@127.0.0.1:5002,3@127.0.0.1:5003")],
         "",
     );
     let ids: Vec<i32> = alone.peers.iter().map(|peer| peer.id).collect();
     assert_eq!(ids.len(), 3);
-    assert_eq!(parts(&alone), expected("1", "127.0.0.1:9092", "127.0.0.1:0", "127.0.0.1:5001"));
-    let replaced = valid(&[], &[("CHRONIK_RAFT_PEERS", "2@10.0.0.2:7000")], &node_file(1));
+    assert_eq!(id_and_addresses(&alone), expected("1", "127.0.0.1:9092", "127.0.0.1:0", "127.0.0.1:5001"));
+    let replaced = resolve_valid(&[], &[("CHRONIK_RAFT_PEERS", "2@10.0.0.2:7000")], &node_file(1));
     assert_eq!(replaced.peers[1].raft, address("10.0.0.2:7000"));
     assert_eq!(
         resolve_errors(&[], &[("CHRONIK_RAFT_PEERS", "9@10.0.0.2:7000")], &node_file(1)),
@@ -182,11 +182,14 @@ fn raft_peers_alone_are_a_cluster_and_with_peers_replace_their_addresses() {
 }
 
 #[test]
-fn flags_come_before_variables_before_the_file() {
+fn flags_override_variables_which_override_the_file() {
     let env =
         [("CHRONIK_NODE_ID", "2"), ("CHRONIK_DATA_DIR", "/env"), ("CHRONIK_FETCH_FROM_FOLLOWERS", "false")];
-    let settings =
-        valid(&[("--node-id", "3")], &env, &format!("data_dir = \"/file\"\nrack = \"r1\"\n{}", node_file(1)));
+    let settings = resolve_valid(
+        &[("--node-id", "3")],
+        &env,
+        &format!("data_dir = \"/file\"\nrack = \"r1\"\n{}", node_file(1)),
+    );
     assert_eq!(settings.node_id, Sourced { value: 3, source: Source::Flag("--node-id") });
     assert_eq!(settings.data_dir.value, PathBuf::from("/env"));
     assert_eq!(settings.rack.unwrap().source, Source::File("node.toml:2".into()));
@@ -195,8 +198,8 @@ fn flags_come_before_variables_before_the_file() {
 }
 
 #[test]
-fn listeners_open_to_other_machines_only_when_asked() {
-    let listener = |env: &[(&str, &str)]| parts(&valid(&[], env, ""));
+fn kafka_listener_leaves_loopback_only_when_configured_to() {
+    let listener = |env: &[(&str, &str)]| id_and_addresses(&resolve_valid(&[], env, ""));
     assert_eq!(
         listener(&[("CHRONIK_ADVERTISED_ADDR", "broker.example")]),
         expected("1", "0.0.0.0:9092", "broker.example:0", "")
@@ -225,7 +228,7 @@ fn listeners_open_to_other_machines_only_when_asked() {
 
 #[test]
 fn a_node_id_of_0_is_for_single_nodes_only() {
-    assert_eq!(valid(&[("--node-id", "0")], &[], "").node_id.value, 0);
+    assert_eq!(resolve_valid(&[("--node-id", "0")], &[], "").node_id.value, 0);
     let file = node_file(1).replace("node_id = 1", "node_id = 0").replace("\nid = 1", "\nid = 0");
     assert_eq!(
         resolve_errors(&[], &[], &file),
@@ -235,13 +238,16 @@ fn a_node_id_of_0_is_for_single_nodes_only() {
 
 #[test]
 fn one_peer_is_a_valid_cluster() {
-    let settings =
-        valid(&[], &[], "node_id = 1\n[[peers]]\nid = 1\naddr = \"localhost:9092\"\nraft_port = 5001\n");
+    let settings = resolve_valid(
+        &[],
+        &[],
+        "node_id = 1\n[[peers]]\nid = 1\naddr = \"localhost:9092\"\nraft_port = 5001\n",
+    );
     assert_eq!((settings.peers.len(), settings.replication_factor.value), (1, 1));
 }
 
 #[test]
-fn every_mistake_has_its_own_line() {
+fn every_error_is_reported_on_its_own_line() {
     let file = "node_id = 4\nreplication_factor = 0\ndurability = \"never\"\nsegment_size = \"1XB\"\nshards = 0\n\
                 [[peers]]\nid = 1\naddr = \"localhost\"\nraft_port = 5001\n\
                 [[peers]]\naddr = \"localhost:9093\"\nraft_port = 70000\n\
@@ -268,16 +274,16 @@ fn every_mistake_has_its_own_line() {
 
 #[test]
 fn peers_must_be_unique_and_include_this_node() {
-    let twice = node_file(1).replace("id = 3", "id = 2");
+    let duplicate_id = node_file(1).replace("id = 3", "id = 2");
     assert_eq!(
-        resolve_errors(&[], &[], &twice),
+        resolve_errors(&[], &[], &duplicate_id),
         ["node.toml:13: peer id 2 is used twice; give each peer a unique id"]
     );
-    let same = node_file(1)
+    let duplicate_address = node_file(1)
         .replace("raft_port = 5003", "raft_port = 9093")
         .replace("localhost:9093", "127.0.0.1:9093");
     assert_eq!(
-        resolve_errors(&[], &[], &same),
+        resolve_errors(&[], &[], &duplicate_address),
         ["node.toml:13: localhost:9093 is both the Kafka address of peer 2 and the Raft address of peer 3; \
           give each listener a unique address"]
     );
@@ -285,9 +291,9 @@ fn peers_must_be_unique_and_include_this_node() {
         resolve_errors(&[("--node-id", "7")], &[], &node_file(1)),
         ["--node-id: node id 7 is not among the peers (1, 2, 3)"]
     );
-    let nameless = node_file(1).replace("node_id = 1\n", "");
+    let without_id = node_file(1).replace("node_id = 1\n", "");
     assert_eq!(
-        resolve_errors(&[], &[], &nameless),
+        resolve_errors(&[], &[], &without_id),
         ["this node has no id; set node_id in the file, CHRONIK_NODE_ID or --node-id"]
     );
     assert_eq!(
@@ -306,7 +312,7 @@ fn peers_must_be_unique_and_include_this_node() {
 }
 
 #[test]
-fn own_listeners_must_not_collide() {
+fn listeners_of_one_node_must_not_collide() {
     assert_eq!(
         resolve_errors(&[("--pinned-port", "9092")], &[], &node_file(1)),
         [
@@ -322,7 +328,7 @@ fn own_listeners_must_not_collide() {
 }
 
 #[test]
-fn replication_is_a_mistake_in_the_file_and_capped_from_the_environment() {
+fn excess_replication_is_an_error_in_the_file_and_capped_in_the_environment() {
     let file = node_file(1).replace("replication_factor = 3", "replication_factor = 4");
     assert_eq!(
         resolve_errors(&[], &[], &file),
@@ -345,9 +351,12 @@ fn replication_is_a_mistake_in_the_file_and_capped_from_the_environment() {
 }
 
 #[test]
-fn kafka_names_may_set_the_same_numbers_once() {
-    let by_kafka =
-        valid(&[("--set", "default.replication.factor=2\0min.insync.replicas=-1")], &[], &peers_only());
+fn replication_settings_accept_kafka_names_and_reject_conflicts() {
+    let by_kafka = resolve_valid(
+        &[("--set", "default.replication.factor=2\0min.insync.replicas=-1")],
+        &[],
+        &node_file_without_replication(),
+    );
     assert_eq!((by_kafka.replication_factor.value, by_kafka.min_insync_replicas.value), (2, 2));
     assert_eq!(
         resolve_errors(&[("--set", "min.insync.replicas=1")], &[], &node_file(1)),
@@ -356,9 +365,9 @@ fn kafka_names_may_set_the_same_numbers_once() {
 }
 
 #[test]
-fn other_settings_with_a_kafka_name_take_either() {
+fn segment_and_fetch_settings_accept_kafka_names_and_reject_conflicts() {
     let by_kafka = "log.segment.bytes=1048576\0chronik.fetch.from.followers=false\0chronik.fetch.follower.max.wait.ms=70";
-    let settings = valid(&[("--set", by_kafka)], &[], "");
+    let settings = resolve_valid(&[("--set", by_kafka)], &[], "");
     assert_eq!(settings.segment_bytes, Sourced { value: 1 << 20, source: Source::Flag("--set") });
     assert!(!settings.fetch_from_followers.value);
     assert_eq!(settings.gate_cap_ms.value, 70);
@@ -371,7 +380,7 @@ fn other_settings_with_a_kafka_name_take_either() {
 }
 
 /// The three-node file without its two numbers.
-fn peers_only() -> String {
+fn node_file_without_replication() -> String {
     node_file(1).replace("replication_factor = 3\nmin_insync_replicas = 2\n", "")
 }
 
@@ -390,10 +399,10 @@ fn kafka_configuration_is_checked_and_flags_win_over_the_file() {
 }
 
 #[test]
-fn the_live_page_is_on_loopback_unless_a_host_is_named() {
-    for (given, meant) in [("8080", "127.0.0.1:8080"), ("0.0.0.0:8080", "0.0.0.0:8080")] {
+fn web_ui_binds_to_loopback_unless_a_host_is_specified() {
+    for (given, expected_address) in [("8080", "127.0.0.1:8080"), ("0.0.0.0:8080", "0.0.0.0:8080")] {
         let settings = resolve(&[("--http", given)], &[], "").0.unwrap();
-        assert_eq!(settings.http.address.unwrap().value.to_string(), meant);
+        assert_eq!(settings.http.address.unwrap().value.to_string(), expected_address);
     }
     let settings = resolve(&[], &[], "http = 8080\nhttp_hosts = [\"a.test\", \"b.test\"]").0.unwrap();
     assert_eq!(settings.http.hosts.unwrap().value, ["a.test", "b.test"]);
@@ -401,7 +410,7 @@ fn the_live_page_is_on_loopback_unless_a_host_is_named() {
 }
 
 #[test]
-fn a_metrics_port_that_earlier_releases_ignored_keeps_no_node_from_starting() {
+fn invalid_or_colliding_metrics_port_is_only_a_warning() {
     let peers = ("CHRONIK_CLUSTER_PEERS", "localhost:9092:5001,localhost:9093:5002,localhost:9094:5003");
     for (value, port) in [("9404", Some(9404)), ("9093", None), ("auto", None)] {
         let (settings, findings) =
@@ -412,7 +421,7 @@ fn a_metrics_port_that_earlier_releases_ignored_keeps_no_node_from_starting() {
 }
 
 #[test]
-fn old_variables_give_notes_and_unknown_ones_warnings() {
+fn obsolete_variables_cause_notes_and_unknown_variables_cause_warnings() {
     let env = [
         ("CHRONIK_SNAPSHOT_ENABLED", "true"),
         ("CHRONIK_ADMIN_PORT", "9093"),
@@ -439,7 +448,7 @@ fn old_variables_give_notes_and_unknown_ones_warnings() {
 }
 
 #[test]
-fn what_containers_and_env_files_make_of_values_is_understood() {
+fn service_links_quotes_tildes_and_trailing_commas_in_variables_are_handled() {
     let env = [
         ("CHRONIK_KAFKA_PORT", "tcp://10.0.0.1:9092"),
         ("CHRONIK_ADVERTISED_ADDR", "\"PLAINTEXT://broker:9095\""),
@@ -453,11 +462,11 @@ fn what_containers_and_env_files_make_of_values_is_understood() {
     assert_eq!(settings.data_dir.value, PathBuf::from("/home/me/chronik"));
     assert_eq!(findings.notes[0].location, "CHRONIK_KAFKA_PORT");
     let list = [("CHRONIK_CLUSTER_PEERS", "a:9092:5001,b:9092:5001,"), ("CHRONIK_NODE_ID", "2")];
-    assert_eq!(valid(&[], &list, "").peers.len(), 2);
+    assert_eq!(resolve_valid(&[], &list, "").peers.len(), 2);
 }
 
 #[test]
-fn a_misspelt_name_is_told_with_the_mistake_that_it_causes() {
+fn misspelled_key_is_reported_with_the_error_that_it_causes() {
     let file = node_file(1).replace("node_id", "nod_id");
     let (settings, findings) = resolve(&[], &[], &file);
     assert!(settings.is_none());
@@ -466,10 +475,10 @@ fn a_misspelt_name_is_told_with_the_mistake_that_it_causes() {
 }
 
 #[test]
-fn sizes_and_modes_from_the_environment() {
+fn segment_size_durability_and_log_filter_are_read_from_the_environment() {
     let env =
         [("CHRONIK_WAL_ROTATION_SIZE", "100MB"), ("CHRONIK_DURABILITY", "OS"), ("RUST_LOG", "warn,x=debug")];
-    let settings = valid(&[], &env, "");
+    let settings = resolve_valid(&[], &env, "");
     assert_eq!(settings.segment_bytes.value, 100 << 20);
     assert_eq!(settings.durability.value, Durability::Os);
     assert_eq!(settings.log_filter.source, Source::Environment("RUST_LOG"));
@@ -481,44 +490,44 @@ fn a_raft_listener_that_peers_cannot_reach_is_a_warning() {
     let (settings, findings) = resolve(&[], &[], &file);
     assert!(settings.is_some());
     assert_eq!(findings.warnings.len(), 1);
-    assert!(findings.warnings[0].text.contains("where peer 2 (10.0.0.2:5002) cannot reach it"));
+    assert!(findings.warnings[0].message.contains("where peer 2 (10.0.0.2:5002) cannot reach it"));
 }
 
 #[test]
 fn a_node_that_joins_needs_an_id_and_addresses_and_no_list_of_peers() {
-    let settings = valid(&[("--join", "a:5001, [::1]:5002"), ("--node-id", "4")], &[], "");
+    let settings = resolve_valid(&[("--join", "a:5001, [::1]:5002"), ("--node-id", "4")], &[], "");
     assert_eq!(settings.join.value, [address("a:5001"), address("[::1]:5002")]);
     assert!(settings.peers.is_empty());
     assert_eq!(settings.raft.unwrap().value, address("127.0.0.1:5001"));
     assert_eq!(settings.data_dir.value, PathBuf::from("./data/node-4"), "as in a cluster");
     assert_eq!(settings.replication_factor.value, 3, "the cluster has as many nodes as it has");
     for file in ["join = \"a:5001,b:5001\"\n", "[cluster]\njoin = [\"a:5001\", \"b:5001\"]\n"] {
-        assert_eq!(valid(&[("--node-id", "4")], &[], file).join.value.len(), 2, "{file}");
+        assert_eq!(resolve_valid(&[("--node-id", "4")], &[], file).join.value.len(), 2, "{file}");
     }
     // An initial member on a new disk starts from its own file.
-    let again = valid(&[], &[("CHRONIK_JOIN", "localhost:5001")], &node_file(3));
-    assert_eq!((again.peers.len(), again.raft_advertised), (3, Some(address("localhost:5003"))));
+    let rejoining = resolve_valid(&[], &[("CHRONIK_JOIN", "localhost:5001")], &node_file(3));
+    assert_eq!((rejoining.peers.len(), rejoining.raft_advertised), (3, Some(address("localhost:5003"))));
 }
 
 #[test]
-fn the_address_that_peers_are_told_can_be_reached() {
+fn advertised_raft_address_is_routable() {
     let raft_advertised =
-        |flags: &[(&'static str, &str)]| valid(flags, &[], "").raft_advertised.unwrap().to_string();
+        |flags: &[(&'static str, &str)]| resolve_valid(flags, &[], "").raft_advertised.unwrap().to_string();
     let join = [("--join", "a:5001"), ("--node-id", "4")];
     assert_eq!(raft_advertised(&join), "127.0.0.1:5001");
     assert_eq!(raft_advertised(&[join[0], join[1], ("--raft-addr", "10.0.0.4:7000")]), "10.0.0.4:7000");
-    let everywhere = [join[0], join[1], ("--raft-addr", "0.0.0.0:7000"), ("--advertise", "node4:9092")];
-    assert_eq!(raft_advertised(&everywhere), "node4:7000");
+    let wildcard = [join[0], join[1], ("--raft-addr", "0.0.0.0:7000"), ("--advertise", "node4:9092")];
+    assert_eq!(raft_advertised(&wildcard), "node4:7000");
     assert_eq!(
         raft_advertised(&[("--raft-addr", "10.0.0.1:7000")]),
         "10.0.0.1:7000",
         "of a node that begins alone"
     );
-    assert_eq!(valid(&[], &[], "").raft_advertised, None);
+    assert_eq!(resolve_valid(&[], &[], "").raft_advertised, None);
 }
 
 #[test]
-fn addresses_to_join_that_reach_nobody_are_mistakes() {
+fn invalid_join_addresses_and_node_id_0_are_errors() {
     let join_errors =
         |join: &str, id: &str| resolve_errors(&[("--join", join), ("--node-id", id)], &[], "").join("\n");
     assert_eq!(join_errors("a", "4"), "--join: \"a\" has no port; expected host:port");
@@ -531,40 +540,44 @@ fn addresses_to_join_that_reach_nobody_are_mistakes() {
         join_errors("a:5001", "0"),
         "--node-id: node id 0 is not allowed in a cluster; number the nodes from 1"
     );
-    let nameless = resolve_errors(&[("--join", "a:5001")], &[], "");
-    assert_eq!(nameless, ["this node has no id; set node_id in the file, CHRONIK_NODE_ID or --node-id"]);
+    let without_id = resolve_errors(&[("--join", "a:5001")], &[], "");
+    assert_eq!(without_id, ["this node has no id; set node_id in the file, CHRONIK_NODE_ID or --node-id"]);
 }
 
 #[test]
-fn a_node_listens_in_the_family_of_the_address_that_clients_are_told() {
-    let listener = |advertised| valid(&[("--advertise", advertised)], &[], "").kafka.value.to_string();
+fn kafka_listener_uses_the_ip_version_of_the_advertised_address() {
+    let listener =
+        |advertised| resolve_valid(&[("--advertise", advertised)], &[], "").kafka.value.to_string();
     assert_eq!(["[fd01::1]", "10.0.0.1", "[::1]"].map(listener), ["[::]:9092", "0.0.0.0:9092", "[::1]:9092"]);
 }
 
-fn warnings(flags: &[(&'static str, &str)], file: &str) -> Vec<String> {
+fn resolve_warnings(flags: &[(&'static str, &str)], file: &str) -> Vec<String> {
     resolve(flags, &[], file).1.warnings.iter().map(ToString::to_string).collect()
 }
 
 #[test]
-fn keys_are_understood_in_other_spellings_and_the_usual_one_wins() {
+fn variant_key_spellings_are_accepted_and_the_canonical_spelling_wins() {
     let file = "NODE_ID = 2\ndataDir = \"/srv\"\n[[peers]]\nID = 2\naddr = \"localhost:1\"\nraft-port = 2\n";
-    let settings = valid(&[], &[], file);
+    let settings = resolve_valid(&[], &[], file);
     assert_eq!((settings.node_id.value, settings.peers[0].raft.port), (2, 2));
     assert_eq!(settings.data_dir.value, Path::new("/srv"));
-    assert_eq!(warnings(&[], file), [""; 0]);
+    assert_eq!(resolve_warnings(&[], file), [""; 0]);
     let both = "kafka-port = 1\nkafka_port = 2\n";
-    assert_eq!(valid(&[], &[], both).kafka.value.port, 2);
+    assert_eq!(resolve_valid(&[], &[], both).kafka.value.port, 2);
     assert_eq!(
-        warnings(&[], both),
+        resolve_warnings(&[], both),
         ["node.toml:1: ignored because kafka_port is set at node.toml:2; keep only one"]
     );
 }
 
 #[test]
-fn a_key_below_the_last_peer_and_a_pasted_character_are_named_as_the_cause() {
-    let below = warnings(&[], &(node_file(1) + "data_dir = \"/srv\"\nhost = \"a\"\n"));
-    assert!(below[0].ends_with("belong to that peer; move it above the first table"), "{below:?}");
-    assert!(below[1].ends_with("use addr = \"host:port\""), "{below:?}");
+fn keys_after_the_last_peer_and_pasted_characters_get_specific_messages() {
+    let after_peers = resolve_warnings(&[], &(node_file(1) + "data_dir = \"/srv\"\nhost = \"a\"\n"));
+    assert!(
+        after_peers[0].ends_with("belong to that peer; move it above the first table"),
+        "{after_peers:?}"
+    );
+    assert!(after_peers[1].ends_with("use addr = \"host:port\""), "{after_peers:?}");
     for (file, cause) in
         [("rack =\u{a0}\"a\"", "non-breaking or zero-width space"), ("rack = “a”", "typographic quotes")]
     {
@@ -574,15 +587,15 @@ fn a_key_below_the_last_peer_and_a_pasted_character_are_named_as_the_cause() {
 }
 
 #[test]
-fn kafkas_names_for_directory_rack_and_id_are_heeded_or_said_not_to_be() {
+fn kafka_log_dirs_rack_and_node_id_are_applied_or_reported_as_ignored() {
     let file = "[config]\nlog.dirs = \"/srv/kafka\"\nbroker.rack = \"r\"\nnode.id = 7\n";
-    let settings = valid(&[], &[], file);
+    let settings = resolve_valid(&[], &[], file);
     assert_eq!(settings.data_dir.value, Path::new("/srv/kafka"));
     assert_eq!((settings.rack.unwrap().value.as_str(), settings.node_id.value), ("r", 1));
     assert!(!settings.kafka_config.contains_key("node.id"), "it is not shown as in force");
     let own = [("--data-dir", "/srv/own"), ("--rack", "own")];
     assert_eq!(
-        warnings(&own, file),
+        resolve_warnings(&own, file),
         [
             "node.toml:4: node.id is ignored: this is node 1; set node_id, CHRONIK_NODE_ID or --node-id",
             "node.toml:3: broker.rack is ignored: --rack sets it to own",
@@ -593,20 +606,22 @@ fn kafkas_names_for_directory_rack_and_id_are_heeded_or_said_not_to_be() {
 }
 
 #[test]
-fn a_name_that_was_passed_over_takes_no_node_away_from_its_data() {
-    let in_force = |before: &str, after: &str| {
-        valid(&[], &[], &format!("{before}{}{after}", node_file(3))).data_dir.value
+fn previously_ignored_data_dir_key_does_not_abandon_existing_data() {
+    let effective_data_dir = |before: &str, after: &str| {
+        resolve_valid(&[], &[], &format!("{before}{}{after}", node_file(3))).data_dir.value
     };
-    assert_eq!(in_force("data-dir = \"/srv\"\n", ""), Path::new("./data/node-3"));
-    assert_eq!(in_force("", "[config]\nlog.dirs = \"/srv\"\n"), Path::new("./data/node-3"));
-    assert_eq!(in_force("data-dir = \"/moved\"\n", ""), Path::new("/moved"));
-    assert_eq!(in_force("data_dir = \"/srv\"\n", ""), Path::new("/srv"));
+    assert_eq!(effective_data_dir("data-dir = \"/srv\"\n", ""), Path::new("./data/node-3"));
+    assert_eq!(effective_data_dir("", "[config]\nlog.dirs = \"/srv\"\n"), Path::new("./data/node-3"));
+    assert_eq!(effective_data_dir("data-dir = \"/moved\"\n", ""), Path::new("/moved"));
+    assert_eq!(effective_data_dir("data_dir = \"/srv\"\n", ""), Path::new("/srv"));
 }
 
 #[test]
-fn the_file_is_found_below_the_home_directory_and_a_tilde_without_one_is_named() {
+fn tilde_expands_to_home_and_causes_a_warning_if_home_is_unset() {
     let flags = BTreeMap::from([("--config", "~/node.toml".to_owned())]);
     let environment = BTreeMap::from([("HOME".to_owned(), "/home/ada".to_owned())]);
     assert_eq!(config_path(&flags, &environment).unwrap().value, Path::new("/home/ada/node.toml"));
-    assert!(warnings(&[("--data-dir", "~/data")], "")[0].contains("cannot expand the home directory"));
+    assert!(
+        resolve_warnings(&[("--data-dir", "~/data")], "")[0].contains("cannot expand the home directory")
+    );
 }

@@ -1,22 +1,22 @@
 //! A cluster end to end: three files, three processes, a topic of three replicas, a produce, a consume from a
 //! follower; and what must hold when processes die.
 
-use crate::common::{Client, Cluster, alarms, wait_for};
+use crate::common::{Client, Cluster, wait_for, warnings_and_errors};
 
 const TOPIC: &str = "ryw-test";
 
 /// A client of the topic's leader.
-fn leader_of(cluster: &Cluster, bootstrap_node: i32) -> (i32, Client) {
+fn connect_to_leader(cluster: &Cluster, bootstrap_node: i32) -> (i32, Client) {
     let leader = wait_for("a leader", || Client::try_connect(cluster.address(bootstrap_node))?.leader(TOPIC));
     (leader, Client::connect(cluster.address(leader)))
 }
 
 #[test]
-fn three_processes_from_three_files_serve_a_follower_read_and_stop_in_order() {
+fn three_node_cluster_serves_follower_reads_and_shuts_down_cleanly() {
     let mut cluster = Cluster::start(3);
-    cluster.wait_until_whole(3);
+    cluster.wait_for_brokers(3);
     Client::connect(cluster.address(1)).create_topic(TOPIC, 3);
-    let (leader, mut producer) = leader_of(&cluster, 1);
+    let (leader, mut producer) = connect_to_leader(&cluster, 1);
     let written: Vec<String> = (0..10).map(|number| format!("record {number}")).collect();
     for (value, offset) in written.iter().zip(0..) {
         assert_eq!(producer.produce(TOPIC, value), Ok(offset));
@@ -27,12 +27,15 @@ fn three_processes_from_three_files_serve_a_follower_read_and_stop_in_order() {
     }
     for id in (1..=3).filter(|id| *id != leader) {
         let log = cluster.log(id);
-        let served = |line: &&str| {
+        let is_follower_fetch = |line: &&str| {
             line.contains("chronik_server::fetch_handler")
                 && line.contains("role=Some(Follower)")
                 && !line.contains(" bytes=0")
         };
-        assert!(log.lines().any(|line| served(&line)), "node {id} served nothing as a follower\n{log}");
+        assert!(
+            log.lines().any(|line| is_follower_fetch(&line)),
+            "node {id} served nothing as a follower\n{log}"
+        );
         let is_read_index_response =
             |line: &&str| line.contains("chronik_raft::read_index") && line.contains("round answered");
         assert!(
@@ -42,7 +45,7 @@ fn three_processes_from_three_files_serve_a_follower_read_and_stop_in_order() {
     }
     for id in 1..=3 {
         let log = cluster.log(id);
-        assert_eq!(alarms(&log), Vec::<&str>::new(), "a clean start has no alarms");
+        assert_eq!(warnings_and_errors(&log), Vec::<&str>::new(), "a clean start has no alarms");
         assert!(!log.to_lowercase().contains("replica not found"), "{log}");
     }
     for id in 1..=3 {
@@ -53,9 +56,9 @@ fn three_processes_from_three_files_serve_a_follower_read_and_stop_in_order() {
 }
 
 #[test]
-fn acknowledged_data_survives_the_death_of_every_process() {
+fn acknowledged_data_survives_killing_every_process() {
     let mut cluster = Cluster::start(3);
-    cluster.wait_until_whole(3);
+    cluster.wait_for_brokers(3);
     Client::connect(cluster.address(1)).create_topic(TOPIC, 3);
     let mut acknowledged = Vec::new();
     // One node after the other, the leader among them, then all at once: with fsync none of it may cost a record.
@@ -65,7 +68,7 @@ fn acknowledged_data_survives_the_death_of_every_process() {
         cluster.kill(victim);
         produce_until_acknowledged(&cluster, survivor, &format!("without {victim}"), &mut acknowledged);
         cluster.start_node(victim);
-        cluster.wait_until_whole(3);
+        cluster.wait_for_brokers(3);
     }
     for id in 1..=3 {
         cluster.kill(id);
@@ -73,16 +76,16 @@ fn acknowledged_data_survives_the_death_of_every_process() {
     for id in 1..=3 {
         cluster.start_node(id);
     }
-    cluster.wait_until_whole(3);
+    cluster.wait_for_brokers(3);
     for id in 1..=3 {
         let read = wait_for("a read after the restart", || {
             Client::connect(cluster.address(id)).read_all(TOPIC).ok()
         });
         let kept: Vec<&String> = read.iter().filter(|value| acknowledged.contains(value)).collect();
         // A produce that was repeated after a broken connection may stand twice; missing or out of order it may not be.
-        let mut once = kept.clone();
-        once.dedup();
-        assert_eq!(once, acknowledged.iter().collect::<Vec<_>>(), "node {id}");
+        let mut deduplicated = kept.clone();
+        deduplicated.dedup();
+        assert_eq!(deduplicated, acknowledged.iter().collect::<Vec<_>>(), "node {id}");
     }
 }
 
@@ -90,17 +93,17 @@ fn acknowledged_data_survives_the_death_of_every_process() {
 #[test]
 fn a_dead_leader_is_replaced() {
     let mut cluster = Cluster::start(3);
-    cluster.wait_until_whole(3);
+    cluster.wait_for_brokers(3);
     Client::connect(cluster.address(1)).create_topic(TOPIC, 3);
     for number in 0..3 {
-        let (leader, mut producer) = leader_of(&cluster, 1);
+        let (leader, mut producer) = connect_to_leader(&cluster, 1);
         wait_for("a produce", || producer.produce(TOPIC, &format!("before {number}")).ok());
         let survivor = if leader == 1 { 2 } else { 1 };
         cluster.kill(leader);
         produce_until_acknowledged(&cluster, survivor, &format!("after {number}"), &mut Vec::new());
-        assert_ne!(leader_of(&cluster, survivor).0, leader);
+        assert_ne!(connect_to_leader(&cluster, survivor).0, leader);
         cluster.start_node(leader);
-        cluster.wait_until_whole(3);
+        cluster.wait_for_brokers(3);
     }
 }
 

@@ -103,14 +103,14 @@ impl Cluster {
         self.start_node_with(id, &[]);
     }
 
-    /// Writes the file of a node with ports of its own that joins the cluster at the Raft listener of node `at`, and
+    /// Writes the file of a node with ports of its own that joins the cluster at the Raft listener of node `seed_node`, and
     /// starts it.
-    pub(crate) fn join(&mut self, id: i32, at: i32) {
+    pub(crate) fn join(&mut self, id: i32, seed_node: i32) {
         let (kafka, raft) = self.ports.entry(id).or_insert_with(|| (FreePort::new(), FreePort::new()));
         let (kafka, raft) = (kafka.port, raft.port);
         let text = format!(
             "node_id = {id}\njoin = [\"localhost:{}\"]\n[bind]\nkafka = \"localhost:{kafka}\"\nraft = \"localhost:{raft}\"\n",
-            self.ports[&at].1.port
+            self.ports[&seed_node].1.port
         );
         fs::write(self.path(&format!("node{id}.toml")), text).expect("a configuration file");
         self.start_node(id);
@@ -122,7 +122,7 @@ impl Cluster {
     }
 
     /// Waits until a process ends by itself.
-    pub(crate) fn wait_for_end(&mut self, id: i32) -> ExitStatus {
+    pub(crate) fn wait_for_exit(&mut self, id: i32) -> ExitStatus {
         let mut process = self.processes.remove(&id).expect("the node runs");
         wait_for("the node ends", || process.try_wait().expect("the node can be waited for"))
     }
@@ -133,7 +133,7 @@ impl Cluster {
             .append(true)
             .open(self.path(&format!("node{id}.log")))
             .expect("a log");
-        let process = server()
+        let process = server_command()
             .arg("standalone")
             .args(args)
             .env("CHRONIK_CLUSTER_CONFIG", self.path(&format!("node{id}.toml")))
@@ -151,7 +151,7 @@ impl Cluster {
     }
 
     /// Waits until every node's Metadata shows `nodes` brokers.
-    pub(crate) fn wait_until_whole(&self, nodes: usize) {
+    pub(crate) fn wait_for_brokers(&self, nodes: usize) {
         for id in self.processes.keys() {
             wait_for(&format!("node {id} shows {nodes} nodes\n{}", self.log(*id)), || {
                 let mut client = Client::try_connect(self.address(*id))?;
@@ -172,7 +172,7 @@ impl Cluster {
     /// SIGTERM, and the exit status.
     pub(crate) fn terminate(&mut self, id: i32) -> ExitStatus {
         let mut process = self.processes.remove(&id).expect("the node runs");
-        signal(&process, "TERM");
+        send_signal(&process, "TERM");
         wait_for("the node stops", || process.try_wait().expect("the node can be waited for"))
     }
 
@@ -196,7 +196,7 @@ impl Drop for Cluster {
 }
 
 /// The program, deaf to what the person running the tests has set.
-pub(crate) fn server() -> Command {
+pub(crate) fn server_command() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_chronik-server"));
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("CHRONIK_") || name == "RUST_LOG") {
         command.env_remove(name);
@@ -205,7 +205,7 @@ pub(crate) fn server() -> Command {
 }
 
 /// Runs a server that is to end by itself. Returns its exit code and what it said on standard error.
-pub(crate) fn run_to_its_end(command: &mut Command) -> (Option<i32>, String) {
+pub(crate) fn run_until_exit(command: &mut Command) -> (Option<i32>, String) {
     let process = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
     let mut process = process.expect("the server starts");
     let deadline = Instant::now() + TIMEOUT;
@@ -220,13 +220,13 @@ pub(crate) fn run_to_its_end(command: &mut Command) -> (Option<i32>, String) {
 }
 
 /// Sends a signal by its name. The shell's `kill` spares the tests a system call of their own.
-pub(crate) fn signal(process: &Child, name: &str) {
+pub(crate) fn send_signal(process: &Child, name: &str) {
     let status = Command::new("kill").args([format!("-{name}"), process.id().to_string()]).status();
     assert!(status.expect("kill runs").success());
 }
 
 /// Lines of a log at this level or worse.
-pub(crate) fn alarms(log: &str) -> Vec<&str> {
+pub(crate) fn warnings_and_errors(log: &str) -> Vec<&str> {
     log.lines().filter(|line| line.contains(" ERROR ") || line.contains(" WARN ")).collect()
 }
 

@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
-use crate::common::server;
+use crate::common::server_command;
 
 fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-fn outcome(output: &Output) -> (Option<i32>, String, String) {
+fn code_stdout_stderr(output: &Output) -> (Option<i32>, String, String) {
     (output.status.code(), text(&output.stdout), text(&output.stderr))
 }
 
@@ -18,12 +18,15 @@ fn example(name: &str) -> PathBuf {
 }
 
 #[test]
-fn the_example_files_are_valid_and_the_table_says_what_came_from_where() {
+fn example_files_are_valid_and_the_table_shows_the_source_of_each_setting() {
     for id in 1..=3 {
         let file = example(&format!("node{id}.toml"));
-        let output =
-            server().args(["--check", "--config"]).arg(&file).env("CHRONIK_DATA_DIR", "/nowhere").output();
-        let (code, table, errors) = outcome(&output.unwrap());
+        let output = server_command()
+            .args(["--check", "--config"])
+            .arg(&file)
+            .env("CHRONIK_DATA_DIR", "/nowhere")
+            .output();
+        let (code, table, errors) = code_stdout_stderr(&output.unwrap());
         assert_eq!((code, errors.as_str()), (Some(0), ""));
         let line = |name: &str| -> Vec<String> {
             let line = table
@@ -44,23 +47,23 @@ fn the_example_files_are_valid_and_the_table_says_what_came_from_where() {
 }
 
 #[test]
-fn standalone_takes_its_file_from_the_environment_and_the_flag_wins_over_its_node_id() {
-    let output = server()
+fn standalone_reads_config_path_from_environment_and_flag_overrides_node_id() {
+    let output = server_command()
         .args(["standalone", "--check", "--node-id", "3"])
         .env("CHRONIK_CLUSTER_CONFIG", example("node1.toml"))
         .output();
-    let (code, table, errors) = outcome(&output.unwrap());
+    let (code, table, errors) = code_stdout_stderr(&output.unwrap());
     assert_eq!((code, errors.as_str()), (Some(0), ""));
     assert!(table.contains("localhost:9094"), "{table}");
 }
 
 #[test]
-fn every_mistake_is_one_line_and_the_exit_code_is_2() {
+fn invalid_configuration_prints_one_line_per_error_and_exits_with_2() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("node.toml");
     std::fs::write(&file, "node_id = 9\nreplication_factor = \"many\"\ndurability = \"maybe\"\n").unwrap();
-    let output = server().arg("--config").arg(&file).args(["--kafka-port", "99999"]).output();
-    let (code, table, errors) = outcome(&output.unwrap());
+    let output = server_command().arg("--config").arg(&file).args(["--kafka-port", "99999"]).output();
+    let (code, table, errors) = code_stdout_stderr(&output.unwrap());
     let name = file.display();
     assert_eq!((code, table.as_str()), (Some(2), ""));
     let mut lines: Vec<&str> = errors.lines().collect();
@@ -76,9 +79,10 @@ fn every_mistake_is_one_line_and_the_exit_code_is_2() {
 }
 
 #[test]
-fn a_missing_file_names_who_asked_for_it() {
-    let output = server().arg("standalone").env("CHRONIK_CLUSTER_CONFIG", "/nowhere/node.toml").output();
-    let (code, _, errors) = outcome(&output.unwrap());
+fn missing_config_file_error_names_the_source_of_the_path() {
+    let output =
+        server_command().arg("standalone").env("CHRONIK_CLUSTER_CONFIG", "/nowhere/node.toml").output();
+    let (code, _, errors) = code_stdout_stderr(&output.unwrap());
     assert_eq!(code, Some(2));
     assert!(
         errors.starts_with("chronik-server: cannot read /nowhere/node.toml (from CHRONIK_CLUSTER_CONFIG): ")
@@ -87,18 +91,18 @@ fn a_missing_file_names_who_asked_for_it() {
 
 #[test]
 fn help_and_version_go_to_standard_output() {
-    let (code, help, _) = outcome(&server().arg("--help").output().unwrap());
+    let (code, help, _) = code_stdout_stderr(&server_command().arg("--help").output().unwrap());
     assert_eq!(code, Some(0));
     assert!(help.contains("CHRONIK_CLUSTER_CONFIG") && help.contains("--node-id"));
-    let (code, version, _) = outcome(&server().arg("--version").output().unwrap());
+    let (code, version, _) = code_stdout_stderr(&server_command().arg("--version").output().unwrap());
     let expected = concat!("chronik-server ", env!("CARGO_PKG_VERSION"), "\nsupports cluster levels 1 to 2");
     assert_eq!((code, version.trim()), (Some(0), expected));
-    assert_eq!(outcome(&server().arg("--nonsense").output().unwrap()).0, Some(2));
+    assert_eq!(code_stdout_stderr(&server_command().arg("--nonsense").output().unwrap()).0, Some(2));
 }
 
 #[test]
-fn a_reader_that_has_gone_away_changes_neither_the_answer_nor_the_exit_code() {
-    let unread = || {
+fn closed_pipe_affects_neither_the_other_stream_nor_the_exit_code() {
+    let closed_pipe = || {
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);
         writer
@@ -108,23 +112,26 @@ fn a_reader_that_has_gone_away_changes_neither_the_answer_nor_the_exit_code() {
         ["--check", "--check --kafka-port x", "--config nowhere", "health --kafka-port 1", "--help"]
     {
         let program = || {
-            let mut program = server();
+            let mut program = server_command();
             program.args(arguments.split(' '));
             program
         };
-        let (code, output, errors) = outcome(&program().output().unwrap());
-        let (code_unread, _, errors_alone) = outcome(&program().stdout(unread()).output().unwrap());
-        assert_eq!((code_unread, &errors_alone), (code, &errors), "{arguments}");
-        let (code_unread, output_alone, _) = outcome(&program().stderr(unread()).output().unwrap());
-        assert_eq!((code_unread, &output_alone), (code, &output), "{arguments}");
+        let (code, output, errors) = code_stdout_stderr(&program().output().unwrap());
+        let (code_with_closed_pipe, _, errors_alone) =
+            code_stdout_stderr(&program().stdout(closed_pipe()).output().unwrap());
+        assert_eq!((code_with_closed_pipe, &errors_alone), (code, &errors), "{arguments}");
+        let (code_with_closed_pipe, output_alone, _) =
+            code_stdout_stderr(&program().stderr(closed_pipe()).output().unwrap());
+        assert_eq!((code_with_closed_pipe, &output_alone), (code, &output), "{arguments}");
     }
 }
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_table_that_does_not_fit_on_the_disk_is_a_failure() {
+fn check_fails_when_standard_output_is_full() {
     let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
-    let (code, _, errors) = outcome(&server().arg("--check").stdout(full).output().unwrap());
+    let (code, _, errors) =
+        code_stdout_stderr(&server_command().arg("--check").stdout(full).output().unwrap());
     assert_eq!(code, Some(1));
     assert!(errors.contains("cannot print the configuration"), "{errors}");
 }

@@ -4,7 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
-use crate::common::{Client, Cluster, FreePort, alarms, run_to_its_end, server, signal, wait_for};
+use crate::common::{
+    Client, Cluster, FreePort, run_until_exit, send_signal, server_command, wait_for, warnings_and_errors,
+};
 
 const TOPIC: &str = "moving";
 
@@ -19,7 +21,7 @@ fn produce(cluster: &Cluster, bootstrap_node: i32, written: &mut Vec<String>) {
 }
 
 /// Has the topic live on these nodes, and waits until it does.
-fn move_to(cluster: &Cluster, bootstrap_node: i32, replicas: &[i32]) {
+fn reassign_and_wait(cluster: &Cluster, bootstrap_node: i32, replicas: &[i32]) {
     Client::connect(cluster.address(bootstrap_node)).reassign(TOPIC, replicas);
     wait_for("the replicas to arrive", || {
         (Client::try_connect(cluster.address(bootstrap_node))?.replicas(TOPIC) == replicas).then_some(())
@@ -27,7 +29,7 @@ fn move_to(cluster: &Cluster, bootstrap_node: i32, replicas: &[i32]) {
 }
 
 /// Every acknowledged value, in order; one whose acknowledgement was lost may stand twice.
-fn read_at(cluster: &Cluster, id: i32, written: &[String]) {
+fn assert_node_serves(cluster: &Cluster, id: i32, written: &[String]) {
     wait_for(&format!("a whole read at node {id}"), || {
         let mut read = Client::try_connect(cluster.address(id))?.read_all(TOPIC).ok()?;
         read.dedup();
@@ -37,9 +39,9 @@ fn read_at(cluster: &Cluster, id: i32, written: &[String]) {
 }
 
 /// Runs `chronik-server remove` and returns what it said if it failed.
-fn remove(node: i32, at: &str) -> Result<(), String> {
-    let output = server()
-        .args(["remove", "--node-id", &node.to_string(), "--join", at])
+fn remove(node: i32, join_address: &str) -> Result<(), String> {
+    let output = server_command()
+        .args(["remove", "--node-id", &node.to_string(), "--join", join_address])
         .output()
         .expect("the program runs");
     match output.status.code() {
@@ -49,30 +51,30 @@ fn remove(node: i32, at: &str) -> Result<(), String> {
 }
 
 #[test]
-fn a_process_joins_takes_over_and_another_one_leaves_for_good() {
+fn new_node_joins_and_an_initial_member_is_removed() {
     let mut cluster = Cluster::start(3);
-    cluster.wait_until_whole(3);
+    cluster.wait_for_brokers(3);
     Client::connect(cluster.address(1)).create_topic(TOPIC, 3);
     let mut written = Vec::new();
     produce(&cluster, 1, &mut written);
     cluster.join(4, 2);
-    cluster.wait_until_whole(4);
+    cluster.wait_for_brokers(4);
     produce(&cluster, 4, &mut written);
     // It holds a replica, leads it, and finds its way back when it dies.
-    move_to(&cluster, 1, &[4, 2, 3]);
+    reassign_and_wait(&cluster, 1, &[4, 2, 3]);
     produce(&cluster, 4, &mut written);
     cluster.kill(4);
     produce(&cluster, 2, &mut written);
     cluster.start_node(4);
-    cluster.wait_until_whole(4);
+    cluster.wait_for_brokers(4);
     produce(&cluster, 4, &mut written);
     // An initial member leaves: by way of any node, its own address included, which knows the others.
-    let own = cluster.raft_address(2);
-    assert_eq!(remove(2, &own), Ok(()));
-    let ended = cluster.wait_for_end(2);
-    assert!(ended.success(), "{ended}\n{}", cluster.log(2));
+    let own_address = cluster.raft_address(2);
+    assert_eq!(remove(2, &own_address), Ok(()));
+    let status = cluster.wait_for_exit(2);
+    assert!(status.success(), "{status}\n{}", cluster.log(2));
     assert!(cluster.log(2).contains("this node has been removed from the cluster"), "{}", cluster.log(2));
-    cluster.wait_until_whole(3);
+    cluster.wait_for_brokers(3);
     let mut replicas = Client::connect(cluster.address(1)).replicas(TOPIC);
     replicas.sort_unstable();
     assert_eq!(replicas, [1, 3, 4], "its replica has moved");
@@ -89,36 +91,36 @@ fn a_process_joins_takes_over_and_another_one_leaves_for_good() {
     for id in [1, 3, 4] {
         cluster.start_node(id);
     }
-    cluster.wait_until_whole(3);
+    cluster.wait_for_brokers(3);
     produce(&cluster, 1, &mut written);
     for id in [1, 3, 4] {
-        read_at(&cluster, id, &written);
+        assert_node_serves(&cluster, id, &written);
     }
     // What is gone is gone, and its id may be taken by somebody else.
     let error = remove(2, &cluster.raft_address(1)).expect_err("it is not there");
     assert!(error.contains("Broker ID 2 is not currently registered"), "{error}");
     fs::remove_dir_all(cluster.path("data2")).expect("a data directory");
     cluster.join(2, 4);
-    cluster.wait_until_whole(4);
-    move_to(&cluster, 1, &[2, 3, 4]);
+    cluster.wait_for_brokers(4);
+    reassign_and_wait(&cluster, 1, &[2, 3, 4]);
     produce(&cluster, 2, &mut written);
-    read_at(&cluster, 2, &written);
+    assert_node_serves(&cluster, 2, &written);
 }
 
 #[test]
-fn a_process_that_lost_its_disk_joins_again_and_votes() {
+fn node_that_lost_its_disk_rejoins_and_becomes_a_voter() {
     let mut cluster = Cluster::start(3);
-    cluster.wait_until_whole(3);
+    cluster.wait_for_brokers(3);
     Client::connect(cluster.address(1)).create_topic(TOPIC, 3);
     let mut written = Vec::new();
     produce(&cluster, 1, &mut written);
     cluster.kill(3);
     produce(&cluster, 1, &mut written);
     fs::remove_dir_all(cluster.path("data3")).expect("a data directory");
-    let at = cluster.raft_address(1);
-    cluster.start_node_with(3, &["--join", &at]);
-    cluster.wait_until_whole(3);
-    read_at(&cluster, 3, &written);
+    let join_address = cluster.raft_address(1);
+    cluster.start_node_with(3, &["--join", &join_address]);
+    cluster.wait_for_brokers(3);
+    assert_node_serves(&cluster, 3, &written);
     // It has its votes back when, without another node, it makes a majority.
     wait_for("the disk to be counted on", || {
         let log = cluster.log(3);
@@ -128,23 +130,24 @@ fn a_process_that_lost_its_disk_joins_again_and_votes() {
     });
     cluster.kill(1);
     produce(&cluster, 2, &mut written);
-    read_at(&cluster, 3, &written);
+    assert_node_serves(&cluster, 3, &written);
     assert!(!cluster.log(3).contains(" ERROR "), "{}", cluster.log(3));
 }
 
 #[test]
-fn a_process_without_its_disk_says_at_every_start_how_to_have_the_new_one_counted_on() {
+fn node_on_a_replaced_disk_logs_how_to_rejoin_at_every_start() {
     let mut cluster = Cluster::start(3);
-    cluster.wait_until_whole(3);
+    cluster.wait_for_brokers(3);
     cluster.kill(3);
     fs::remove_dir_all(cluster.path("data3")).expect("a data directory");
     for starts in 1..=2 {
         cluster.start_node(3);
-        cluster.wait_until_whole(3);
+        cluster.wait_for_brokers(3);
         wait_for("the remedy", || {
             let log = cluster.log(3);
-            let remedies =
-                alarms(&log).into_iter().filter(|line| line.contains("restart the node with --join"));
+            let remedies = warnings_and_errors(&log)
+                .into_iter()
+                .filter(|line| line.contains("restart the node with --join"));
             (remedies.count() == starts).then_some(())
         });
         cluster.kill(3);
@@ -152,16 +155,17 @@ fn a_process_without_its_disk_says_at_every_start_how_to_have_the_new_one_counte
 }
 
 #[test]
-fn a_single_process_becomes_one_of_three_by_its_list_of_peers() {
+fn single_node_restarted_with_peers_forms_a_three_node_cluster() {
     let mut cluster = Cluster::configured(3);
-    let mut alone = Process::start(&cluster.path(""), "data1", &["--kafka-port".to_owned(), "0".to_owned()]);
-    wait_for("the node is ready", || alone.log().contains("node 1 is ready").then_some(()));
-    signal(&alone.child, "TERM");
-    wait_for("the node stops", || alone.child.try_wait().expect("it can be waited for"));
+    let mut single_node =
+        ServerProcess::start(&cluster.path(""), "data1", &["--kafka-port".to_owned(), "0".to_owned()]);
+    wait_for("the node is ready", || single_node.log().contains("node 1 is ready").then_some(()));
+    send_signal(&single_node.child, "TERM");
+    wait_for("the node stops", || single_node.child.try_wait().expect("it can be waited for"));
     (1..=3).for_each(|id| cluster.start_node(id));
-    cluster.wait_until_whole(3);
+    cluster.wait_for_brokers(3);
     for id in 1..=3 {
-        assert_eq!(alarms(&cluster.log(id)), Vec::<&str>::new(), "node {id}");
+        assert_eq!(warnings_and_errors(&cluster.log(id)), Vec::<&str>::new(), "node {id}");
     }
     // The new ones know who votes: without the first they elect a controller.
     let promoted = "change=Promote(MemberId { node: NodeId(";
@@ -173,24 +177,24 @@ fn a_single_process_becomes_one_of_three_by_its_list_of_peers() {
 }
 
 #[test]
-fn a_member_of_a_cluster_that_is_started_alone_names_the_others() {
+fn cluster_member_started_without_peers_fails_and_lists_the_other_nodes() {
     let mut cluster = Cluster::start(3);
-    cluster.wait_until_whole(3);
+    cluster.wait_for_brokers(3);
     cluster.kill(1);
     let (code, errors) =
-        run_to_its_end(server().args(["--kafka-port", "0", "--data-dir"]).arg(cluster.path("data1")));
+        run_until_exit(server_command().args(["--kafka-port", "0", "--data-dir"]).arg(cluster.path("data1")));
     assert_eq!(code, Some(1), "{errors}");
     let cause = "belongs to a cluster whose other nodes are 2, 3, but no peers are configured";
     assert!(errors.contains(cause), "{errors}");
 }
 
 #[test]
-fn a_single_process_with_a_raft_listener_grows_into_a_cluster() {
+fn single_node_with_a_raft_listener_grows_into_a_cluster() {
     let directory = tempfile::tempdir().expect("a directory");
     let ports: Vec<(FreePort, FreePort)> = (0..3).map(|_| (FreePort::new(), FreePort::new())).collect();
     let raft = |index: usize| format!("127.0.0.1:{}", ports[index].1.number());
     let kafka = |index: usize| std::net::SocketAddr::from(([127, 0, 0, 1], ports[index].0.number()));
-    let mut nodes: Vec<Process> = (0..3)
+    let mut nodes: Vec<ServerProcess> = (0..3)
         .map(|index| {
             let mut arguments = vec!["--node-id".to_owned(), (index + 1).to_string()];
             arguments.extend([
@@ -202,16 +206,16 @@ fn a_single_process_with_a_raft_listener_grows_into_a_cluster() {
             if index > 0 {
                 arguments.extend(["--join".to_owned(), raft(index - 1)]);
             }
-            Process::start(directory.path(), &format!("node{}", index + 1), &arguments)
+            ServerProcess::start(directory.path(), &format!("node{}", index + 1), &arguments)
         })
         .collect();
-    let whole = |index: usize| {
+    let wait_for_three_brokers = |index: usize| {
         wait_for("three nodes", || {
-            let replicas = Client::try_connect(kafka(index))?.brokers()?;
-            (replicas == [1, 2, 3]).then_some(())
+            let brokers = Client::try_connect(kafka(index))?.brokers()?;
+            (brokers == [1, 2, 3]).then_some(())
         });
     };
-    (0..3).for_each(whole);
+    (0..3).for_each(wait_for_three_brokers);
     Client::connect(kafka(2)).create_topic(TOPIC, 3);
     let leader = wait_for("a leader", || Client::try_connect(kafka(0))?.leader(TOPIC));
     let leader = leader as usize - 1;
@@ -221,23 +225,23 @@ fn a_single_process_with_a_raft_listener_grows_into_a_cluster() {
         assert_eq!(read, ["one"]);
     }
     for node in &mut nodes {
-        signal(&node.child, "TERM");
+        send_signal(&node.child, "TERM");
         let status = wait_for("the node stops", || node.child.try_wait().expect("it can be waited for"));
         assert!(status.success(), "{status}\n{}", node.log());
-        assert_eq!(alarms(&node.log()), Vec::<&str>::new(), "{}", node.log());
+        assert_eq!(warnings_and_errors(&node.log()), Vec::<&str>::new(), "{}", node.log());
     }
 }
 
 #[test]
-fn a_process_with_the_id_of_another_one_is_not_taken_in() {
+fn join_with_the_id_of_a_running_node_is_rejected() {
     let cluster = Cluster::start(3);
-    cluster.wait_until_whole(3);
+    cluster.wait_for_brokers(3);
     let directory = tempfile::tempdir().expect("a directory");
     let raft = FreePort::new();
     let arguments = ["--node-id", "2", "--kafka-port", "0", "--join"].map(str::to_owned);
     let addresses =
         [cluster.raft_address(1), "--raft-addr".to_owned(), format!("127.0.0.1:{}", raft.number())];
-    let second = Process::start(directory.path(), "second", &[&arguments[..], &addresses].concat());
+    let second = ServerProcess::start(directory.path(), "second", &[&arguments[..], &addresses].concat());
     let rejection = format!("node 2 is already running at {}", cluster.raft_address(2));
     wait_for("the refusal", || second.log().contains(&rejection).then_some(()));
     assert!(!second.log().contains("is listening"), "{}", second.log());
@@ -245,22 +249,22 @@ fn a_process_with_the_id_of_another_one_is_not_taken_in() {
 }
 
 /// A server that is configured by its arguments and ends with the test.
-struct Process {
+struct ServerProcess {
     child: Child,
     log: PathBuf,
 }
 
-impl Process {
-    fn start(directory: &Path, name: &str, arguments: &[String]) -> Process {
+impl ServerProcess {
+    fn start(directory: &Path, name: &str, arguments: &[String]) -> ServerProcess {
         let log = directory.join(format!("{name}.log"));
-        let child = server()
+        let child = server_command()
             .args(arguments)
             .arg("--data-dir")
             .arg(directory.join(name))
             .stdout(Stdio::null())
             .stderr(fs::File::create(&log).expect("a log"))
             .spawn();
-        Process { child: child.expect("the server starts"), log }
+        ServerProcess { child: child.expect("the server starts"), log }
     }
 
     fn log(&self) -> String {
@@ -268,7 +272,7 @@ impl Process {
     }
 }
 
-impl Drop for Process {
+impl Drop for ServerProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();

@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::process::Stdio;
 
 use crate::common::{
-    Client, FreePort, alarms, is_empty_or_missing, run_to_its_end, server, signal, wait_for,
+    Client, FreePort, is_empty_or_missing, run_until_exit, send_signal, server_command, wait_for,
+    warnings_and_errors,
 };
 
 /// A node with ports of the system's choice, its standard error in a file.
@@ -23,7 +24,7 @@ impl Node {
     fn start_with_args(directory: &std::path::Path, args: &[&str]) -> Node {
         let log = directory.join("log");
         let file = std::fs::File::create(&log).expect("a log");
-        let process = server()
+        let process = server_command()
             .arg("--data-dir")
             .arg(directory.join("data"))
             .args(args)
@@ -56,7 +57,7 @@ impl Drop for Node {
 }
 
 #[test]
-fn a_single_node_serves_on_both_listeners_and_ends_with_0_on_sigint() {
+fn single_node_serves_on_both_listeners_and_exits_with_0_on_sigint() {
     let directory = tempfile::tempdir().expect("a directory");
     let mut node = Node::start(directory.path(), &[]);
     let (kafka, pinned) = (node.address("Kafka advertised as"), node.address("pinned on"));
@@ -66,30 +67,30 @@ fn a_single_node_serves_on_both_listeners_and_ends_with_0_on_sigint() {
     assert_eq!(client.produce("single", "one"), Ok(0));
     assert_eq!(Client::connect(pinned).read_all("single"), Ok(vec!["one".to_owned()]));
     assert!(!is_empty_or_missing(&directory.path().join("data")));
-    signal(&node.process, "INT");
+    send_signal(&node.process, "INT");
     let status = wait_for("the node stops", || node.process.try_wait().expect("the node can be waited for"));
     assert!(status.success(), "{status}\n{}", node.log());
-    assert_eq!(alarms(&node.log()), Vec::<&str>::new());
+    assert_eq!(warnings_and_errors(&node.log()), Vec::<&str>::new());
 }
 
 #[test]
-fn a_file_that_may_not_grow_is_not_the_end() {
+fn node_survives_sigxfsz() {
     let directory = tempfile::tempdir().expect("a directory");
     let node = Node::start(directory.path(), &[]);
     wait_for("the node is ready", || node.log().contains("node 1 is ready").then_some(()));
     // What the system sends with the error of such a write.
-    signal(&node.process, "XFSZ");
+    send_signal(&node.process, "XFSZ");
     let mut client = Client::connect(node.address("Kafka advertised as"));
     client.create_topic("single", -1);
     assert_eq!(client.produce("single", "one"), Ok(0));
 }
 
 #[test]
-fn a_second_node_on_the_same_data_directory_is_refused() {
+fn second_node_on_the_same_data_directory_fails_to_start() {
     let directory = tempfile::tempdir().expect("a directory");
     let first = Node::start(directory.path(), &[]);
     first.address("Kafka advertised as");
-    let second = server()
+    let second = server_command()
         .args(["--kafka-port", "0", "--data-dir"])
         .arg(directory.path().join("data"))
         .output()
@@ -100,26 +101,27 @@ fn a_second_node_on_the_same_data_directory_is_refused() {
 }
 
 #[test]
-fn a_data_directory_is_refused_to_another_node_id() {
+fn node_rejects_the_data_directory_of_another_node_id() {
     let directory = tempfile::tempdir().expect("a directory");
     let mut node = Node::start(directory.path(), &[]);
     wait_for("the node is ready", || node.log().contains("node 1 is ready").then_some(()));
-    signal(&node.process, "TERM");
+    send_signal(&node.process, "TERM");
     wait_for("the node stops", || node.process.try_wait().expect("the node can be waited for"));
     let data = directory.path().join("data");
-    let (code, errors) =
-        run_to_its_end(server().args(["--kafka-port", "0", "--node-id", "2", "--data-dir"]).arg(&data));
+    let (code, errors) = run_until_exit(
+        server_command().args(["--kafka-port", "0", "--node-id", "2", "--data-dir"]).arg(&data),
+    );
     assert_eq!(code, Some(1), "{errors}");
     let cause = format!("data directory {}: it belongs to node 1, but this is node 2;", data.display());
     assert!(errors.contains(&cause) && errors.contains("start with node id 1"), "{errors}");
 }
 
 #[test]
-fn a_port_in_use_is_one_clear_line_and_exit_code_1() {
+fn port_in_use_logs_one_error_and_exits_with_1() {
     let holder = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = holder.local_addr().expect("its address").port().to_string();
     let directory = tempfile::tempdir().expect("a directory");
-    let output = server()
+    let output = server_command()
         .args(["--kafka-port", &port, "--data-dir"])
         .arg(directory.path())
         .output()
@@ -133,11 +135,11 @@ fn a_port_in_use_is_one_clear_line_and_exit_code_1() {
 }
 
 #[test]
-fn damage_to_the_nodes_own_record_has_a_remedy_for_the_node_and_not_for_a_partition() {
+fn corrupt_identity_file_error_suggests_restoring_the_node_not_a_partition() {
     let directory = tempfile::tempdir().expect("a directory");
-    let record = directory.path().join("node/identity");
+    let identity_file = directory.path().join("node/identity");
     std::fs::create_dir(directory.path().join("node")).expect("the node's directory");
-    std::fs::write(record, "damaged").expect("the record");
+    std::fs::write(identity_file, "damaged").expect("the record");
     for (args, remedy) in [
         (["--kafka-port", "0"].as_slice(), "restore the data directory from a backup"),
         (
@@ -145,7 +147,7 @@ fn damage_to_the_nodes_own_record_has_a_remedy_for_the_node_and_not_for_a_partit
             "restart it with an empty data directory and --join",
         ),
     ] {
-        let output = server().args(args).arg("--data-dir").arg(directory.path()).output();
+        let output = server_command().args(args).arg("--data-dir").arg(directory.path()).output();
         let output = output.expect("the server runs");
         let errors = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(1), "{errors}");
@@ -155,9 +157,9 @@ fn damage_to_the_nodes_own_record_has_a_remedy_for_the_node_and_not_for_a_partit
 }
 
 #[test]
-fn health_is_0_for_a_ready_node_and_1_with_one_line_otherwise() {
+fn health_exits_with_0_for_a_ready_node_and_with_1_otherwise() {
     let health = |port: u16| {
-        let output = server().args(["health", "--kafka-port", &port.to_string()]).output();
+        let output = server_command().args(["health", "--kafka-port", &port.to_string()]).output();
         let output = output.expect("the check runs");
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         (output.status.code(), text(&output.stdout), text(&output.stderr))
@@ -167,7 +169,7 @@ fn health_is_0_for_a_ready_node_and_1_with_one_line_otherwise() {
     let port = node.address("Kafka advertised as").port();
     wait_for("the node is ready", || node.log().contains("node 1 is ready").then_some(()));
     assert_eq!(health(port), (Some(0), "node 1 is ready\n".to_owned(), String::new()));
-    signal(&node.process, "TERM");
+    send_signal(&node.process, "TERM");
     wait_for("the node stops", || node.process.try_wait().expect("the node can be waited for"));
     let (code, output, errors) = health(port);
     assert_eq!((code, output.as_str(), errors.lines().count()), (Some(1), "", 1), "{errors}");
@@ -175,11 +177,11 @@ fn health_is_0_for_a_ready_node_and_1_with_one_line_otherwise() {
 }
 
 #[test]
-fn health_asks_through_the_listener_that_wants_no_login() {
+fn health_check_uses_the_plaintext_listener() {
     let directory = tempfile::tempdir().expect("a directory");
-    let (clients, open) = (FreePort::new(), FreePort::new());
+    let (clients, plaintext) = (FreePort::new(), FreePort::new());
     let clients = format!("listeners=CLIENTS://127.0.0.1:{}", clients.number());
-    let both = format!("{clients},HEALTH://127.0.0.1:{}", open.number());
+    let both = format!("{clients},HEALTH://127.0.0.1:{}", plaintext.number());
     let sasl_args = [
         "--set",
         "listener.security.protocol.map=CLIENTS:SASL_PLAINTEXT,HEALTH:PLAINTEXT",
@@ -193,7 +195,8 @@ fn health_asks_through_the_listener_that_wants_no_login() {
     let node = Node::start_with_args(directory.path(), &[&sasl_args[..], &[&both]].concat());
     wait_for("the node is ready", || node.log().contains("node 1 is ready").then_some(()));
     let health = |listeners: &str| {
-        let output = server().arg("health").args(sasl_args).arg(listeners).output().expect("the check runs");
+        let output =
+            server_command().arg("health").args(sasl_args).arg(listeners).output().expect("the check runs");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
     assert_eq!(health(&both), (Some(0), String::new()));
@@ -203,10 +206,10 @@ fn health_asks_through_the_listener_that_wants_no_login() {
 }
 
 #[test]
-fn wrong_kafka_configuration_is_refused_before_anything_is_bound() {
+fn invalid_kafka_settings_are_rejected_before_the_node_starts() {
     let directory = tempfile::tempdir().expect("a directory");
     let data = directory.path().join("data");
-    let output = server()
+    let output = server_command()
         .args(["--kafka-port", "0", "--set", "num.partitions=none", "--set", "num.partition=3", "--data-dir"])
         .arg(&data)
         .output()

@@ -102,7 +102,7 @@ pub(super) async fn page(context: &RequestContext<'_>, request: &Request) -> Res
     });
     let unavailable = failures.first_key_value().map(|(partition, error)| {
         let (failed, all) = (failures.len(), positions.len());
-        format!("{failed} of {all} partitions could not be read; partition {partition}: {}", error.text)
+        format!("{failed} of {all} partitions could not be read; partition {partition}: {}", error.message)
     });
     Ok(json!({
         "partitions": positions.len(),

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use chronik_node::config_catalogue;
-use chronik_server::settings::{Inputs, Settings, format_errors};
-use chronik_server::table::table;
+use chronik_server::settings::{ConfigInputs, Settings, format_errors};
+use chronik_server::table::settings_table;
 use chronik_server::{compat, env};
 
 use crate::FuzzOutcome;
@@ -38,7 +38,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let flags: BTreeMap<&'static str, String> = pairs(parts.next().unwrap_or_default())
         .filter_map(|(name, value)| Some((*FLAGS.iter().find(|flag| **flag == name)?, value)))
         .collect();
-    let inputs = Inputs {
+    let inputs = ConfigInputs {
         flags: &flags,
         environment: &environment,
         file: Some(("node.toml", file)),
@@ -57,7 +57,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         return FuzzOutcome::Rejected;
     };
     assert_eq!(Settings::resolve(&inputs).0.as_ref(), Some(&settings), "the same inputs give other settings");
-    assert!(table(&settings).lines().count() > 10);
+    assert!(settings_table(&settings).lines().count() > 10);
     assert!((1..=settings.peers.len().max(1)).contains(&settings.replication_factor.value));
     assert!((1..=settings.replication_factor.value).contains(&settings.min_insync_replicas.value));
     assert!(settings.peers.is_empty() || settings.peers.iter().any(|peer| peer.id == settings.node_id.value));
