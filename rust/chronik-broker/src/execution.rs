@@ -9,7 +9,7 @@ use chronik_metadata::MetaImage;
 use chronik_wire::api::Request;
 use chronik_wire::codec::{EncodeError, Message, Reader};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::Named;
+use chronik_wire::error_response::RequestedTopics;
 use chronik_wire::header::{RequestHeader, decode_request, response_chunks};
 
 use crate::authorization::{AuthorizableRequest, authorize_and_handle};
@@ -37,7 +37,7 @@ where
     F: Future<Output = HandlerResult<Q::Response>>,
 {
     let request = decode::<Q>(&context, &header, reader)?;
-    let observer = TimelineObserver::start(&context, &request, &|| request.topics_named(header.version));
+    let observer = TimelineObserver::start(&context, &request, &|| request.requested_topics(header.version));
     encode(&header, observer, authorize_and_handle(context, request, handler).await?)
 }
 
@@ -54,10 +54,10 @@ where
 {
     let mut interceptor = Interceptor::new(&context, &reader);
     let request = decode::<Q>(&context, &header, reader)?;
-    let observer = TimelineObserver::start(&context, &request, &|| request.topics_named(header.version));
+    let observer = TimelineObserver::start(&context, &request, &|| request.requested_topics(header.version));
     let is_rejected = match &mut interceptor {
         Some(active) => {
-            active.rejects(&mut context, Q::KEY, &request, request.topics_named(header.version)).await
+            active.rejects(&mut context, Q::KEY, &request, request.requested_topics(header.version)).await
         }
         None => false,
     };
@@ -103,7 +103,11 @@ struct TimelineObserver(Option<(RequestTrace, Arc<MetaImage>)>);
 
 impl TimelineObserver {
     #[inline(never)]
-    fn start(context: &Context, request: &dyn Any, requested_topics: &dyn Fn() -> Named) -> TimelineObserver {
+    fn start(
+        context: &Context,
+        request: &dyn Any,
+        requested_topics: &dyn Fn() -> RequestedTopics,
+    ) -> TimelineObserver {
         let trace_and_image = context.trace.clone().map(|trace| (trace, context.broker.node.image()));
         TimelineObserver(
             trace_and_image.inspect(|(trace, image)| trace.note_request(image, request, requested_topics)),

@@ -31,7 +31,7 @@ pub(crate) fn open(
     bytes: &Bytes,
 ) -> Result<Reader, DecodeError> {
     let mut reader = Reader::new(bytes.clone());
-    reader.at(description);
+    reader.set_context(description);
     let found = reader.take(MAGIC_BYTES)?;
     let crc = reader.read_u32()?;
     if found != magic[..] {

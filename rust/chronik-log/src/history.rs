@@ -52,7 +52,7 @@ impl DiskEpoch {
     /// # Errors
     /// The input ends early.
     pub fn decode(reader: &mut Reader) -> Result<DiskEpoch, DecodeError> {
-        reader.at("disk epoch");
+        reader.set_context("disk epoch");
         Ok(DiskEpoch {
             rollbacks: reader.read_u32()?,
             start: reader.read_u64()?,
@@ -115,7 +115,7 @@ impl Lineage {
     /// # Errors
     /// The input ends early or lists too many starts.
     pub fn decode(reader: &mut Reader) -> Result<Lineage, DecodeError> {
-        reader.at("disk lineage");
+        reader.set_context("disk lineage");
         let count = reader.read_count(HISTORY_STARTS_MAX, DiskEpoch::BYTES)?;
         (0..count).map(|_| DiskEpoch::decode(reader)).collect::<Result<_, _>>().map(Lineage)
     }
@@ -210,7 +210,7 @@ impl DiskHistory {
     /// Reads one copy and ignores the bytes after it.
     fn decode(bytes: Bytes) -> Result<DiskHistory, DecodeError> {
         let mut reader = Reader::new(bytes.clone());
-        reader.at("disk history");
+        reader.set_context("disk history");
         if reader.take(MAGIC.len())? != MAGIC[..] {
             return Err(DecodeError::inconsistent("history file has an invalid magic number"));
         }

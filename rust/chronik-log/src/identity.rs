@@ -279,7 +279,7 @@ fn encode(record: &IdentityRecord) -> Bytes {
 /// Reads one copy, whatever follows it.
 fn decode(bytes: Bytes) -> Result<IdentityRecord, DecodeError> {
     let mut reader = Reader::new(bytes.clone());
-    reader.at("identity");
+    reader.set_context("identity");
     let levels = decode_levels(&mut reader)?;
     let crc = reader.read_u32()?;
     let body_start = bytes.len() - reader.remaining();

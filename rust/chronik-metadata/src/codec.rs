@@ -347,7 +347,7 @@ pub fn decode_versioned<T: Coded>(
 ) -> Result<T, DecodeError> {
     check_size(label, bytes.len(), bytes_max)?;
     let mut reader = Reader::new(bytes.clone());
-    reader.at(label);
+    reader.set_context(label);
     let found = reader.read_u8()?;
     if found != version {
         return Err(reader.error(DecodeErrorKind::UnsupportedVersion { version: found.into() }));

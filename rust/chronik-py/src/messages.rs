@@ -28,7 +28,7 @@ pub(crate) fn encode_request(api: &str, version: i16, fields: &Value<'_>) -> Res
     if api.request_header_version(version) >= 2 {
         writer.put_unsigned_varint(0);
     }
-    write(api.kinds().0, Some(fields), &mut writer, layout)?;
+    write(api.body_kinds().0, Some(fields), &mut writer, layout)?;
     Ok((api as i16, joined(writer)))
 }
 
@@ -43,9 +43,9 @@ pub(crate) fn decode_response<'py>(
     let (api, layout) = find(api, version)?;
     let mut reader = Reader::new(body);
     if api.response_header_version(version) >= 1 {
-        reader.tagged_fields(&mut |_, _| Ok(false))?;
+        reader.read_tagged_fields(&mut |_, _| Ok(false))?;
     }
-    let response = read(py, api.kinds().1, &mut reader, layout)?;
+    let response = read(py, api.body_kinds().1, &mut reader, layout)?;
     reader.finish()?;
     Ok(response)
 }
@@ -254,7 +254,7 @@ fn read_array<'py>(
         return Ok(py.None().into_bound(py));
     };
     // Refuses a count that the bytes left cannot hold.
-    reader.array::<()>(count, 1)?;
+    reader.allocate_array::<()>(count, 1)?;
     let values = PyList::empty(py);
     for _ in 0..count {
         values.append(read(py, element, reader, layout)?)?;
@@ -270,12 +270,12 @@ fn read_fields<'py>(
 ) -> Result<Value<'py>, Failure> {
     let values = PyDict::new(py);
     for field in fields(schema, layout).filter(|field| field.tag.is_none()) {
-        reader.at(field.path);
+        reader.set_context(field.path);
         values.set_item(field.name(), read(py, field.kind, reader, layout)?)?;
     }
     let mut sent = BTreeMap::new();
     if layout.flexible {
-        reader.tagged_fields(&mut |tag, content| {
+        reader.read_tagged_fields(&mut |tag, content| {
             sent.insert(Some(tag), content.take(content.remaining())?);
             Ok(true)
         })?;

@@ -134,7 +134,7 @@ pub(crate) fn encode_plan(plan: &CompactionPlan, out: &mut BytesMut) {
 
 /// Reads what [`encode_plan`] wrote.
 pub(crate) fn decode_plan(reader: &mut Reader) -> Result<CompactionPlan, DecodeError> {
-    reader.at("compaction plan");
+    reader.set_context("compaction plan");
     Ok(CompactionPlan {
         up_to: Offset(reader.read_varlong()?),
         tombstones_below: Offset(reader.read_varlong()?),

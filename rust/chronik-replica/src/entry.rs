@@ -121,7 +121,7 @@ impl Control {
     /// Reads an entry's data. An unknown control entry stops the replica: to skip it would let replicas differ.
     pub(crate) fn decode(data: Bytes) -> Result<Control, DecodeError> {
         let mut reader = Reader::new(data);
-        reader.at("control entry");
+        reader.set_context("control entry");
         let control = match reader.read_u8()? {
             LOG_START => Control::LogStart(Offset(reader.read_varlong()?)),
             PRODUCER_CLOCK => Control::ProducerClock {

@@ -150,7 +150,7 @@ impl Members {
     /// Reads what [`Members::encode`] wrote. Members are distinct nodes, and somebody votes.
     pub(crate) fn decode(bytes: Bytes) -> Result<Members, DecodeError> {
         let mut reader = Reader::new(bytes);
-        reader.at("members");
+        reader.set_context("members");
         let [voters, joining] = [read_ids(&mut reader)?, read_ids(&mut reader)?];
         reader.finish()?;
         let members = Members { voters, joining };
@@ -253,7 +253,7 @@ impl MemberChange {
     /// Reads an entry's data. An unknown change stops the replica: to skip it would let replicas differ.
     pub(crate) fn decode(data: Bytes) -> Result<MemberChange, DecodeError> {
         let mut reader = Reader::new(data);
-        reader.at("change of members");
+        reader.set_context("change of members");
         let (kind, id) = (reader.read_u8()?, reader.read_unsigned_varlong()?);
         reader.finish()?;
         let member = member_of(id).ok_or(DecodeError::unknown("member", id))?;

@@ -102,7 +102,7 @@ struct DecodedSnapshot {
 
 fn decode(bytes: Bytes) -> Result<DecodedSnapshot, DecodeError> {
     let mut reader = Reader::new(bytes);
-    reader.at("snapshot");
+    reader.set_context("snapshot");
     let checksum = match reader.read_u8()? {
         VERSION => None,
         VERSION_WITH_CHECKSUM => Some(reader.read_u64()?),
@@ -111,7 +111,7 @@ fn decode(bytes: Bytes) -> Result<DecodedSnapshot, DecodeError> {
     let producers = AppliedProducers::decode(&mut reader)?;
     let aborted = AbortedTransactions::decode(&mut reader)?;
     let compaction = CompactionState::decode(&mut reader)?;
-    reader.at("machine state");
+    reader.set_context("machine state");
     let state_machine = match reader.read_u8()? {
         0 => None,
         1 => {

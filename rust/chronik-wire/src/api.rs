@@ -72,7 +72,7 @@ macro_rules! apis {
             }
 
             /// What the request consists of, and what its response.
-            pub const fn kinds(self) -> (Kind, Kind) {
+            pub const fn body_kinds(self) -> (Kind, Kind) {
                 match self {
                     $(ApiKey::$name => (<$request as Field>::KIND, <$response as Field>::KIND),)*
                 }

@@ -6,81 +6,83 @@ use crate::error_code::ErrorCode;
 use crate::types::TopicId;
 
 /// Kafka's number of a topic as a resource with configuration.
-const TOPIC: i8 = 2;
+const TOPIC_RESOURCE_TYPE: i8 = 2;
 
 /// A topic as a request names it: by id where the version has ids, else by name.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub enum TopicName {
+pub enum TopicNameOrId {
     /// By name.
     Name(String),
     /// By id.
     Id(TopicId),
 }
 
-impl TopicName {
+impl TopicNameOrId {
     /// What a request of the given kind names.
-    pub fn new(by_id: bool, name: &str, id: TopicId) -> TopicName {
-        if by_id { TopicName::Id(id) } else { TopicName::Name(name.to_owned()) }
+    pub fn new(by_id: bool, name: &str, id: TopicId) -> TopicNameOrId {
+        if by_id { TopicNameOrId::Id(id) } else { TopicNameOrId::Name(name.to_owned()) }
     }
 
     /// The name to answer with, empty when an id was asked for.
     pub fn name(&self) -> String {
         match self {
-            TopicName::Name(name) => name.clone(),
-            TopicName::Id(_) => String::new(),
+            TopicNameOrId::Name(name) => name.clone(),
+            TopicNameOrId::Id(_) => String::new(),
         }
     }
 
     /// The id to answer with, zero when a name was asked for.
     pub fn id(&self) -> TopicId {
         match self {
-            TopicName::Name(_) => TopicId::ZERO,
-            TopicName::Id(id) => *id,
+            TopicNameOrId::Name(_) => TopicId::ZERO,
+            TopicNameOrId::Id(id) => *id,
         }
     }
 
     /// The code for "does not exist".
-    pub fn unknown(&self) -> ErrorCode {
+    pub fn unknown_topic_error(&self) -> ErrorCode {
         match self {
-            TopicName::Name(_) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-            TopicName::Id(_) => ErrorCode::UNKNOWN_TOPIC_ID,
+            TopicNameOrId::Name(_) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            TopicNameOrId::Id(_) => ErrorCode::UNKNOWN_TOPIC_ID,
         }
     }
 }
 
 /// The topics a request concerns.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Named {
+pub enum RequestedTopics {
     /// None.
-    Nothing,
+    NoTopics,
     /// All there are.
     AllTopics,
     /// These.
-    Topics(Vec<TopicName>),
+    Topics(Vec<TopicNameOrId>),
 }
 
-impl Named {
+impl RequestedTopics {
     /// Those with these names.
-    pub fn names<'a>(names: impl Iterator<Item = &'a String>) -> Named {
-        Named::Topics(names.map(|name| TopicName::Name(name.clone())).collect())
+    pub fn from_names<'a>(names: impl Iterator<Item = &'a String>) -> RequestedTopics {
+        RequestedTopics::Topics(names.map(|name| TopicNameOrId::Name(name.clone())).collect())
     }
 
     /// Those with these names, or all if the list is absent.
-    pub fn names_or_all<'a>(names: Option<impl Iterator<Item = &'a String>>) -> Named {
-        names.map_or(Named::AllTopics, Named::names)
+    pub fn from_names_or_all<'a>(names: Option<impl Iterator<Item = &'a String>>) -> RequestedTopics {
+        names.map_or(RequestedTopics::AllTopics, RequestedTopics::from_names)
     }
 
     /// The topics among the resources of a request about configuration.
-    pub fn among_resources<'a>(resources: impl Iterator<Item = (i8, &'a String)>) -> Named {
-        Named::names(resources.filter(|(kind, _)| *kind == TOPIC).map(|(_, name)| name))
+    pub fn from_config_resources<'a>(resources: impl Iterator<Item = (i8, &'a String)>) -> RequestedTopics {
+        RequestedTopics::from_names(
+            resources.filter(|(kind, _)| *kind == TOPIC_RESOURCE_TYPE).map(|(_, name)| name),
+        )
     }
 }
 
 /// A request that can be refused as a whole.
 pub trait ErrorResponse: Request {
     /// The topics it concerns.
-    fn topics_named(&self, _version: i16) -> Named {
-        Named::Nothing
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        RequestedTopics::NoTopics
     }
 
     /// The response that says `error_code` wherever its layout has room for an error.
@@ -88,7 +90,7 @@ pub trait ErrorResponse: Request {
 }
 
 /// A response with one error for the whole request.
-macro_rules! error_of_the_whole {
+macro_rules! impl_top_level_error_response {
     ($request:ident) => {
         impl $crate::error_response::ErrorResponse for $request {
             fn error_response(
@@ -105,12 +107,12 @@ macro_rules! error_of_the_whole {
 }
 
 /// The response of either way to alter configuration, with an error at every resource.
-macro_rules! error_of_each_resource {
+macro_rules! impl_per_resource_error_response {
     ($request:ident => $response:ident) => {
         impl $crate::error_response::ErrorResponse for $request {
-            fn topics_named(&self, _version: i16) -> $crate::error_response::Named {
+            fn requested_topics(&self, _version: i16) -> $crate::error_response::RequestedTopics {
                 let resources = self.resources.iter();
-                $crate::error_response::Named::among_resources(
+                $crate::error_response::RequestedTopics::from_config_resources(
                     resources.map(|resource| (resource.resource_type, &resource.resource_name)),
                 )
             }
@@ -135,4 +137,4 @@ macro_rules! error_of_each_resource {
     };
 }
 
-pub(crate) use {error_of_each_resource, error_of_the_whole};
+pub(crate) use {impl_per_resource_error_response, impl_top_level_error_response};

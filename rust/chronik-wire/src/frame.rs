@@ -12,10 +12,10 @@ use crate::limits::{MAX_FRAME_BYTES, MAX_FRAME_BYTES_BEFORE_AUTHENTICATION};
 pub const LENGTH_BYTES: usize = 4;
 
 /// Smallest step in which a buffer grows.
-const SMALLEST_RESERVE_BYTES: usize = 4 * 1024;
+const MIN_RESERVE_BYTES: usize = 4 * 1024;
 
 /// Largest step in which a buffer grows.
-const LARGEST_RESERVE_BYTES: usize = 8 * 1024 * 1024;
+const MAX_RESERVE_BYTES: usize = 8 * 1024 * 1024;
 
 /// A frame from this size on that ends its buffer takes the buffer with it. Nobody else then shares the memory, so
 /// that a record batch within can become writable again without a copy.
@@ -97,11 +97,11 @@ pub fn length_prefix(chunks: &[Bytes]) -> Result<[u8; LENGTH_BYTES], FrameError>
 /// Bytes of room to make in the buffer before the next read: what the frame begun still lacks, at most as much as has
 /// come already, within fixed bounds. Errors are left to [`next_frame`].
 pub fn bytes_to_reserve(buffer: &[u8], limits: &FrameLimits) -> usize {
-    let lacking = match frame_length(buffer, limits) {
+    let missing = match frame_length(buffer, limits) {
         Ok(Some(length)) => (LENGTH_BYTES + length).saturating_sub(buffer.len()),
         Ok(None) | Err(_) => 0,
     };
-    lacking.min(buffer.len()).clamp(SMALLEST_RESERVE_BYTES, LARGEST_RESERVE_BYTES)
+    missing.min(buffer.len()).clamp(MIN_RESERVE_BYTES, MAX_RESERVE_BYTES)
 }
 
 /// The length of the frame at the front of the buffer, once its four bytes are there.
@@ -109,7 +109,7 @@ pub fn frame_length(buffer: &[u8], limits: &FrameLimits) -> Result<Option<usize>
     let Some(prefix) = buffer.first_chunk::<LENGTH_BYTES>() else {
         return Ok(None);
     };
-    if let Some(error) = other_protocol(prefix) {
+    if let Some(error) = detect_other_protocol(prefix) {
         return Err(error);
     }
     let length = i32::from_be_bytes(*prefix);
@@ -123,7 +123,7 @@ pub fn frame_length(buffer: &[u8], limits: &FrameLimits) -> Result<Option<usize>
 }
 
 /// Recognises what people point at a Kafka port by mistake. Read as lengths, all of these exceed every limit.
-fn other_protocol(prefix: &[u8; LENGTH_BYTES]) -> Option<FrameError> {
+fn detect_other_protocol(prefix: &[u8; LENGTH_BYTES]) -> Option<FrameError> {
     match prefix {
         b"GET " | b"POST" | b"PUT " | b"HEAD" | b"DELE" | b"PATC" | b"OPTI" | b"CONN" | b"TRAC" | b"HTTP"
         | b"PRI " => Some(FrameError::Http),

@@ -56,7 +56,7 @@ pub enum HeaderError {
 impl RequestHeader {
     /// Reads the header of a frame and leaves the reader at the body. Only versions with a layout pass.
     pub fn read(reader: &mut Reader) -> Result<RequestHeader, HeaderError> {
-        reader.at("RequestHeader");
+        reader.set_context("RequestHeader");
         let key = reader.read_i16()?;
         let version = reader.read_i16()?;
         let correlation_id = reader.read_i32()?;
@@ -66,11 +66,11 @@ impl RequestHeader {
         if !api.decodable_versions().contains(&version) {
             return Err(HeaderError::UnsupportedVersion { api, version, correlation_id });
         }
-        reader.at("RequestHeader.client_id");
+        reader.set_context("RequestHeader.client_id");
         // Never compact, so that a broker can read it without knowing the header's version.
         let client_id = Option::<String>::read(reader, INFLEXIBLE)?;
         if api.request_header_version(version) >= 2 {
-            reader.tagged_fields(&mut |_, _| Ok(false))?;
+            reader.read_tagged_fields(&mut |_, _| Ok(false))?;
         }
         Ok(RequestHeader { api, version, correlation_id, client_id })
     }
@@ -100,10 +100,10 @@ pub fn write_response_header(writer: &mut Writer, api: ApiKey, version: i16, cor
 
 /// Reads the header of a response and returns its correlation id.
 pub fn read_response_header(reader: &mut Reader, api: ApiKey, version: i16) -> Result<i32, DecodeError> {
-    reader.at("ResponseHeader");
+    reader.set_context("ResponseHeader");
     let correlation_id = reader.read_i32()?;
     if api.response_header_version(version) >= 1 {
-        reader.tagged_fields(&mut |_, _| Ok(false))?;
+        reader.read_tagged_fields(&mut |_, _| Ok(false))?;
     }
     Ok(correlation_id)
 }
@@ -161,7 +161,7 @@ pub fn decode_response<R: Request>(frame: Bytes, version: i16) -> Result<(i32, R
     let mut reader = Reader::new(frame);
     let correlation_id = read_response_header(&mut reader, R::KEY, version)?;
     let body = R::Response::decode(&mut reader, version)?;
-    reader.at(<R::Response as Message>::NAME);
+    reader.set_context(<R::Response as Message>::NAME);
     reader.finish()?;
     Ok((correlation_id, body))
 }

@@ -38,14 +38,14 @@ pub struct ReleaseVersion {
 impl ReleaseVersion {
     /// The version of this build.
     pub const CURRENT: ReleaseVersion = ReleaseVersion {
-        major: number(env!("CARGO_PKG_VERSION_MAJOR")),
-        minor: number(env!("CARGO_PKG_VERSION_MINOR")),
-        patch: number(env!("CARGO_PKG_VERSION_PATCH")),
+        major: parse_version_component(env!("CARGO_PKG_VERSION_MAJOR")),
+        minor: parse_version_component(env!("CARGO_PKG_VERSION_MINOR")),
+        patch: parse_version_component(env!("CARGO_PKG_VERSION_PATCH")),
     };
 }
 
 /// Parses one component of the package version at compile time.
-const fn number(text: &str) -> u16 {
+const fn parse_version_component(text: &str) -> u16 {
     match u16::from_str_radix(text, 10) {
         Ok(number) => number,
         Err(_) => u16::MAX,

@@ -31,7 +31,7 @@ pub const DECODE_BYTES_FLOOR: usize = 64 * 1024;
 pub const SMALL_MESSAGE_BYTES: usize = 256;
 
 /// Byte strings from this length on are shared with the writer instead of copied into it.
-pub const SHARE_BYTES: usize = 512;
+pub const ZERO_COPY_MIN_BYTES: usize = 512;
 
 /// Default of `max.message.bytes`: largest batch a producer may send, in bytes.
 pub const MAX_BATCH_BYTES: usize = 1_048_588;

@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_topic_id_is_written_as_kafka_writes_it() {
+    fn topic_id_base64_matches_kafka() {
         // Java: new Uuid(0, 5), Uuid.METADATA_TOPIC_ID, new Uuid(-1, -1), new Uuid(0x0123456789abcdefL,
         // 0xfedcba9876543210L).
         for (id, text) in [
@@ -160,14 +160,14 @@ mod tests {
             assert_eq!(TopicId(id).to_base64(), text);
             assert_eq!(TopicId::from_base64(text), Some(TopicId(id)));
         }
-        for wrong in [
+        for invalid in [
             "",
             "AAAAAAAAAAAAAAAAAAAAA",
             "AAAAAAAAAAAAAAAAAAAABR",
             "AAAAAAAAAAAAAAAAAAAA+Q",
             "größeAAAAAAAAAAAAAAA",
         ] {
-            assert_eq!(TopicId::from_base64(wrong), None, "{wrong}");
+            assert_eq!(TopicId::from_base64(invalid), None, "{invalid}");
         }
     }
 }

@@ -9,7 +9,7 @@ use chronik_metadata::MetaImage;
 use chronik_security::{AclDecision, AclIndex, AclRequester, CLUSTER_NAME, Operation, ResourceType};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 
 use super::access_control::AccessControl;
 use super::table::required_permissions;
@@ -122,11 +122,11 @@ impl Permissions {
 
     /// The same for a topic as a request names it. An id that this node does not know is
     /// answered as such: the topic may be newer than what it knows, and one that the client has no right to.
-    pub(crate) fn authorize_topic_name_or_id(&self, topic: &TopicName) -> AuthorizationResult {
+    pub(crate) fn authorize_topic_name_or_id(&self, topic: &TopicNameOrId) -> AuthorizationResult {
         let Some(client) = &self.0 else { return Ok(()) };
         match topic {
-            TopicName::Name(name) => self.authorize_topic(name),
-            TopicName::Id(_) => {
+            TopicNameOrId::Name(name) => self.authorize_topic(name),
+            TopicNameOrId::Id(_) => {
                 let image = client.access.metadata.image();
                 let found = find_topic(&image, topic).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
                 self.authorize_topic(&found.name)
@@ -156,11 +156,11 @@ impl Permissions {
     }
 
     /// The same for a topic as an answer names it.
-    pub(crate) fn can_describe_topic_name_or_id(&self, topic: &TopicName) -> bool {
+    pub(crate) fn can_describe_topic_name_or_id(&self, topic: &TopicNameOrId) -> bool {
         let Some(client) = &self.0 else { return true };
         match topic {
-            TopicName::Name(name) => self.can_describe_topic(name),
-            TopicName::Id(_) => find_topic(&client.access.metadata.image(), topic)
+            TopicNameOrId::Name(name) => self.can_describe_topic(name),
+            TopicNameOrId::Id(_) => find_topic(&client.access.metadata.image(), topic)
                 .is_some_and(|topic| self.can_describe_topic(&topic.name)),
         }
     }

@@ -7,7 +7,7 @@ use chronik_coordinator::groups::{Caller, GroupCall, GroupReply, GroupRequest, G
 use chronik_metadata::{Endpoint, Topic};
 use chronik_wire::api::Request;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::active::VerifiedTransaction;
@@ -183,7 +183,7 @@ impl Context {
     /// where that could not be found out.
     pub(crate) async fn resolve_topics(
         &self,
-        partitions: &[(TopicName, i32)],
+        partitions: &[(TopicNameOrId, i32)],
     ) -> Vec<Result<Arc<Topic>, ErrorCode>> {
         let deadline_ms = self.gate_deadline_ms();
         let found = self.broker.lookup.find(deadline_ms, partitions, |_, _, target| target.topic).await;

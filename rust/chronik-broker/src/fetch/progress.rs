@@ -17,7 +17,7 @@ use std::task::{Context, Poll};
 
 use chronik_replica::{GateError, GateErrorKind, GatePass, Index, Role};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::fetch::{FetchPartition, PartitionData};
 use chronik_wire::types::PartitionKey;
 use tokio::sync::oneshot;
@@ -65,7 +65,7 @@ pub(crate) struct FetchDiagnostics {
 
 /// One partition of a Fetch request, and its part of the response so far.
 pub(crate) struct PartitionFetch {
-    pub(crate) topic: TopicName,
+    pub(crate) topic: TopicNameOrId,
     pub(crate) request: FetchPartition,
     pub(crate) result: PartitionData,
     state: FetchState,
@@ -73,7 +73,7 @@ pub(crate) struct PartitionFetch {
 }
 
 impl PartitionFetch {
-    pub(crate) fn new(topic: TopicName, request: FetchPartition) -> PartitionFetch {
+    pub(crate) fn new(topic: TopicNameOrId, request: FetchPartition) -> PartitionFetch {
         PartitionFetch {
             topic,
             request,

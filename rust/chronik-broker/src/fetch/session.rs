@@ -7,7 +7,7 @@
 use std::collections::{HashMap, HashSet};
 
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, PartitionData};
 use indexmap::IndexMap;
 
@@ -18,7 +18,7 @@ const EPOCH_FULL: i32 = -1;
 const EPOCH_NEW: i32 = 0;
 
 /// A partition as a fetch names it.
-pub(crate) type RequestedPartition = (TopicName, FetchPartition);
+pub(crate) type RequestedPartition = (TopicNameOrId, FetchPartition);
 
 /// What one Fetch is to do.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ struct CachedPartition {
 struct FetchSession {
     epoch: i32,
     last_used: u64,
-    partitions: IndexMap<(TopicName, i32), CachedPartition>,
+    partitions: IndexMap<(TopicNameOrId, i32), CachedPartition>,
 }
 
 /// The sessions of one shard.
@@ -116,7 +116,7 @@ impl FetchSessionCache {
         session.epoch = next_epoch(session.epoch);
         session.last_used = self.use_counter;
         for forgotten in &request.forgotten_topics_data {
-            let topic = TopicName::new(by_id, &forgotten.topic, forgotten.topic_id);
+            let topic = TopicNameOrId::new(by_id, &forgotten.topic, forgotten.topic_id);
             for partition in &forgotten.partitions {
                 session.partitions.shift_remove(&(topic.clone(), *partition));
             }
@@ -147,7 +147,7 @@ impl FetchSessionCache {
     pub(crate) fn record_result(
         &mut self,
         kind: SessionKind,
-        topic: &TopicName,
+        topic: &TopicNameOrId,
         result: &PartitionData,
     ) -> bool {
         let (id, incremental) = match kind {
@@ -180,7 +180,7 @@ impl FetchSessionCache {
 
     /// After an answer: who got records goes to the back of the queue. Also when the answer was not full: a batch that
     /// does not fit beside another partition's must come first one day.
-    pub(crate) fn rotate(&mut self, kind: SessionKind, served: &HashSet<(TopicName, i32)>) {
+    pub(crate) fn rotate(&mut self, kind: SessionKind, served: &HashSet<(TopicNameOrId, i32)>) {
         let (SessionKind::New(id) | SessionKind::Incremental(id)) = kind else { return };
         let Some(session) = self.sessions.get_mut(&id) else { return };
         if served.is_empty() || served.len() >= session.partitions.len() {
@@ -232,7 +232,7 @@ impl FetchSessionCache {
 fn requested_partitions(request: &FetchRequest, by_id: bool) -> Vec<RequestedPartition> {
     let mut partitions = IndexMap::new();
     for topic in &request.topics {
-        let name = TopicName::new(by_id, &topic.topic, topic.topic_id);
+        let name = TopicNameOrId::new(by_id, &topic.topic, topic.topic_id);
         partitions.extend(
             topic.partitions.iter().map(|partition| ((name.clone(), partition.partition), partition.clone())),
         );
@@ -268,8 +268,8 @@ mod tests {
         }
     }
 
-    fn topic() -> TopicName {
-        TopicName::Name("t".to_owned())
+    fn topic() -> TopicNameOrId {
+        TopicNameOrId::Name("t".to_owned())
     }
 
     fn open_session(cache: &mut FetchSessionCache) -> i32 {

@@ -8,7 +8,7 @@
 
 use chronik_coordinator::transactions::{TransactionCoordinator, TransactionReply, TransactionRequest};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
     AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult, AddPartitionsToTxnTransaction,
@@ -58,7 +58,7 @@ async fn add_partitions(
         .topics
         .iter()
         .flat_map(|topic| {
-            topic.partitions.iter().map(|partition| (TopicName::Name(topic.name.clone()), *partition))
+            topic.partitions.iter().map(|partition| (TopicNameOrId::Name(topic.name.clone()), *partition))
         })
         .collect();
     if requested.len() > limits::REQUEST_PARTITIONS_MAX {

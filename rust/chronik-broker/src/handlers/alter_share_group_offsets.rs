@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};
 use chronik_coordinator::share::ShareCall;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestTopic, AlterShareGroupOffsetsResponse,
     AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic,
@@ -63,7 +63,7 @@ async fn resolve_partitions(
     let names: Vec<_> = topics
         .iter()
         .flat_map(|topic| {
-            let name = TopicName::Name(topic.topic_name.clone());
+            let name = TopicNameOrId::Name(topic.topic_name.clone());
             topic.partitions.iter().map(move |partition| (name.clone(), partition.partition_index))
         })
         .collect();

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use chronik_metadata::MetaImage;
 use chronik_replica::{GateError, GatePass, Host, ReplicaError, Role};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse,
     DeleteRecordsTopic, DeleteRecordsTopicResult,
@@ -51,7 +51,7 @@ pub(crate) async fn handle(
         .iter()
         .flat_map(|topic| {
             let name = |requested: &DeleteRecordsPartition| {
-                (TopicName::Name(topic.name.clone()), requested.partition_index)
+                (TopicNameOrId::Name(topic.name.clone()), requested.partition_index)
             };
             topic.partitions.iter().map(name)
         })

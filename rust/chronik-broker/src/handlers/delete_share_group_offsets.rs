@@ -7,7 +7,7 @@
 
 use chronik_coordinator::groups::Groups;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse, DeleteShareGroupOffsetsResponseTopic,
 };
@@ -33,7 +33,7 @@ pub(crate) async fn handle(
     }
     // Every topic has a first partition.
     let names: Vec<_> =
-        request.topics.iter().map(|topic| (TopicName::Name(topic.topic_name.clone()), 0)).collect();
+        request.topics.iter().map(|topic| (TopicNameOrId::Name(topic.topic_name.clone()), 0)).collect();
     let found = context.resolve_topics(&names).await;
     let known: Vec<TopicId> = found.iter().flatten().map(|topic| topic.id).collect();
     let codes = match delete_share_states(&context, &request.group_id, Some(known)).await {

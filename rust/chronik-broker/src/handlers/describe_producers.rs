@@ -7,7 +7,7 @@
 
 use chronik_replica::{GateError, GatePass, Host, Index};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState, TopicRequest,
     TopicResponse,
@@ -33,7 +33,7 @@ pub(crate) async fn handle(
     }
     let deadline_ms = context.gate_deadline_ms();
     let topic_partitions = |topic: &TopicRequest| {
-        let name = TopicName::Name(topic.name.clone());
+        let name = TopicNameOrId::Name(topic.name.clone());
         topic.partition_indexes.iter().map(move |partition| (name.clone(), *partition)).collect::<Vec<_>>()
     };
     let requested: Vec<_> = request.topics.iter().flat_map(topic_partitions).collect();

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};
 use chronik_coordinator::share::{ShareCall, ShareResponse, ShareSummary};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
     DescribeShareGroupOffsetsRequestTopic, DescribeShareGroupOffsetsResponse,
@@ -109,7 +109,8 @@ async fn resolve_topics(
     topics: Vec<DescribeShareGroupOffsetsRequestTopic>,
 ) -> Vec<ShareTopicPartitions> {
     // Every topic has a first partition.
-    let names: Vec<_> = topics.iter().map(|topic| (TopicName::Name(topic.topic_name.clone()), 0)).collect();
+    let names: Vec<_> =
+        topics.iter().map(|topic| (TopicNameOrId::Name(topic.topic_name.clone()), 0)).collect();
     let deadline_ms = context.gate_deadline_ms();
     let found = context.broker.lookup.find(deadline_ms, &names, |_, _, target| target.key.topic).await;
     let topic =

@@ -26,7 +26,7 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{GateErrorKind, Host, Role};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::common::LeaderIdAndEpoch;
 use chronik_wire::messages::fetch::{FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData};
 use chronik_wire::types::{NodeId, PartitionKey};
@@ -206,7 +206,11 @@ impl ActiveFetch {
         self.resolve();
         self.authorize();
         for part in self.partitions.iter_mut().filter(|part| part.is_unresolved()) {
-            part.fail(if is_current { part.topic.unknown() } else { ErrorCode::NOT_LEADER_OR_FOLLOWER });
+            part.fail(if is_current {
+                part.topic.unknown_topic_error()
+            } else {
+                ErrorCode::NOT_LEADER_OR_FOLLOWER
+            });
         }
         self.admit().await;
     }
@@ -506,7 +510,7 @@ fn remote_leader(node: &NodeState, key: PartitionKey) -> Option<NodeId> {
     leader.filter(|leader| *leader != node.config.node)
 }
 
-fn push_partition(responses: &mut Vec<FetchableTopicResponse>, topic: &TopicName, data: PartitionData) {
+fn push_partition(responses: &mut Vec<FetchableTopicResponse>, topic: &TopicNameOrId, data: PartitionData) {
     let is_same_topic =
         responses.last().is_some_and(|last| last.topic == topic.name() && last.topic_id == topic.id());
     if !is_same_topic {

@@ -16,7 +16,7 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Host, Index};
 use chronik_wire::batch::{BatchView, first_record_since};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::list_offsets::{
     EARLIEST_LOCAL_TIMESTAMP, EARLIEST_PENDING_UPLOAD_TIMESTAMP, EARLIEST_TIMESTAMP, LATEST_TIERED_TIMESTAMP,
     LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest,
@@ -48,7 +48,7 @@ pub(crate) async fn handle(
     }
     let committed_only = request.isolation_level == READ_COMMITTED;
     let deadline_ms = context.gate_deadline_ms();
-    let name = |topic: &ListOffsetsTopic| TopicName::Name(topic.name.clone());
+    let name = |topic: &ListOffsetsTopic| TopicNameOrId::Name(topic.name.clone());
     let requested: Vec<_> = request
         .topics
         .iter()
@@ -56,9 +56,9 @@ pub(crate) async fn handle(
             topic.partitions.iter().map(move |requested| (name(topic), requested.partition_index))
         })
         .collect();
-    let mut occurrences: HashMap<&(TopicName, i32), usize> = HashMap::new();
+    let mut occurrences: HashMap<&(TopicNameOrId, i32), usize> = HashMap::new();
     requested.iter().for_each(|partition| *occurrences.entry(partition).or_default() += 1);
-    let duplicates: HashSet<(TopicName, i32)> = occurrences
+    let duplicates: HashSet<(TopicNameOrId, i32)> = occurrences
         .into_iter()
         .filter(|(_, occurrences)| *occurrences > 1)
         .map(|(partition, _)| partition.clone())
@@ -77,7 +77,7 @@ pub(crate) async fn handle(
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for requested in topic.partitions {
             let pending_gate = gates.next();
-            let topic_partition = (TopicName::Name(topic.name.clone()), requested.partition_index);
+            let topic_partition = (TopicNameOrId::Name(topic.name.clone()), requested.partition_index);
             if !duplicates.is_empty() && duplicates.contains(&topic_partition) {
                 if reported.insert(topic_partition) {
                     partitions.push(to_partition_response(

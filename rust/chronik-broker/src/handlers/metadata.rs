@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, HashSet};
 use chronik_metadata::Topic;
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::{Named, TopicName};
+use chronik_wire::error_response::{RequestedTopics, TopicNameOrId};
 use chronik_wire::messages::common::OPERATIONS_UNKNOWN;
 use chronik_wire::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
@@ -164,14 +164,14 @@ fn hide_unauthorized_topics(
 }
 
 /// The topics a test's rules may be about.
-fn interception_topics(requested: Option<&[RequestedTopic]>) -> Named {
-    let Some(requested) = requested else { return Named::AllTopics };
+fn interception_topics(requested: Option<&[RequestedTopic]>) -> RequestedTopics {
+    let Some(requested) = requested else { return RequestedTopics::AllTopics };
     let name = |requested: &RequestedTopic| match requested {
-        RequestedTopic::Name(name) => Some(TopicName::Name(name.clone())),
-        RequestedTopic::Id(id) => Some(TopicName::Id(*id)),
+        RequestedTopic::Name(name) => Some(TopicNameOrId::Name(name.clone())),
+        RequestedTopic::Id(id) => Some(TopicNameOrId::Id(*id)),
         RequestedTopic::Invalid => None,
     };
-    Named::Topics(requested.iter().filter_map(name).collect())
+    RequestedTopics::Topics(requested.iter().filter_map(name).collect())
 }
 
 /// Creates what is asked for by name and does not exist, if the client and the configuration allow it.

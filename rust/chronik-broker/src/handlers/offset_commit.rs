@@ -9,7 +9,7 @@
 
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestTopic, OffsetCommitResponse, OffsetCommitResponsePartition,
     OffsetCommitResponseTopic,
@@ -57,7 +57,7 @@ async fn resolve_partitions(
     let requested: Vec<_> = topics
         .iter()
         .flat_map(|topic| {
-            let name = TopicName::new(by_id, &topic.name, topic.topic_id);
+            let name = TopicNameOrId::new(by_id, &topic.name, topic.topic_id);
             topic.partitions.iter().map(move |partition| (name.clone(), partition.partition_index))
         })
         .collect();

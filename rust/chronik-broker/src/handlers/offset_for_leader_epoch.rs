@@ -9,7 +9,7 @@
 use chronik_replica::{GateError, GatePass, Host, Index};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetForLeaderPartition,
     OffsetForLeaderTopic, OffsetForLeaderTopicResult,
@@ -33,7 +33,7 @@ pub(crate) async fn handle(
         return Err(CloseReason::CannotRespond("too many partitions in OffsetForLeaderEpoch request"));
     }
     let deadline_ms = context.gate_deadline_ms();
-    let name = |topic: &OffsetForLeaderTopic| TopicName::Name(topic.topic.clone());
+    let name = |topic: &OffsetForLeaderTopic| TopicNameOrId::Name(topic.topic.clone());
     let requested: Vec<_> = request
         .topics
         .iter()

@@ -21,7 +21,7 @@ use chronik_replica::{Acks, AppendError};
 use chronik_wire::api::ApiKey;
 use chronik_wire::batch::{BatchHeader, BatchLimits, Compression, validate_produced};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::{ErrorResponse, Named, TopicName};
+use chronik_wire::error_response::{ErrorResponse, RequestedTopics, TopicNameOrId};
 use chronik_wire::messages::common::LeaderIdAndEpoch;
 use chronik_wire::messages::produce::{
     PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
@@ -61,7 +61,7 @@ struct AppendOptions {
 pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> HandlerResult<ProduceResponse> {
     let version = context.version;
     let faults = intercept(&mut context, ApiKey::Produce, &|image| {
-        Subject::from_request(image, &request, &Named::Nothing)
+        Subject::from_request(image, &request, &RequestedTopics::NoTopics)
     })
     .await;
     let quota = find_quota(&context, QuotaType::Produce);
@@ -110,7 +110,11 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
 }
 
 /// Replaces the results of the partitions that a test fails, whether or not their batches were appended.
-fn inject_errors(image: &MetaImage, faults: &Faults, results: &mut [(TopicName, PartitionProduceResponse)]) {
+fn inject_errors(
+    image: &MetaImage,
+    faults: &Faults,
+    results: &mut [(TopicNameOrId, PartitionProduceResponse)],
+) {
     for (topic, result) in results {
         if let Some(code) = faults.error(topic_name(image, topic), Some(result.index)) {
             *result = error_result(result.index, code.into());
@@ -119,10 +123,13 @@ fn inject_errors(image: &MetaImage, faults: &Faults, results: &mut [(TopicName, 
 }
 
 /// The partitions of a request, and the batch for each.
-fn flatten_partitions(request: ProduceRequest, version: i16) -> (Vec<(TopicName, i32)>, Vec<Option<Bytes>>) {
+fn flatten_partitions(
+    request: ProduceRequest,
+    version: i16,
+) -> (Vec<(TopicNameOrId, i32)>, Vec<Option<Bytes>>) {
     let (mut partitions, mut records) = (Vec::new(), Vec::new());
     for topic in request.topic_data {
-        let name = || TopicName::new(version >= BY_ID_FROM, &topic.name, topic.topic_id);
+        let name = || TopicNameOrId::new(version >= BY_ID_FROM, &topic.name, topic.topic_id);
         for partition in topic.partition_data {
             partitions.push((name(), partition.index));
             records.push(partition.records);
@@ -136,7 +143,7 @@ fn flatten_partitions(request: ProduceRequest, version: i16) -> (Vec<(TopicName,
 /// overtaken.
 async fn start_appends(
     context: &Context,
-    partitions: &[(TopicName, i32)],
+    partitions: &[(TopicNameOrId, i32)],
     records: &mut [Option<Bytes>],
     options: &AppendOptions,
 ) -> Vec<PendingBatch> {
@@ -334,12 +341,12 @@ fn error_result(partition: i32, rejection: BatchRejection) -> PartitionProduceRe
 
 fn build_response(
     context: &Context,
-    results: Vec<(TopicName, PartitionProduceResponse)>,
+    results: Vec<(TopicNameOrId, PartitionProduceResponse)>,
     throttle_time_ms: i32,
 ) -> ProduceResponse {
     let mut responses: Vec<TopicProduceResponse> = Vec::new();
     let mut leaders: Vec<LeaderIdAndEpoch> = Vec::new();
-    let mut last_topic: Option<TopicName> = None;
+    let mut last_topic: Option<TopicNameOrId> = None;
     for (topic, mut result) in results {
         let code = errors::for_version(result.error_code, ApiKey::Produce, context.version);
         result.error_code = errors::for_release(code, context.release());

@@ -7,7 +7,7 @@
 //! Tests: tests/share_fetches.rs, tests/clients/test_java.py.
 
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::share_acknowledge::{
     PartitionData, ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse,
 };
@@ -88,7 +88,7 @@ pub(super) async fn submit_acknowledgements(
     renews: bool,
 ) -> Vec<ErrorCode> {
     let may_read = |((topic, _), _): &PartitionAcknowledgements| {
-        context.permissions.authorize_topic_name_or_id(&TopicName::Id(*topic))
+        context.permissions.authorize_topic_name_or_id(&TopicNameOrId::Id(*topic))
     };
     let denials: Vec<Option<ErrorCode>> =
         acknowledgements.iter().map(|entry| may_read(entry).err()).collect();

@@ -18,7 +18,7 @@ use std::task::Poll;
 use chronik_coordinator::share::{AcquireMode, AcquireRequest, AcquiredRange};
 use chronik_wire::codec::Records;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::share_fetch::{
     AcquiredRecords, PartitionData, ShareFetchRequest, ShareFetchResponse, ShareFetchableTopicResponse,
 };
@@ -161,7 +161,8 @@ impl ActiveShareFetch {
         let broker = &self.context.broker;
         let led = confirm_leadership(&self.context, &partitions, self.gate_deadline_ms).await;
         let part = |(partition, led): (SharePartitionId, Result<_, ErrorCode>)| {
-            let allowed = self.context.permissions.authorize_topic_name_or_id(&TopicName::Id(partition.0));
+            let allowed =
+                self.context.permissions.authorize_topic_name_or_id(&TopicNameOrId::Id(partition.0));
             let leader = allowed.and(led).map(|(key, epoch)| {
                 (key, broker.share_leaders.get_or_start_leader(&self.member.group, key, epoch))
             });

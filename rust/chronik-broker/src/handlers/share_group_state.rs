@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use chronik_coordinator::share::{ShareCall, ShareCoordinator, ShareKey, ShareReply, ShareRequest};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::types::{PartitionIndex, TopicId};
 
 use super::{Context, HandlerResult};
@@ -49,8 +49,8 @@ async fn call_share_coordinators(
     requested: Vec<(TopicId, i32, ShareCall)>,
 ) -> Vec<(TopicId, i32, ShareReply)> {
     let group: Arc<str> = Arc::from(group);
-    let partitions: Vec<(TopicName, i32)> =
-        requested.iter().map(|(topic, partition, _)| (TopicName::Id(*topic), *partition)).collect();
+    let partitions: Vec<(TopicNameOrId, i32)> =
+        requested.iter().map(|(topic, partition, _)| (TopicNameOrId::Id(*topic), *partition)).collect();
     let found = context.broker.lookup.find(context.gate_deadline_ms(), &partitions, |_, _, _| ()).await;
     let mut replies = Vec::with_capacity(requested.len());
     for ((topic, partition, call), found) in requested.into_iter().zip(found) {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups, txn_commit_error_response};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic, TxnOffsetCommitResponse,
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
@@ -142,7 +142,7 @@ async fn resolve_partitions(
     let requested: Vec<_> = topics
         .iter()
         .flat_map(|topic| {
-            let name = TopicName::Name(topic.name.clone());
+            let name = TopicNameOrId::Name(topic.name.clone());
             topic.partitions.iter().map(move |partition| (name.clone(), partition.partition_index))
         })
         .collect();

@@ -9,7 +9,7 @@
 
 use chronik_replica::EndMarker;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
@@ -52,14 +52,14 @@ pub(crate) async fn handle(
 fn flatten_markers(
     context: &Context,
     request: &WriteTxnMarkersRequest,
-) -> (Vec<(TopicName, i32)>, Vec<EndMarker>) {
+) -> (Vec<(TopicNameOrId, i32)>, Vec<EndMarker>) {
     let timestamp_ms = context.broker.runtime.wall_ms();
     let (mut partitions, mut markers) = (Vec::new(), Vec::new());
     for marker in &request.markers {
         let end = to_end_marker(marker, timestamp_ms);
         for topic in &marker.topics {
             for partition in &topic.partition_indexes {
-                partitions.push((TopicName::Name(topic.name.clone()), *partition));
+                partitions.push((TopicNameOrId::Name(topic.name.clone()), *partition));
                 markers.push(end);
             }
         }

@@ -7,7 +7,7 @@ use chronik_metadata::MetaImage;
 use chronik_wire::api::ApiKey;
 use chronik_wire::codec::Reader;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::{Named, TopicName};
+use chronik_wire::error_response::{RequestedTopics, TopicNameOrId};
 use chronik_wire::messages::ShareFetchRequest;
 
 use super::faults::Faults;
@@ -81,7 +81,7 @@ impl Interceptor {
         context: &mut Context,
         api: ApiKey,
         request: &dyn Any,
-        requested_topics: Named,
+        requested_topics: RequestedTopics,
     ) -> bool {
         let share = &self.context.broker.node.share;
         self.faults =
@@ -111,13 +111,18 @@ fn envelope(context: &Context, api: ApiKey) -> Envelope<'_> {
 }
 
 /// The subject of a request. An incremental share fetch lists only what has changed, so its session supplies the rest.
-fn subject_of(image: &MetaImage, share: &ShareTable, request: &dyn Any, requested_topics: &Named) -> Subject {
+fn subject_of(
+    image: &MetaImage,
+    share: &ShareTable,
+    request: &dyn Any,
+    requested_topics: &RequestedTopics,
+) -> Subject {
     let mut subject = Subject::from_request(image, request, requested_topics);
     if let Some(ShareFetchRequest { group_id, member_id, .. }) = request.downcast_ref()
         && let Ok(member) = ShareMember::from_ids(group_id.as_ref(), member_id.as_ref())
     {
         for (topic, partition) in share.session_partitions(&member) {
-            subject.add_partitions(image, &TopicName::Id(topic), vec![partition]);
+            subject.add_partitions(image, &TopicNameOrId::Id(topic), vec![partition]);
         }
     }
     subject

@@ -212,7 +212,7 @@ impl Interceptions {
 mod tests {
     use chronik_metadata::MetaImage;
     use chronik_wire::error_code::ErrorCode;
-    use chronik_wire::error_response::TopicName;
+    use chronik_wire::error_response::TopicNameOrId;
 
     use super::super::rule::Chance;
     use super::InterceptionAction::{Close, FailAfterServing, Reject};
@@ -230,7 +230,7 @@ mod tests {
     fn send(rules: &Interceptions, node: i32, api: ApiKey, topics: &[&str]) -> Faults {
         let (mut subject, image) = (Subject::default(), MetaImage::default());
         for topic in topics {
-            subject.add_partitions(&image, &TopicName::Name((*topic).to_owned()), vec![0]);
+            subject.add_partitions(&image, &TopicNameOrId::Name((*topic).to_owned()), vec![0]);
         }
         rules.faults(&envelope(node, api), &subject)
     }

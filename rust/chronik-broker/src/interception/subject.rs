@@ -7,7 +7,7 @@ use std::any::Any;
 
 use chronik_metadata::MetaImage;
 use chronik_wire::api::{ApiKey, Request};
-use chronik_wire::error_response::{Named, TopicName};
+use chronik_wire::error_response::{RequestedTopics, TopicNameOrId};
 use chronik_wire::messages::*;
 use chronik_wire::types::TopicId;
 
@@ -61,9 +61,13 @@ pub(crate) struct Subject {
 
 impl Subject {
     /// The subject of a request whose topics are `requested_topics`.
-    pub(crate) fn from_request(image: &MetaImage, request: &dyn Any, requested_topics: &Named) -> Subject {
+    pub(crate) fn from_request(
+        image: &MetaImage,
+        request: &dyn Any,
+        requested_topics: &RequestedTopics,
+    ) -> Subject {
         let mut subject = Subject {
-            is_for_all_topics: *requested_topics == Named::AllTopics,
+            is_for_all_topics: *requested_topics == RequestedTopics::AllTopics,
             topics: Vec::new(),
             groups: groups(request).unwrap_or_default(),
             transactional_ids: transactional_ids(request).unwrap_or_default(),
@@ -72,14 +76,14 @@ impl Subject {
             for (topic, partitions) in listed {
                 subject.add_partitions(image, &topic, partitions);
             }
-        } else if let Named::Topics(topics) = requested_topics {
+        } else if let RequestedTopics::Topics(topics) = requested_topics {
             topics.iter().for_each(|topic| subject.add_partitions(image, topic, Vec::new()));
         }
         subject
     }
 
     /// Adds partitions of a topic.
-    pub(crate) fn add_partitions(&mut self, image: &MetaImage, topic: &TopicName, partitions: Vec<i32>) {
+    pub(crate) fn add_partitions(&mut self, image: &MetaImage, topic: &TopicNameOrId, partitions: Vec<i32>) {
         let name = topic_name(image, topic);
         match self.topics.last_mut().filter(|(last, _)| last == name) {
             Some((_, known)) => known.extend(partitions),
@@ -109,10 +113,10 @@ impl Subject {
 }
 
 /// The name of a topic that a request identifies by name or by id; empty for an unknown id.
-pub(crate) fn topic_name<'a>(image: &'a MetaImage, topic: &'a TopicName) -> &'a str {
+pub(crate) fn topic_name<'a>(image: &'a MetaImage, topic: &'a TopicNameOrId) -> &'a str {
     match topic {
-        TopicName::Name(name) => name,
-        TopicName::Id(id) => image.topic_by_id(*id).map_or("", |topic| &topic.name),
+        TopicNameOrId::Name(name) => name,
+        TopicNameOrId::Id(id) => image.topic_by_id(*id).map_or("", |topic| &topic.name),
     }
 }
 
@@ -160,7 +164,7 @@ macro_rules! by_topic {
 
 field! {
     WITH_PARTITIONS,
-    fn partitions(request) -> (TopicName, Vec<i32>) {
+    fn partitions(request) -> (TopicNameOrId, Vec<i32>) {
         ProduceRequest =>
             by_topic!(&request.topic_data, |topic| name_or_id(&topic.name, topic.topic_id), partition_data.index),
         ListOffsetsRequest | TxnOffsetCommitRequest | OffsetDeleteRequest | DeleteRecordsRequest
@@ -201,10 +205,10 @@ field! {
             partitions
         ),
         ShareFetchRequest | ShareAcknowledgeRequest =>
-            by_topic!(&request.topics, |topic| TopicName::Id(topic.topic_id), partitions.partition_index),
+            by_topic!(&request.topics, |topic| TopicNameOrId::Id(topic.topic_id), partitions.partition_index),
         InitializeShareGroupStateRequest | ReadShareGroupStateRequest | WriteShareGroupStateRequest
         | DeleteShareGroupStateRequest | ReadShareGroupStateSummaryRequest =>
-            by_topic!(&request.topics, |topic| TopicName::Id(topic.topic_id), partitions.partition),
+            by_topic!(&request.topics, |topic| TopicNameOrId::Id(topic.topic_id), partitions.partition),
     }
 }
 
@@ -255,10 +259,10 @@ fn coordinator_keys(request: &FindCoordinatorRequest, key_type: i8) -> Vec<Strin
     request.coordinator_keys.iter().chain([&request.key]).cloned().collect()
 }
 
-fn name(name: &str) -> TopicName {
-    TopicName::Name(name.to_owned())
+fn name(name: &str) -> TopicNameOrId {
+    TopicNameOrId::Name(name.to_owned())
 }
 
-fn name_or_id(name: &str, id: TopicId) -> TopicName {
-    TopicName::new(name.is_empty(), name, id)
+fn name_or_id(name: &str, id: TopicId) -> TopicNameOrId {
+    TopicNameOrId::new(name.is_empty(), name, id)
 }

@@ -41,7 +41,7 @@ impl LevelReport {
         if reader.remaining() == 0 {
             return Ok(None);
         }
-        reader.at("level report");
+        reader.set_context("level report");
         Ok(Some(LevelReport {
             support: LevelSupport::get(reader)?,
             stored: StoredLevels { required: Level(reader.read_u16()?), active: Level(reader.read_u16()?) },

@@ -251,7 +251,7 @@ impl PeerMessage {
     /// Reads one whole message.
     pub fn decode(bytes: Bytes) -> Result<PeerMessage, PeerDecodeError> {
         let mut reader = Reader::new(bytes);
-        reader.at("kind");
+        reader.set_context("kind");
         let kind = reader.read_u8()?;
         if kind == KIND_REPLICA {
             let key = read_key(&mut reader)?;
@@ -386,7 +386,7 @@ impl NodeMessage {
 
     fn decode(kind: u8, reader: &mut Reader) -> Result<NodeMessage, PeerDecodeError> {
         // All that have a number begin with it.
-        reader.at("number");
+        reader.set_context("number");
         Ok(match kind {
             KIND_HEARTBEAT => NodeMessage::Heartbeat {
                 incarnation: reader.read_u64()?,
@@ -495,7 +495,7 @@ fn put_leader_change(out: &mut impl BufMut, change: &LeaderChange) {
 }
 
 fn read_key(reader: &mut Reader) -> Result<PartitionKey, DecodeError> {
-    reader.at("partition key");
+    reader.set_context("partition key");
     Ok(PartitionKey::new(TopicId(reader.read_u128()?), PartitionIndex(reader.read_i32()?)))
 }
 
@@ -506,9 +506,9 @@ fn read_list<T>(
     element_bytes_min: usize,
     mut read: impl FnMut(&mut Reader) -> Result<T, DecodeError>,
 ) -> Result<Vec<T>, DecodeError> {
-    reader.at(what);
+    reader.set_context(what);
     let count = reader.read_u32()? as usize;
-    let mut list = reader.array(count, element_bytes_min)?;
+    let mut list = reader.allocate_array(count, element_bytes_min)?;
     for _ in 0..count {
         list.push(read(reader)?);
     }
@@ -542,7 +542,7 @@ fn read_leader_change(reader: &mut Reader) -> Result<LeaderChange, DecodeError> 
     let key = read_key(reader)?;
     let (leader, epoch) = (reader.read_i32()?, LeaderEpoch(reader.read_i32()?));
     let members = usize::from(reader.read_u16()?);
-    let mut isr = reader.array(members, 4)?;
+    let mut isr = reader.allocate_array(members, 4)?;
     for _ in 0..members {
         isr.push(NodeId(reader.read_i32()?));
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use chronik_metadata::{MetaImage, Topic};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::types::{PartitionIndex, PartitionKey};
 
 use super::state::MetadataState;
@@ -25,7 +25,7 @@ pub(crate) struct ResolvedPartition {
 /// Looks a partition up in an image.
 pub(crate) fn find_partition(
     image: &MetaImage,
-    topic: &TopicName,
+    topic: &TopicNameOrId,
     partition: i32,
 ) -> Option<ResolvedPartition> {
     let topic = find_topic(image, topic)?;
@@ -63,7 +63,7 @@ impl TopicLookup {
     pub(crate) async fn find<T>(
         &self,
         deadline_ms: u64,
-        requested: &[(TopicName, i32)],
+        requested: &[(TopicNameOrId, i32)],
         mut on_found: impl FnMut(usize, &Arc<MetaImage>, ResolvedPartition) -> T,
     ) -> Vec<Result<T, PartitionLookupError>> {
         let image = self.metadata.image();
@@ -91,7 +91,7 @@ impl TopicLookup {
             };
             *result = match find_partition(&image, topic, *partition) {
                 Some(resolved) => Ok(on_found(position, &image, resolved)),
-                None => Err(PartitionLookupError::Unknown(topic.unknown())),
+                None => Err(PartitionLookupError::Unknown(topic.unknown_topic_error())),
             };
         }
         results

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use chronik_metadata::{MetaImage, Topic};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 
 /// Whether a topic belongs to the system itself.
 pub(crate) fn is_internal(name: &str) -> bool {
@@ -19,9 +19,9 @@ pub(crate) fn missing_topic_error(name: &str) -> ErrorCode {
 }
 
 /// The topic that a request names.
-pub(crate) fn find_topic<'a>(image: &'a MetaImage, topic: &TopicName) -> Option<&'a Arc<Topic>> {
+pub(crate) fn find_topic<'a>(image: &'a MetaImage, topic: &TopicNameOrId) -> Option<&'a Arc<Topic>> {
     match topic {
-        TopicName::Name(name) => image.topic(name),
-        TopicName::Id(id) => image.topic_by_id(*id),
+        TopicNameOrId::Name(name) => image.topic(name),
+        TopicNameOrId::Id(id) => image.topic_by_id(*id),
     }
 }

@@ -4,7 +4,7 @@
 use bytes::BytesMut;
 use chronik_metadata::{TimestampType, TopicConfig};
 use chronik_wire::batch::{
-    BatchError, BatchView, RecordRules, Unsuitable, into_unique, recompress, stamp_append_time,
+    BatchError, BatchView, RecordRules, RecordViolation, into_unique, recompress, stamp_append_time,
     stamp_create_time, validate_records,
 };
 use chronik_wire::error_code::ErrorCode;
@@ -45,8 +45,8 @@ pub(crate) fn prepare_for_storage(
     let oldest = wall_ms.saturating_sub(settings.timestamp_before_max_ms);
     let newest = wall_ms.saturating_add(settings.timestamp_after_max_ms);
     let rules = RecordRules {
-        keys: settings.cleanup.compact,
-        timestamps: (!uses_append_time).then_some(oldest..=newest),
+        requires_key: settings.cleanup.compact,
+        allowed_timestamps: (!uses_append_time).then_some(oldest..=newest),
     };
     let summary = validate_records(&batch, &rules)?;
     if !summary.rejected.is_empty() {
@@ -69,10 +69,10 @@ pub(crate) fn prepare_for_storage(
     Ok(stored)
 }
 
-fn reject_records(violations: &[(i32, Unsuitable)], rules: &RecordRules) -> BatchRejection {
-    let describe = |violation: &Unsuitable| match (violation, &rules.timestamps) {
-        (Unsuitable::NoKey, _) => "Compacted topic cannot accept message without key".to_owned(),
-        (Unsuitable::Timestamp(time), Some(allowed)) => {
+fn reject_records(violations: &[(i32, RecordViolation)], rules: &RecordRules) -> BatchRejection {
+    let describe = |violation: &RecordViolation| match (violation, &rules.allowed_timestamps) {
+        (RecordViolation::MissingKey, _) => "Compacted topic cannot accept message without key".to_owned(),
+        (RecordViolation::TimestampOutOfRange(time), Some(allowed)) => {
             format!(
                 "Timestamp {time} of message is out of range. The timestamp should be within [{}, {}]",
                 allowed.start(),
@@ -82,7 +82,8 @@ fn reject_records(violations: &[(i32, Unsuitable)], rules: &RecordRules) -> Batc
         _ => "Invalid timestamp type in message. Producer should not set timestamp type to LogAppendTime."
             .to_owned(),
     };
-    let has_timestamp_error = violations.iter().any(|(_, violation)| *violation != Unsuitable::NoKey);
+    let has_timestamp_error =
+        violations.iter().any(|(_, violation)| *violation != RecordViolation::MissingKey);
     let records =
         violations.iter().enumerate().map(|(position, (index, violation))| BatchIndexAndErrorMessage {
             batch_index: *index,

@@ -177,8 +177,8 @@ impl ShareCoordinatorClient {
         partition_data: Q::PartitionRequest,
         deadline_ms: u64,
     ) -> Option<ShareReply> {
-        let request = Q::of(key.group.to_string(), key.topic, partition_data);
+        let request = Q::for_partition(key.group.to_string(), key.topic, partition_data);
         let response = self.peers.call_node(node, version, &request, deadline_ms).await?;
-        Q::results(response).into_iter().next().map(Q::reply)
+        Q::partition_results(response).into_iter().next().map(Q::reply)
     }
 }

@@ -2,7 +2,7 @@
 
 use chronik_replica::{GateError, GatePass, Role};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::common::{LeaderIdAndEpoch, NodeEndpoint};
 use chronik_wire::types::{LeaderEpoch, PartitionIndex, PartitionKey};
 use tokio::sync::oneshot;
@@ -26,8 +26,8 @@ pub(crate) async fn confirm_leadership(
     partitions: &[SessionPartition],
     deadline_ms: u64,
 ) -> Vec<Result<(PartitionKey, LeaderEpoch), ErrorCode>> {
-    let requested: Vec<(TopicName, i32)> =
-        partitions.iter().map(|(topic, partition)| (TopicName::Id(*topic), *partition)).collect();
+    let requested: Vec<(TopicNameOrId, i32)> =
+        partitions.iter().map(|(topic, partition)| (TopicNameOrId::Id(*topic), *partition)).collect();
     let broker = &context.broker;
     let enter = |_, _: &_, target: crate::metadata::lookup::ResolvedPartition| {
         (target.key, enter_gate(&broker.hosts, target.key, deadline_ms))

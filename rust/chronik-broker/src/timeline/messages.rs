@@ -5,7 +5,7 @@ use std::any::Any;
 use bytes::Bytes;
 use chronik_metadata::MetaImage;
 use chronik_wire::batch::{BatchHeader, split_batches};
-use chronik_wire::error_response::{Named, TopicName};
+use chronik_wire::error_response::{RequestedTopics, TopicNameOrId};
 use chronik_wire::messages::fetch::PartitionData;
 use chronik_wire::messages::*;
 
@@ -20,7 +20,7 @@ pub(super) fn note_request(
     details: &mut RequestDetails,
     image: &MetaImage,
     message: &dyn Any,
-    requested_topics: &dyn Fn() -> Named,
+    requested_topics: &dyn Fn() -> RequestedTopics,
 ) {
     if let Some(request) = message.downcast_ref::<ProduceRequest>() {
         return note_produce(details, image, request);
@@ -32,7 +32,7 @@ pub(super) fn note_request(
     note_group(details, image, message);
     note_transaction(details, message);
     if details.partitions.is_empty()
-        && let Named::Topics(topics) = requested_topics()
+        && let RequestedTopics::Topics(topics) = requested_topics()
     {
         for topic in &topics {
             details.add_partition(name_of(image, topic), WHOLE_TOPIC);
@@ -177,7 +177,7 @@ pub(super) fn note_response(details: &mut RequestDetails, image: &MetaImage, mes
 pub(super) fn note_fetched_partition(
     details: &mut RequestDetails,
     image: &MetaImage,
-    (topic, index, offset): (&TopicName, i32, i64),
+    (topic, index, offset): (&TopicNameOrId, i32, i64),
     data: &PartitionData,
 ) {
     let Some(partition) = details.add_partition(name_of(image, topic), index) else { return };

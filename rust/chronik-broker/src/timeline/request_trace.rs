@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::{Named, TopicName};
+use chronik_wire::error_response::{RequestedTopics, TopicNameOrId};
 use chronik_wire::header::RequestHeader;
 use chronik_wire::messages::fetch::PartitionData;
 use chronik_wire::types::NodeId;
@@ -122,7 +122,7 @@ impl RequestTrace {
         &self,
         image: &MetaImage,
         message: &dyn Any,
-        requested_topics: &dyn Fn() -> Named,
+        requested_topics: &dyn Fn() -> RequestedTopics,
     ) {
         self.update(|request| messages::note_request(&mut request.details, image, message, requested_topics));
     }
@@ -137,7 +137,7 @@ impl RequestTrace {
     pub(crate) fn note_fetch<'p>(
         &self,
         image: &MetaImage,
-        partitions: impl Iterator<Item = (&'p TopicName, i32, i64, &'p PartitionData)> + Clone,
+        partitions: impl Iterator<Item = (&'p TopicNameOrId, i32, i64, &'p PartitionData)> + Clone,
     ) {
         self.update(|Request { details, .. }| {
             details.partitions.clear();

@@ -1,13 +1,13 @@
 //! Resolves topics to their names. Newer versions of many messages identify a topic by its ID only.
 
 use chronik_metadata::MetaImage;
-use chronik_wire::error_response::TopicName;
+use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::types::TopicId;
 
-pub(super) fn name_of<'a>(image: &'a MetaImage, topic: &'a TopicName) -> &'a str {
+pub(super) fn name_of<'a>(image: &'a MetaImage, topic: &'a TopicNameOrId) -> &'a str {
     match topic {
-        TopicName::Name(name) => name,
-        TopicName::Id(id) => name_or_id(image, "", *id),
+        TopicNameOrId::Name(name) => name,
+        TopicNameOrId::Id(id) => name_or_id(image, "", *id),
     }
 }
 

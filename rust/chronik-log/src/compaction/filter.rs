@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_wire::batch::{BatchHeader, BatchView, RecordParts, Retained, emptied, retain, visit_records};
+use chronik_wire::batch::{
+    BatchHeader, BatchView, RecordParts, Retained, retain, visit_records, without_records,
+};
 use chronik_wire::types::Offset;
 
 use super::AbortedRecords;
@@ -73,7 +75,8 @@ impl BatchFilter<'_> {
         } else {
             self.filter_records(batch)
         };
-        let empty = || emptied(batch).ok().map(|batch| FilteredBatch { batch, first_removable: None });
+        let empty =
+            || without_records(batch).ok().map(|batch| FilteredBatch { batch, first_removable: None });
         filtered.or_else(|| if is_last { empty() } else { None })
     }
 

@@ -173,7 +173,7 @@ fn encode_snapshot_id(id: &SnapshotId, header: &mut BytesMut) {
 }
 
 fn decode_snapshot_id(reader: &mut Reader) -> Result<SnapshotId, DecodeError> {
-    reader.at("snapshot id");
+    reader.set_context("snapshot id");
     Ok(SnapshotId {
         index: Index(reader.read_unsigned_varlong()?),
         length: reader.read_bounded(SENT_SNAPSHOT_BYTES_MAX as usize)?,
@@ -189,7 +189,7 @@ fn encode_chunk_header(id: &SnapshotId, position: usize, length: usize, header: 
 
 fn decode_chunk_header(reader: &mut Reader) -> Result<(SnapshotId, usize, usize), DecodeError> {
     let id = decode_snapshot_id(reader)?;
-    reader.at("snapshot chunk");
+    reader.set_context("snapshot chunk");
     Ok((id, reader.read_bounded(id.length)?, reader.read_bounded(limits::SNAPSHOT_CHUNK_BYTES_MAX)?))
 }
 
@@ -214,7 +214,7 @@ fn encode_prefix_position(prefix_position: &PrefixPosition, header: &mut BytesMu
 }
 
 fn decode_prefix_position(reader: &mut Reader) -> Result<PrefixPosition, DecodeError> {
-    reader.at("place in a prefix");
+    reader.set_context("place in a prefix");
     Ok(PrefixPosition {
         up_to: Offset(reader.read_varlong()?),
         tombstones_below: Offset(reader.read_varlong()?),
@@ -313,7 +313,7 @@ fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
         return Err(DecodeError { at: "bytes of a message", kind: DecodeErrorKind::TooLarge { value, max } });
     }
     let mut reader = Reader::new(bytes);
-    reader.at("message");
+    reader.set_context("message");
     let message = match reader.read_u8()? {
         RAFT => ReplicaMessage::Raft(decode_raft(&mut reader)?),
         LEARNER_RESPONSE => ReplicaMessage::LearnerResponse(decode_raft(&mut reader)?),
@@ -386,7 +386,7 @@ fn decode_outcome(reader: &mut Reader) -> Result<ReadIndexOutcome, DecodeError> 
 }
 
 fn decode_raft(reader: &mut Reader) -> Result<Message, DecodeError> {
-    reader.at("raft message");
+    reader.set_context("raft message");
     let byte = reader.read_u8()?;
     let kind = RAFT_MESSAGE_TYPES.iter().find(|(_, known)| *known == byte).map(|(kind, _)| *kind);
     let kind = kind.ok_or(DecodeError::unknown("raft message type", byte))?;

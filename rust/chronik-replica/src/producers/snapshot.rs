@@ -37,7 +37,7 @@ impl AppliedProducers {
     /// Reads what [`AppliedProducers::encode`] wrote.
     pub(crate) fn decode(reader: &mut Reader) -> Result<AppliedProducers, DecodeError> {
         const PRODUCER_BYTES_MIN: usize = 8;
-        reader.at("producers");
+        reader.set_context("producers");
         let (clock_ms, has_removed_producers) = (reader.read_varlong()?, reader.read_u8()? != 0);
         let count = reader.read_count(limits::PRODUCERS_MAX, PRODUCER_BYTES_MIN)?;
         let mut producers =
@@ -72,7 +72,7 @@ impl AbortedTransactions {
     /// Reads what [`AbortedTransactions::encode`] wrote.
     pub(crate) fn decode(reader: &mut Reader) -> Result<AbortedTransactions, DecodeError> {
         const ABORTED_BYTES_MIN: usize = 4;
-        reader.at("aborted transactions");
+        reader.set_context("aborted transactions");
         // The leader enforces the limit on its own list. A replica that compacts later than the leader has a longer
         // one, so only the length of the input bounds the count.
         let count = reader.read_count(usize::MAX, ABORTED_BYTES_MIN)?;

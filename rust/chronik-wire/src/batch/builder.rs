@@ -3,7 +3,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use thiserror::Error;
 
-use super::stamp::put;
+use super::stamp::put_field;
 use super::varint::{put_varlong, varlong_bytes};
 use super::view::checksum;
 use super::{Attributes, Compression, HEADER_BYTES, MAGIC, OVERHEAD_BYTES};
@@ -187,7 +187,7 @@ impl BatchBuilder {
         let out = &mut self.records;
         out.reserve(varlong_bytes(fields_bytes as i64) + fields_bytes);
         put_varlong(out, fields_bytes as i64);
-        let fields_from = out.len();
+        let fields_start = out.len();
         out.push(0);
         put_varlong(out, timestamp_delta);
         put_varlong(out, offset_delta);
@@ -199,7 +199,7 @@ impl BatchBuilder {
             put_nullable(out, *value);
         }
         assert_eq!(
-            out.len() - fields_from,
+            out.len() - fields_start,
             fields_bytes,
             "a record must be as long as its length field says"
         );
@@ -209,7 +209,7 @@ impl BatchBuilder {
     /// Adds the control record that ends a transaction, and makes the batch what must be around it.
     pub fn end_transaction(self, timestamp_ms: i64, marker: ControlMarker, coordinator_epoch: i32) -> Self {
         let mut value = [0; 6];
-        put(&mut value, 2, coordinator_epoch.to_be_bytes());
+        put_field(&mut value, 2, coordinator_epoch.to_be_bytes());
         self.transactional().control().record(timestamp_ms, Some(&marker.key()), Some(&value))
     }
 
@@ -224,7 +224,7 @@ impl BatchBuilder {
     }
 
     /// Bytes of the batch so far, before compression.
-    pub fn plain_bytes(&self) -> usize {
+    pub fn uncompressed_bytes(&self) -> usize {
         HEADER_BYTES + self.records.len()
     }
 
@@ -257,7 +257,7 @@ impl BatchBuilder {
         batch.put_i32(self.count);
         batch.put_slice(&payload);
         let crc = checksum(&batch);
-        put(&mut batch, 17, crc.to_be_bytes());
+        put_field(&mut batch, 17, crc.to_be_bytes());
         Ok(batch)
     }
 

@@ -74,10 +74,13 @@ impl Compression {
         }
         let limit = MAX_DECOMPRESSED_BYTES;
         let mut output = Vec::new();
-        let one_past = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
-        self.reader(input)?.take(one_past).read_to_end(&mut output).map_err(|error| self.corrupt(error))?;
+        let read_limit = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
+        self.reader(input)?
+            .take(read_limit)
+            .read_to_end(&mut output)
+            .map_err(|error| self.decompress_error(error))?;
         if output.len() > limit {
-            return Err(BatchError::Bomb { codec: self, limit });
+            return Err(BatchError::DecompressionBomb { codec: self, limit });
         }
         Ok(Bytes::from(output))
     }
@@ -87,45 +90,47 @@ impl Compression {
         Ok(match self {
             Compression::None => Box::new(input),
             Compression::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(input)),
-            Compression::Snappy => Box::new(SnappyBlocks::new(input).map_err(|error| self.corrupt(error))?),
+            Compression::Snappy => {
+                Box::new(SnappyReader::new(input).map_err(|error| self.decompress_error(error))?)
+            }
             Compression::Lz4 if !input.starts_with(LZ4_MAGIC) => {
-                return Err(self.corrupt("unsupported frame format"));
+                return Err(self.decompress_error("unsupported frame format"));
             }
             Compression::Lz4 => Box::new(lz4_flex::frame::FrameDecoder::new(input)),
             Compression::Zstd => {
                 let decoder = zstd::stream::read::Decoder::with_buffer(Cursor::new(input));
-                let mut decoder = decoder.map_err(|error| self.corrupt(error))?;
-                decoder.window_log_max(MAX_ZSTD_WINDOW_LOG).map_err(|error| self.corrupt(error))?;
+                let mut decoder = decoder.map_err(|error| self.decompress_error(error))?;
+                decoder.window_log_max(MAX_ZSTD_WINDOW_LOG).map_err(|error| self.decompress_error(error))?;
                 Box::new(decoder)
             }
         })
     }
 
     /// Compresses, as the Java client does by default.
-    pub(super) fn compress(self, mut plain: impl Read) -> io::Result<Vec<u8>> {
+    pub(super) fn compress(self, mut uncompressed: impl Read) -> io::Result<Vec<u8>> {
         match self {
             Compression::None => {
                 let mut output = Vec::new();
-                plain.read_to_end(&mut output).map(|_| output)
+                uncompressed.read_to_end(&mut output).map(|_| output)
             }
             Compression::Gzip => {
                 let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
-                io::copy(&mut plain, &mut encoder)?;
+                io::copy(&mut uncompressed, &mut encoder)?;
                 encoder.finish()
             }
-            Compression::Snappy => write_xerial(plain),
+            Compression::Snappy => write_xerial(uncompressed),
             Compression::Lz4 => {
                 // Java's reader insists on independent blocks.
                 let info = lz4_flex::frame::FrameInfo::new().block_size(lz4_flex::frame::BlockSize::Max64KB);
                 let mut encoder = lz4_flex::frame::FrameEncoder::with_frame_info(info, Vec::new());
-                io::copy(&mut plain, &mut encoder)?;
+                io::copy(&mut uncompressed, &mut encoder)?;
                 encoder.finish().map_err(io::Error::other)
             }
-            Compression::Zstd => zstd::stream::encode_all(plain, zstd::DEFAULT_COMPRESSION_LEVEL),
+            Compression::Zstd => zstd::stream::encode_all(uncompressed, zstd::DEFAULT_COMPRESSION_LEVEL),
         }
     }
 
-    pub(super) fn corrupt(self, reason: impl fmt::Display) -> BatchError {
+    pub(super) fn decompress_error(self, reason: impl fmt::Display) -> BatchError {
         BatchError::Decompress { codec: self, reason: reason.to_string() }
     }
 }
@@ -137,75 +142,75 @@ impl fmt::Display for Compression {
 }
 
 /// Snappy, block by block: raw snappy is one, the framing of the Java library has many.
-struct SnappyBlocks<'a> {
+struct SnappyReader<'a> {
     rest: &'a [u8],
     framed: bool,
-    plain: Vec<u8>,
-    read: usize,
+    uncompressed: Vec<u8>,
+    read_position: usize,
 }
 
-impl<'a> SnappyBlocks<'a> {
-    fn new(input: &'a [u8]) -> io::Result<SnappyBlocks<'a>> {
+impl<'a> SnappyReader<'a> {
+    fn new(input: &'a [u8]) -> io::Result<SnappyReader<'a>> {
         let framed = input.starts_with(XERIAL_MAGIC);
         let from = if framed { XERIAL_HEADER_BYTES } else { 0 };
         let rest = input.get(from..).ok_or_else(|| io::Error::other("header is truncated"))?;
-        Ok(SnappyBlocks { rest, framed, plain: Vec::new(), read: 0 })
+        Ok(SnappyReader { rest, framed, uncompressed: Vec::new(), read_position: 0 })
     }
 
     fn next_block(&mut self) -> io::Result<&'a [u8]> {
         if !self.framed {
             return Ok(std::mem::take(&mut self.rest));
         }
-        let (length, behind) = self
+        let (length, after_length) = self
             .rest
             .split_first_chunk::<4>()
             .ok_or_else(|| io::Error::other("block length is truncated"))?;
         let length = u32::from_be_bytes(*length) as usize;
         let (block, rest) =
-            behind.split_at_checked(length).ok_or_else(|| io::Error::other("block is truncated"))?;
+            after_length.split_at_checked(length).ok_or_else(|| io::Error::other("block is truncated"))?;
         self.rest = rest;
         Ok(block)
     }
 
     /// A block states its plain size in front, which is checked before it is reserved.
-    fn unpack(&mut self, block: &[u8]) -> io::Result<()> {
+    fn decompress_block(&mut self, block: &[u8]) -> io::Result<()> {
         let claimed = snap::raw::decompress_len(block)?;
         if claimed > block.len().saturating_mul(MAX_SNAPPY_RATIO) {
             return Err(io::Error::other("a block declares an impossible uncompressed size"));
         }
-        self.plain.resize(claimed, 0);
-        self.read = 0;
-        snap::raw::Decoder::new().decompress(block, &mut self.plain)?;
+        self.uncompressed.resize(claimed, 0);
+        self.read_position = 0;
+        snap::raw::Decoder::new().decompress(block, &mut self.uncompressed)?;
         Ok(())
     }
 }
 
-impl Read for SnappyBlocks<'_> {
+impl Read for SnappyReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.read == self.plain.len() && !self.rest.is_empty() {
+        while self.read_position == self.uncompressed.len() && !self.rest.is_empty() {
             let block = self.next_block()?;
-            self.unpack(block)?;
+            self.decompress_block(block)?;
         }
-        let mut left = self.plain.get(self.read..).unwrap_or_default();
-        let read = left.read(buffer)?;
-        self.read += read;
+        let mut unread = self.uncompressed.get(self.read_position..).unwrap_or_default();
+        let read = unread.read(buffer)?;
+        self.read_position += read;
         Ok(read)
     }
 }
 
-fn write_xerial(mut plain: impl Read) -> io::Result<Vec<u8>> {
+fn write_xerial(mut uncompressed: impl Read) -> io::Result<Vec<u8>> {
     let mut output = XERIAL_MAGIC.to_vec();
     output.extend_from_slice(&1u32.to_be_bytes());
     output.extend_from_slice(&1u32.to_be_bytes());
     let mut block = Vec::with_capacity(XERIAL_BLOCK_BYTES);
     loop {
         block.clear();
-        plain.by_ref().take(XERIAL_BLOCK_BYTES as u64).read_to_end(&mut block)?;
+        uncompressed.by_ref().take(XERIAL_BLOCK_BYTES as u64).read_to_end(&mut block)?;
         if block.is_empty() {
             return Ok(output);
         }
-        let packed = snap::raw::Encoder::new().compress_vec(&block).map_err(io::Error::other)?;
-        output.extend_from_slice(&(packed.len() as u32).to_be_bytes());
-        output.extend_from_slice(&packed);
+        let compressed = snap::raw::Encoder::new().compress_vec(&block).map_err(io::Error::other)?;
+        output.extend_from_slice(&(compressed.len() as u32).to_be_bytes());
+        output.extend_from_slice(&compressed);
     }
 }

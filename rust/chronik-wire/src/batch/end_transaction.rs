@@ -44,7 +44,7 @@ mod tests {
     use crate::batch::BatchBuilder;
 
     #[test]
-    fn an_end_is_read_as_it_was_written_and_nothing_else_is_one() {
+    fn markers_round_trip_and_other_batches_are_not_markers() {
         for marker in [ControlMarker::Abort, ControlMarker::Commit] {
             let batch =
                 BatchBuilder::new().producer(7, 3, -1).end_transaction(5, marker, 11).build().unwrap();

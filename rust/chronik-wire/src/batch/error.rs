@@ -103,7 +103,7 @@ pub enum BatchError {
     },
     /// Compressed records that grow beyond the bounds.
     #[error("{codec} records exceed the limit of {limit} bytes when decompressed")]
-    Bomb {
+    DecompressionBomb {
         /// The codec.
         codec: Compression,
         /// The limit for this batch, in bytes.
@@ -138,7 +138,7 @@ impl BatchError {
             | BatchError::ControlBatch
             | BatchError::Producer { .. }
             | BatchError::Decompress { .. }
-            | BatchError::Bomb { .. }
+            | BatchError::DecompressionBomb { .. }
             | BatchError::Record { .. } => ErrorCode::INVALID_RECORD,
         }
     }

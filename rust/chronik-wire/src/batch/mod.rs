@@ -11,30 +11,34 @@
 //! - [`BatchBuilder`]: writes batches.
 //! - [`retain`], [`recompress`]: the exceptions, for compaction and a topic's own codec.
 
-mod alike;
 mod builder;
-mod check;
 mod compression;
+mod decompressed_stream;
 mod end_transaction;
 mod error;
+mod fast_path;
 mod header;
-mod plain;
 mod produced;
+mod record_validation;
 mod records;
 mod rewrite;
-mod skim;
 mod stamp;
+mod uniform;
 mod varint;
 mod view;
 
 pub use builder::{BatchBuilder, BuildError, ControlMarker};
-pub use check::{RecordRules, RecordsSummary, Unsuitable, first_record_since, validate_records};
 pub use compression::Compression;
 pub use end_transaction::EndTransaction;
 pub use error::BatchError;
 pub use header::{Attributes, BatchHeader, HEADER_BYTES, MAGIC, OVERHEAD_BYTES, assert_readable};
 pub use produced::{BatchLimits, validate_produced};
+pub use record_validation::{
+    RecordRules, RecordViolation, RecordsSummary, first_record_since, validate_records,
+};
 pub use records::{Headers, Record, RecordHeader, RecordIter};
-pub use rewrite::{RecordParts, Retained, emptied, empty_marker_as_data, recompress, retain, visit_records};
+pub use rewrite::{
+    RecordParts, Retained, empty_marker_as_data, recompress, retain, visit_records, without_records,
+};
 pub use stamp::{into_unique, stamp, stamp_append_time, stamp_create_time};
 pub use view::{BatchView, SplitBatches, split_batches};

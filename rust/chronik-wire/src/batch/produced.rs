@@ -41,9 +41,9 @@ pub fn validate_produced(records: &Bytes, limits: &BatchLimits) -> Result<BatchV
     if header.attributes.is_control() {
         return Err(BatchError::ControlBatch);
     }
-    let unsequenced = header.has_producer() && header.base_sequence < 0;
-    let ownerless = !header.has_producer() && header.attributes.is_transactional();
-    if unsequenced || ownerless {
+    let lacks_sequence = header.has_producer() && header.base_sequence < 0;
+    let lacks_producer_id = !header.has_producer() && header.attributes.is_transactional();
+    if lacks_sequence || lacks_producer_id {
         return Err(BatchError::Producer {
             producer_id: header.producer_id,
             base_sequence: header.base_sequence,

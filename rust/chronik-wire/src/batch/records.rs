@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::skim::Skimmed;
-use super::varint::{Cursor, Fault, Source};
+use super::fast_path::ScannedRecord;
+use super::varint::{ByteSource, Cursor, RecordParseError};
 use super::{BatchError, BatchHeader, RecordParts};
 use crate::types::Offset;
 
@@ -56,7 +56,7 @@ impl Headers {
         let mut position = 0;
         (0..self.count).map_while(move |_| {
             let mut cursor = Cursor::new(&self.bytes, position);
-            let (key, value) = walk_header(&mut cursor).ok()?;
+            let (key, value) = parse_header(&mut cursor).ok()?;
             position = cursor.position();
             Some(RecordHeader {
                 key: self.bytes.slice(key),
@@ -87,7 +87,7 @@ impl RecordIter {
         Ok(RecordIter { header: *header, records, position: 0, index: 0 })
     }
 
-    fn record(&self, raw: RawRecord) -> Record {
+    fn to_record(&self, raw: RawRecord) -> Record {
         let header = &self.header;
         let slice = |range: Range<usize>| self.records.slice(range);
         Record {
@@ -108,35 +108,35 @@ impl Iterator for RecordIter {
             return None;
         }
         let index = self.index;
-        match walk_record(&mut Cursor::new(&self.records, self.position)) {
+        match parse_record(&mut Cursor::new(&self.records, self.position)) {
             Ok(raw) => {
                 self.index += 1;
                 self.position = raw.end;
-                Some(Ok(self.record(raw)))
+                Some(Ok(self.to_record(raw)))
             }
-            Err(fault) => {
+            Err(error) => {
                 self.index = self.header.record_count;
-                Some(Err(BatchError::Record { index, reason: fault.reason() }))
+                Some(Err(BatchError::Record { index, reason: error.reason() }))
             }
         }
     }
 }
 
-/// Calls `visit` for every record in `plain`, the bytes behind `header`, with the place of its bytes.
-pub(super) fn walk_records(
+/// Calls `visit` for every record in `payload`, the bytes behind `header`, with the place of its bytes.
+pub(super) fn for_each_record(
     header: &BatchHeader,
-    plain: &[u8],
+    payload: &[u8],
     mut visit: impl FnMut(RecordParts<'_>, Range<usize>),
 ) -> Result<(), BatchError> {
-    let mut cursor = Cursor::new(plain, 0);
+    let mut cursor = Cursor::new(payload, 0);
     for index in 0..header.record_count {
         let from = cursor.position();
-        let raw =
-            walk_record(&mut cursor).map_err(|fault| BatchError::Record { index, reason: fault.reason() })?;
+        let raw = parse_record(&mut cursor)
+            .map_err(|error| BatchError::Record { index, reason: error.reason() })?;
         let parts = RecordParts {
             offset: raw.offset(header),
             timestamp: raw.timestamp(header),
-            key: raw.key.and_then(|key| plain.get(key)),
+            key: raw.key.and_then(|key| payload.get(key)),
             is_tombstone: raw.value.is_none(),
         };
         visit(parts, from..raw.end);
@@ -163,12 +163,12 @@ impl RawRecord {
     pub(super) const fn timestamp(&self, header: &BatchHeader) -> i64 {
         match header.attributes.is_log_append_time() {
             true => header.max_timestamp,
-            false => self.created(header),
+            false => self.create_time(header),
         }
     }
 
-    pub(super) const fn skimmed(&self) -> Skimmed {
-        Skimmed {
+    pub(super) const fn to_scanned(&self) -> ScannedRecord {
+        ScannedRecord {
             timestamp_delta: self.timestamp_delta,
             offset_delta: self.offset_delta,
             has_key: self.key.is_some(),
@@ -177,16 +177,16 @@ impl RawRecord {
     }
 
     /// The producer's timestamp, whosever the header says it is.
-    pub(super) const fn created(&self, header: &BatchHeader) -> i64 {
+    pub(super) const fn create_time(&self, header: &BatchHeader) -> i64 {
         header.base_timestamp.saturating_add(self.timestamp_delta)
     }
 }
 
 /// Passes over the next record.
 #[inline(always)]
-pub(super) fn walk_record(source: &mut impl Source) -> Result<RawRecord, Fault> {
-    let length = usize::try_from(source.varint()?).map_err(|_| Fault::NegativeRecordLength)?;
-    source.enter(length)?;
+pub(super) fn parse_record(source: &mut impl ByteSource) -> Result<RawRecord, RecordParseError> {
+    let length = usize::try_from(source.varint()?).map_err(|_| RecordParseError::NegativeRecordLength)?;
+    source.enter_record(length)?;
     let _attributes = source.byte()?;
     let timestamp_delta = source.varlong()?;
     let offset_delta = source.varint()?;
@@ -194,23 +194,23 @@ pub(super) fn walk_record(source: &mut impl Source) -> Result<RawRecord, Fault> 
     let value = source.nullable_range()?;
     let header_count = source.varint()?;
     if header_count < 0 {
-        return Err(Fault::NegativeHeaderCount);
+        return Err(RecordParseError::NegativeHeaderCount);
     }
-    let headers_from = source.position();
+    let headers_start = source.position();
     for _ in 0..header_count {
-        walk_header(source)?;
+        parse_header(source)?;
     }
     let end = source.position();
-    if !source.leave() {
-        return Err(Fault::WrongLength);
+    if !source.leave_record() {
+        return Err(RecordParseError::WrongLength);
     }
-    let headers = headers_from..end;
+    let headers = headers_start..end;
     Ok(RawRecord { end, timestamp_delta, offset_delta, key, value, headers, header_count })
 }
 
 type HeaderRanges = (Range<usize>, Option<Range<usize>>);
 
-fn walk_header(source: &mut impl Source) -> Result<HeaderRanges, Fault> {
-    let key = source.nullable_range()?.ok_or(Fault::NoHeaderKey)?;
+fn parse_header(source: &mut impl ByteSource) -> Result<HeaderRanges, RecordParseError> {
+    let key = source.nullable_range()?.ok_or(RecordParseError::NoHeaderKey)?;
     Ok((key, source.nullable_range()?))
 }

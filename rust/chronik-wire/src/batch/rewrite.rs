@@ -8,8 +8,8 @@ use std::io::Read;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::records::walk_records;
-use super::stamp::put;
+use super::records::for_each_record;
+use super::stamp::put_field;
 use super::view::checksum;
 use super::{BatchError, BatchHeader, BatchView, Compression, HEADER_BYTES, OVERHEAD_BYTES};
 use crate::limits::MAX_STREAMED_BYTES;
@@ -44,8 +44,8 @@ pub enum Retained {
 
 /// Calls `visit` for every record of a batch, decompressing them first where needed.
 pub fn visit_records(batch: &BatchView, mut visit: impl FnMut(RecordParts<'_>)) -> Result<(), BatchError> {
-    let plain = batch.plain_records()?;
-    walk_records(batch.header(), &plain, |parts, _| visit(parts))
+    let uncompressed = batch.decompressed_payload()?;
+    for_each_record(batch.header(), &uncompressed, |parts, _| visit(parts))
 }
 
 /// The batch with the records that `keep` wants. Same codec, and a checksum of its own.
@@ -54,10 +54,10 @@ pub fn retain(
     mut keep: impl FnMut(RecordParts<'_>) -> bool,
 ) -> Result<Retained, BatchError> {
     let header = batch.header();
-    let plain = batch.plain_records()?;
+    let uncompressed = batch.decompressed_payload()?;
     let mut ranges: Vec<std::ops::Range<usize>> = Vec::new();
     let (mut kept, mut seen, mut max_timestamp) = (0, 0, i64::MIN);
-    walk_records(header, &plain, |parts, range| {
+    for_each_record(header, &uncompressed, |parts, range| {
         seen += 1;
         if !keep(parts) {
             return;
@@ -77,7 +77,7 @@ pub fn retain(
     }
     let mut records = Vec::with_capacity(ranges.iter().map(ExactSizeIterator::len).sum());
     for range in ranges {
-        records.extend_from_slice(plain.get(range).unwrap_or_default());
+        records.extend_from_slice(uncompressed.get(range).unwrap_or_default());
     }
     let codec = header.attributes.compression()?;
     let max_timestamp =
@@ -87,7 +87,7 @@ pub fn retain(
 
 /// The batch without any record, and so without a timestamp. It still says which offsets it covers, so that whoever
 /// reads it moves on behind it.
-pub fn emptied(batch: &BatchView) -> Result<Bytes, BatchError> {
+pub fn without_records(batch: &BatchView) -> Result<Bytes, BatchError> {
     encode(batch, Compression::None, &[], 0, NO_TIMESTAMP)
 }
 
@@ -105,7 +105,7 @@ pub fn empty_marker_as_data(batch: &Bytes) -> Option<Bytes> {
     let mut data = BytesMut::from(&batch[..]);
     *data.get_mut(ATTRIBUTES_LOW_AT)? &= !MARKER_BITS;
     // Rewriting the batch renews its checksum.
-    emptied(&BatchView::parse(data.freeze()).ok()?).ok()
+    without_records(&BatchView::parse(data.freeze()).ok()?).ok()
 }
 
 /// The batch with its records compressed by `codec`, as a stream. A result of more than `max_bytes` is refused.
@@ -115,9 +115,11 @@ pub fn recompress(batch: &BatchView, codec: Compression, max_bytes: usize) -> Re
     if from == codec {
         return Ok(batch.bytes().clone());
     }
-    let plain = from.reader(batch.payload())?;
-    let most = if codec == Compression::None { max_bytes } else { MAX_STREAMED_BYTES };
-    let payload = codec.compress(plain.take(most as u64 + 1)).map_err(|error| failed(codec, error))?;
+    let uncompressed = from.reader(batch.payload())?;
+    let read_limit = if codec == Compression::None { max_bytes } else { MAX_STREAMED_BYTES };
+    let payload = codec
+        .compress(uncompressed.take(read_limit as u64 + 1))
+        .map_err(|error| compress_error(codec, error))?;
     if HEADER_BYTES + payload.len() > max_bytes {
         return Err(BatchError::TooLarge { bytes: HEADER_BYTES + payload.len(), max: max_bytes });
     }
@@ -135,11 +137,11 @@ fn encode(
     if codec == Compression::None || records.is_empty() {
         return assemble(batch, codec, records, count, max_timestamp);
     }
-    let packed = codec.compress(records).map_err(|error| failed(codec, error))?;
-    assemble(batch, codec, &packed, count, max_timestamp)
+    let compressed = codec.compress(records).map_err(|error| compress_error(codec, error))?;
+    assemble(batch, codec, &compressed, count, max_timestamp)
 }
 
-fn failed(codec: Compression, reason: impl ToString) -> BatchError {
+fn compress_error(codec: Compression, reason: impl ToString) -> BatchError {
     BatchError::Compress { codec, reason: reason.to_string() }
 }
 
@@ -153,17 +155,17 @@ fn assemble(
 ) -> Result<Bytes, BatchError> {
     let bytes = HEADER_BYTES + payload.len();
     let length = i32::try_from(bytes - OVERHEAD_BYTES)
-        .map_err(|_| failed(codec, format_args!("{bytes} bytes exceed the maximum batch size")))?;
+        .map_err(|_| compress_error(codec, format_args!("{bytes} bytes exceed the maximum batch size")))?;
     let header: &BatchHeader = batch.header();
     let mut out = BytesMut::with_capacity(bytes);
     out.put_slice(batch.bytes().get(..HEADER_BYTES).unwrap_or_default());
     out.put_slice(payload);
-    put(&mut out, 8, length.to_be_bytes());
-    put(&mut out, 21, header.attributes.with_compression(codec).0.to_be_bytes());
-    put(&mut out, 35, max_timestamp.to_be_bytes());
-    put(&mut out, 57, count.to_be_bytes());
+    put_field(&mut out, 8, length.to_be_bytes());
+    put_field(&mut out, 21, header.attributes.with_compression(codec).0.to_be_bytes());
+    put_field(&mut out, 35, max_timestamp.to_be_bytes());
+    put_field(&mut out, 57, count.to_be_bytes());
     let crc = checksum(&out);
-    put(&mut out, 17, crc.to_be_bytes());
+    put_field(&mut out, 17, crc.to_be_bytes());
     Ok(out.freeze())
 }
 
@@ -182,18 +184,18 @@ mod tests {
     }
 
     #[test]
-    fn records_that_are_kept_keep_offset_time_and_bytes_under_every_codec() {
+    fn retain_preserves_offsets_timestamps_and_content_with_every_codec() {
         for codec in Compression::ALL {
             let batch = batch(codec);
             let all: Vec<_> = batch.records().unwrap().map(Result::unwrap).collect();
             let Retained::Some(bytes) = retain(&batch, |record| record.key == Some(b"a")).unwrap() else {
                 panic!("two of four records are kept")
             };
-            let left = BatchView::parse(bytes).unwrap();
-            left.verify_checksum().unwrap();
-            let records: Vec<_> = left.records().unwrap().map(Result::unwrap).collect();
+            let compacted = BatchView::parse(bytes).unwrap();
+            compacted.verify_checksum().unwrap();
+            let records: Vec<_> = compacted.records().unwrap().map(Result::unwrap).collect();
             assert_eq!(records, [all[0].clone(), all[2].clone()], "{codec}");
-            let (old, new) = (batch.header(), left.header());
+            let (old, new) = (batch.header(), compacted.header());
             assert_eq!((new.base_offset, new.last_offset()), (old.base_offset, old.last_offset()));
             assert_eq!((new.producer_id, new.base_sequence, new.last_sequence()), (7, 40, 43));
             assert_eq!((new.max_timestamp, new.record_count), (1_020, 2));
@@ -202,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn all_and_nothing_are_told_apart_from_some() {
+    fn retain_reports_when_all_or_no_records_are_kept() {
         let batch = batch(Compression::Zstd);
         assert_eq!(retain(&batch, |_| true).unwrap(), Retained::All);
         assert_eq!(retain(&batch, |_| false).unwrap(), Retained::Nothing);
@@ -212,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn step_by_step_is_the_same_as_at_once() {
+    fn retain_in_two_passes_equals_retain_in_one() {
         for codec in Compression::ALL {
             let batch = batch(codec);
             let Retained::Some(first) = retain(&batch, |record| record.key != Some(b"a")).unwrap() else {
@@ -225,20 +227,20 @@ mod tests {
     }
 
     #[test]
-    fn an_emptied_batch_covers_its_offsets() {
+    fn batch_without_records_keeps_its_offset_range() {
         let batch = batch(Compression::Gzip);
-        let empty = BatchView::parse(emptied(&batch).unwrap()).unwrap();
+        let empty = BatchView::parse(without_records(&batch).unwrap()).unwrap();
         empty.verify_checksum().unwrap();
         assert_eq!(empty.header().next_offset(), Offset(104));
         assert_eq!(empty.records().unwrap().count(), 0);
         assert_eq!(retain(&empty, |_| true).unwrap(), Retained::Nothing);
-        assert_eq!(emptied(&empty).unwrap(), *empty.bytes());
+        assert_eq!(without_records(&empty).unwrap(), *empty.bytes());
     }
 
     #[test]
-    fn another_codec_changes_no_record() {
-        let plain = batch(Compression::None);
-        let records: Vec<_> = plain.records().unwrap().map(Result::unwrap).collect();
+    fn recompress_preserves_records() {
+        let uncompressed = batch(Compression::None);
+        let records: Vec<_> = uncompressed.records().unwrap().map(Result::unwrap).collect();
         for from in Compression::ALL {
             for to in Compression::ALL {
                 let view = BatchView::parse(recompress(&batch(from), to, 10_000).unwrap()).unwrap();

@@ -17,8 +17,8 @@ pub fn into_unique(bytes: Bytes) -> BytesMut {
 /// If `batch` is shorter than a batch header: stamp what was validated.
 pub fn stamp(batch: &mut BytesMut, base_offset: Offset, epoch: LeaderEpoch) {
     assert!(batch.len() >= HEADER_BYTES, "only a whole batch can be stamped");
-    put(batch, 0, base_offset.0.to_be_bytes());
-    put(batch, 12, epoch.0.to_be_bytes());
+    put_field(batch, 0, base_offset.0.to_be_bytes());
+    put_field(batch, 12, epoch.0.to_be_bytes());
 }
 
 /// Makes the broker's time the timestamp of all records, for topics with `message.timestamp.type=LogAppendTime`. This
@@ -41,14 +41,14 @@ pub fn stamp_create_time(batch: &mut BytesMut, max_ms: i64) {
 fn stamp_times(batch: &mut BytesMut, max_ms: i64, change: impl Fn(i16) -> i16) {
     assert!(batch.len() >= HEADER_BYTES, "only a whole batch can be stamped");
     let attributes = change(i16::from_be_bytes([batch[21], batch[22]]));
-    put(batch, 21, attributes.to_be_bytes());
-    put(batch, 35, max_ms.to_be_bytes());
+    put_field(batch, 21, attributes.to_be_bytes());
+    put_field(batch, 35, max_ms.to_be_bytes());
     let crc = checksum(batch);
-    put(batch, 17, crc.to_be_bytes());
+    put_field(batch, 17, crc.to_be_bytes());
 }
 
 /// Overwrites bytes of the header, whose presence the caller has checked.
-pub(super) fn put<const N: usize>(batch: &mut [u8], at: usize, field: [u8; N]) {
+pub(super) fn put_field<const N: usize>(batch: &mut [u8], at: usize, field: [u8; N]) {
     if let Some(destination) = batch.get_mut(at..at + N) {
         destination.copy_from_slice(&field);
     }

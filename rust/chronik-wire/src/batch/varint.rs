@@ -5,63 +5,63 @@ use std::ops::Range;
 /// Why record bytes cannot be read. One byte, so that every step returns in a register: this is done for each record of
 /// each batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fault {
-    Ends,
+pub(super) enum RecordParseError {
+    Truncated,
     FieldBeyondEnd,
     NegativeLength,
-    LongVarint,
+    VarintTooLong,
     NegativeRecordLength,
     RecordBeyondBatch,
     RecordBeyondLimit,
     NegativeHeaderCount,
     NoHeaderKey,
     WrongLength,
-    Compressed,
+    DecompressionFailed,
 }
 
-impl Fault {
+impl RecordParseError {
     /// The fault in words.
     pub(super) const fn reason(self) -> &'static str {
         match self {
-            Fault::Ends => "it is truncated",
-            Fault::FieldBeyondEnd => "a field extends past the end of the record",
-            Fault::NegativeLength => "a length is negative",
-            Fault::LongVarint => "a varint is too long",
-            Fault::NegativeRecordLength => "its length is negative",
-            Fault::RecordBeyondBatch => "it extends past the end of the batch",
-            Fault::RecordBeyondLimit => "it exceeds the size limit",
-            Fault::NegativeHeaderCount => "its header count is negative",
-            Fault::NoHeaderKey => "a header has no key",
-            Fault::WrongLength => "its length does not match its fields",
-            Fault::Compressed => "it cannot be decompressed",
+            RecordParseError::Truncated => "it is truncated",
+            RecordParseError::FieldBeyondEnd => "a field extends past the end of the record",
+            RecordParseError::NegativeLength => "a length is negative",
+            RecordParseError::VarintTooLong => "a varint is too long",
+            RecordParseError::NegativeRecordLength => "its length is negative",
+            RecordParseError::RecordBeyondBatch => "it extends past the end of the batch",
+            RecordParseError::RecordBeyondLimit => "it exceeds the size limit",
+            RecordParseError::NegativeHeaderCount => "its header count is negative",
+            RecordParseError::NoHeaderKey => "a header has no key",
+            RecordParseError::WrongLength => "its length does not match its fields",
+            RecordParseError::DecompressionFailed => "it cannot be decompressed",
         }
     }
 }
 
 /// What record bytes are read from, front to back. Every step fails with the reason instead of passing the end.
-pub(super) trait Source {
+pub(super) trait ByteSource {
     /// Bytes passed so far.
     fn position(&self) -> usize;
 
     /// The next byte.
-    fn byte(&mut self) -> Result<u8, Fault>;
+    fn byte(&mut self) -> Result<u8, RecordParseError>;
 
     /// Passes over `length` bytes.
-    fn skip(&mut self, length: usize) -> Result<(), Fault>;
+    fn skip(&mut self, length: usize) -> Result<(), RecordParseError>;
 
-    /// Makes the next `length` bytes all there is, until [`Source::leave`].
-    fn enter(&mut self, length: usize) -> Result<(), Fault>;
+    /// Makes the next `length` bytes all there is, until [`ByteSource::leave_record`].
+    fn enter_record(&mut self, length: usize) -> Result<(), RecordParseError>;
 
-    /// Ends what [`Source::enter`] began; whether all of it was read.
-    fn leave(&mut self) -> bool;
+    /// Ends what [`ByteSource::enter_record`] began; whether all of it was read.
+    fn leave_record(&mut self) -> bool;
 
     /// Passes over a field behind its own length; -1 is null.
     #[inline(always)]
-    fn nullable_range(&mut self) -> Result<Option<Range<usize>>, Fault> {
+    fn nullable_range(&mut self) -> Result<Option<Range<usize>>, RecordParseError> {
         match self.varint()? {
             -1 => Ok(None),
             length => {
-                let length = usize::try_from(length).map_err(|_| Fault::NegativeLength)?;
+                let length = usize::try_from(length).map_err(|_| RecordParseError::NegativeLength)?;
                 let from = self.position();
                 self.skip(length)?;
                 Ok(Some(from..from + length))
@@ -70,28 +70,29 @@ pub(super) trait Source {
     }
 
     #[inline(always)]
-    fn varint(&mut self) -> Result<i32, Fault> {
+    fn varint(&mut self) -> Result<i32, RecordParseError> {
         let value = match self.byte()? {
             first @ ..0x80 => u32::from(first),
-            first => u32::try_from(self.long(first, 5)?).map_err(|_| Fault::LongVarint)?,
+            first => u32::try_from(self.read_multi_byte_varint(first, 5)?)
+                .map_err(|_| RecordParseError::VarintTooLong)?,
         };
         Ok((value >> 1) as i32 ^ -((value & 1) as i32))
     }
 
     #[inline(always)]
-    fn varlong(&mut self) -> Result<i64, Fault> {
+    fn varlong(&mut self) -> Result<i64, RecordParseError> {
         let value = match self.byte()? {
             first @ ..0x80 => u64::from(first),
-            first => self.long(first, 10)?,
+            first => self.read_multi_byte_varint(first, 10)?,
         };
         Ok((value >> 1) as i64 ^ -((value & 1) as i64))
     }
 
     /// A number of more than one byte, of which the first is read.
     #[inline]
-    fn long(&mut self, first: u8, most_bytes: u32) -> Result<u64, Fault> {
+    fn read_multi_byte_varint(&mut self, first: u8, max_bytes: u32) -> Result<u64, RecordParseError> {
         let mut value = u64::from(first & 0x7f);
-        for group in 1..most_bytes {
+        for group in 1..max_bytes {
             let byte = self.byte()?;
             let bits = u64::from(byte & 0x7f);
             if group == 9 && bits > 1 {
@@ -102,14 +103,14 @@ pub(super) trait Source {
                 return Ok(value);
             }
         }
-        Err(Fault::LongVarint)
+        Err(RecordParseError::VarintTooLong)
     }
 }
 
 /// Reads a borrowed slice.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Cursor<'a> {
-    whole: &'a [u8],
+    input: &'a [u8],
     /// What may be read now, from the front of the whole.
     bytes: &'a [u8],
     position: usize,
@@ -117,44 +118,44 @@ pub(super) struct Cursor<'a> {
 
 impl<'a> Cursor<'a> {
     pub(super) const fn new(bytes: &'a [u8], position: usize) -> Self {
-        Cursor { whole: bytes, bytes, position }
+        Cursor { input: bytes, bytes, position }
     }
 }
 
-impl Source for Cursor<'_> {
+impl ByteSource for Cursor<'_> {
     #[inline(always)]
     fn position(&self) -> usize {
         self.position
     }
 
     #[inline(always)]
-    fn byte(&mut self) -> Result<u8, Fault> {
-        let byte = *self.bytes.get(self.position).ok_or(Fault::Ends)?;
+    fn byte(&mut self) -> Result<u8, RecordParseError> {
+        let byte = *self.bytes.get(self.position).ok_or(RecordParseError::Truncated)?;
         self.position += 1;
         Ok(byte)
     }
 
     #[inline(always)]
-    fn skip(&mut self, length: usize) -> Result<(), Fault> {
+    fn skip(&mut self, length: usize) -> Result<(), RecordParseError> {
         if length > self.bytes.len().saturating_sub(self.position) {
-            return Err(Fault::FieldBeyondEnd);
+            return Err(RecordParseError::FieldBeyondEnd);
         }
         self.position += length;
         Ok(())
     }
 
     #[inline(always)]
-    fn enter(&mut self, length: usize) -> Result<(), Fault> {
-        let end = self.position.checked_add(length).ok_or(Fault::RecordBeyondBatch)?;
-        self.bytes = self.whole.get(..end).ok_or(Fault::RecordBeyondBatch)?;
+    fn enter_record(&mut self, length: usize) -> Result<(), RecordParseError> {
+        let end = self.position.checked_add(length).ok_or(RecordParseError::RecordBeyondBatch)?;
+        self.bytes = self.input.get(..end).ok_or(RecordParseError::RecordBeyondBatch)?;
         Ok(())
     }
 
     #[inline(always)]
-    fn leave(&mut self) -> bool {
-        let read = self.position == self.bytes.len();
-        self.bytes = self.whole;
-        read
+    fn leave_record(&mut self) -> bool {
+        let is_fully_read = self.position == self.bytes.len();
+        self.bytes = self.input;
+        is_fully_read
     }
 }
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{BatchError, BatchHeader, HEADER_BYTES, RecordIter};
 
 /// Bytes before the part that the checksum covers.
-const CHECKED_FROM: usize = 21;
+const CRC_COVERS_FROM: usize = 21;
 
 /// One whole batch: its bytes, shared, and its header, parsed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl BatchView {
 
     /// Walks the records, decompressing them first where needed.
     pub fn records(&self) -> Result<RecordIter, BatchError> {
-        RecordIter::new(&self.header, self.plain_records()?)
+        RecordIter::new(&self.header, self.decompressed_payload()?)
     }
 
     /// The record bytes behind the header as they came.
@@ -60,7 +60,7 @@ impl BatchView {
     }
 
     /// The record bytes behind the header, decompressed within bounds.
-    pub(super) fn plain_records(&self) -> Result<Bytes, BatchError> {
+    pub(super) fn decompressed_payload(&self) -> Result<Bytes, BatchError> {
         let payload = self.bytes.slice(HEADER_BYTES.min(self.bytes.len())..);
         self.header.attributes.compression()?.decompress(&payload)
     }
@@ -68,7 +68,7 @@ impl BatchView {
 
 /// The checksum over a whole batch's bytes: CRC32C from the attributes on.
 pub(super) fn checksum(batch: &[u8]) -> u32 {
-    let checked = batch.get(CHECKED_FROM..).unwrap_or_default();
+    let checked = batch.get(CRC_COVERS_FROM..).unwrap_or_default();
     crc32c::crc32c(checked)
 }
 

@@ -13,7 +13,7 @@ macro_rules! fixed_width {
         $(impl Field for $type {
             const KIND: Kind = Kind::$kind;
 
-            fn smallest(_: Layout) -> usize {
+            fn min_encoded_len(_: Layout) -> usize {
                 size_of::<$type>()
             }
 
@@ -44,7 +44,7 @@ fixed_width! {
 impl Field for bool {
     const KIND: Kind = Kind::Bool;
 
-    fn smallest(_: Layout) -> usize {
+    fn min_encoded_len(_: Layout) -> usize {
         size_of::<i8>()
     }
 
@@ -63,7 +63,7 @@ impl Field for bool {
 impl Field for ErrorCode {
     const KIND: Kind = Kind::Int16;
 
-    fn smallest(_: Layout) -> usize {
+    fn min_encoded_len(_: Layout) -> usize {
         size_of::<i16>()
     }
 
@@ -82,7 +82,7 @@ impl Field for ErrorCode {
 impl Field for TopicId {
     const KIND: Kind = Kind::Uuid;
 
-    fn smallest(_: Layout) -> usize {
+    fn min_encoded_len(_: Layout) -> usize {
         size_of::<u128>()
     }
 
@@ -99,21 +99,21 @@ impl Field for TopicId {
 }
 
 /// Turns null into an error, for fields that cannot be null.
-fn present<T>(value: Option<T>, reader: &Reader) -> Result<T, DecodeError> {
+fn require_non_null<T>(value: Option<T>, reader: &Reader) -> Result<T, DecodeError> {
     value.ok_or_else(|| reader.error(DecodeErrorKind::UnexpectedNull))
 }
 
 impl Field for String {
     const KIND: Kind = Kind::String;
 
-    fn smallest(layout: Layout) -> usize {
+    fn min_encoded_len(layout: Layout) -> usize {
         if layout.flexible { 1 } else { 2 }
     }
 
     #[inline(never)]
     fn read(reader: &mut Reader, layout: Layout) -> Result<Self, DecodeError> {
         let value = String::read_nullable(reader, layout)?;
-        present(value, reader)
+        require_non_null(value, reader)
     }
 
     #[inline(never)]
@@ -146,14 +146,14 @@ impl Nullable for String {
 impl Field for Bytes {
     const KIND: Kind = Kind::Bytes;
 
-    fn smallest(layout: Layout) -> usize {
+    fn min_encoded_len(layout: Layout) -> usize {
         if layout.flexible { 1 } else { 4 }
     }
 
     #[inline(never)]
     fn read(reader: &mut Reader, layout: Layout) -> Result<Self, DecodeError> {
         let value = Bytes::read_nullable(reader, layout)?;
-        present(value, reader)
+        require_non_null(value, reader)
     }
 
     #[inline(never)]
@@ -182,13 +182,13 @@ impl Nullable for Bytes {
 impl<T: Field> Field for Vec<T> {
     const KIND: Kind = Kind::Array(&T::KIND);
 
-    fn smallest(layout: Layout) -> usize {
+    fn min_encoded_len(layout: Layout) -> usize {
         if layout.flexible { 1 } else { 4 }
     }
 
     fn read(reader: &mut Reader, layout: Layout) -> Result<Self, DecodeError> {
         let value = Vec::read_nullable(reader, layout)?;
-        present(value, reader)
+        require_non_null(value, reader)
     }
 
     fn write(&self, writer: &mut Writer, layout: Layout) -> Result<(), EncodeError> {
@@ -202,7 +202,7 @@ impl<T: Field> Nullable for Vec<T> {
         let Some(count) = reader.read_length(layout.flexible)? else {
             return Ok(None);
         };
-        let mut elements = reader.array(count, T::smallest(layout))?;
+        let mut elements = reader.allocate_array(count, T::min_encoded_len(layout))?;
         for _ in 0..count {
             elements.push(T::read(reader, layout)?);
         }
@@ -217,8 +217,8 @@ impl<T: Field> Nullable for Vec<T> {
 impl<T: Nullable> Field for Option<T> {
     const KIND: Kind = Kind::Nullable(&T::KIND);
 
-    fn smallest(layout: Layout) -> usize {
-        T::smallest_nullable(layout)
+    fn min_encoded_len(layout: Layout) -> usize {
+        T::min_nullable_len(layout)
     }
 
     fn read(reader: &mut Reader, layout: Layout) -> Result<Self, DecodeError> {
@@ -232,12 +232,12 @@ impl<T: Nullable> Field for Option<T> {
     /// Where the version knows no null, `None` is written as the type's default, which is the empty value.
     fn write(&self, writer: &mut Writer, layout: Layout) -> Result<(), EncodeError> {
         match self {
-            Some(value) => value.write_present(writer, layout),
+            Some(value) => value.write_non_null(writer, layout),
             None if layout.nullable => {
                 T::write_null(writer, layout);
                 Ok(())
             }
-            None => T::default().write_present(writer, layout),
+            None => T::default().write_non_null(writer, layout),
         }
     }
 }

@@ -14,7 +14,7 @@ mod writer;
 pub use error::{DecodeError, DecodeErrorKind, EncodeError};
 pub use reader::Reader;
 pub use records::Records;
-pub use schema::{Append, FieldSchema, Kind, Schema};
+pub use schema::{DefaultWriter, FieldSchema, Kind, Schema};
 pub use writer::{Writer, put_unsigned_varlong, put_varlong};
 
 /// For a message whose versions are all inflexible: `flexible NEVER..`.
@@ -49,7 +49,7 @@ pub trait Field: Sized {
     const KIND: Kind;
 
     /// Bytes of the shortest encoding. An array of n elements cannot be shorter than n times this.
-    fn smallest(layout: Layout) -> usize;
+    fn min_encoded_len(layout: Layout) -> usize;
 
     /// Reads one value. Allocates nothing before the length was checked against the bytes that are left.
     fn read(reader: &mut Reader, layout: Layout) -> Result<Self, DecodeError>;
@@ -61,15 +61,15 @@ pub trait Field: Sized {
 /// A type whose encoding has room for null; gives `Option<Self>` its [`Field`].
 pub trait Nullable: Field + Default {
     /// Bytes of the shortest encoding, null included.
-    fn smallest_nullable(layout: Layout) -> usize {
-        Self::smallest(layout)
+    fn min_nullable_len(layout: Layout) -> usize {
+        Self::min_encoded_len(layout)
     }
 
     /// Reads one value, `None` for null.
     fn read_nullable(reader: &mut Reader, layout: Layout) -> Result<Option<Self>, DecodeError>;
 
     /// Appends a value that is there.
-    fn write_present(&self, writer: &mut Writer, layout: Layout) -> Result<(), EncodeError> {
+    fn write_non_null(&self, writer: &mut Writer, layout: Layout) -> Result<(), EncodeError> {
         self.write(writer, layout)
     }
 

@@ -45,7 +45,7 @@ impl Reader {
     }
 
     /// Names the structure and field read next, for error texts.
-    pub fn at(&mut self, at: &'static str) {
+    pub fn set_context(&mut self, at: &'static str) {
         self.at = at;
     }
 
@@ -87,12 +87,12 @@ impl Reader {
 
     /// Reads an unsigned varint of up to 32 bits.
     pub fn read_unsigned_varint(&mut self) -> Result<u32, DecodeError> {
-        self.read_varint_of(u32::BITS).map(|value| value as u32)
+        self.read_varint_with_width(u32::BITS).map(|value| value as u32)
     }
 
     /// Reads an unsigned varint of up to 64 bits.
     pub fn read_unsigned_varlong(&mut self) -> Result<u64, DecodeError> {
-        self.read_varint_of(u64::BITS)
+        self.read_varint_with_width(u64::BITS)
     }
 
     /// Reads a signed varint of up to 64 bits, which is small in either direction.
@@ -111,22 +111,22 @@ impl Reader {
     }
 
     /// Reads the number of elements that follow, as an unsigned varint: at most `max`, and no more than the bytes left
-    /// can hold if each takes at least `smallest`.
-    pub fn read_count(&mut self, max: usize, smallest: usize) -> Result<usize, DecodeError> {
+    /// can hold if each takes at least `min_element_bytes`.
+    pub fn read_count(&mut self, max: usize, min_element_bytes: usize) -> Result<usize, DecodeError> {
         let count = self.read_bounded(max)?;
-        self.check_count(count, smallest)?;
+        self.check_count(count, min_element_bytes)?;
         Ok(count)
     }
 
     /// Takes the next `length` bytes without copying them.
     pub fn take(&mut self, length: usize) -> Result<Bytes, DecodeError> {
-        self.need(length)?;
+        self.ensure_remaining(length)?;
         Ok(self.rest.split_to(length))
     }
 
     /// Takes the next `length` bytes as a string.
     pub fn take_string(&mut self, length: usize) -> Result<String, DecodeError> {
-        self.need(length)?;
+        self.ensure_remaining(length)?;
         let Some(bytes) = self.rest.get(..length) else {
             return Err(self.error(DecodeErrorKind::Truncated { needed: length, remaining: self.rest.len() }));
         };
@@ -155,11 +155,15 @@ impl Reader {
         self.check_length(length)
     }
 
-    /// Makes room for `count` elements, after checking that the bytes left can hold them (`smallest` bytes each) and
+    /// Makes room for `count` elements, after checking that the bytes left can hold them (`min_element_bytes` bytes each) and
     /// that the frame's memory budget pays for them. The capacity given out therefore depends on bytes received, not
     /// on a number claimed.
-    pub fn array<T>(&mut self, count: usize, smallest: usize) -> Result<Vec<T>, DecodeError> {
-        self.pay_for(count, smallest, size_of::<T>())?;
+    pub fn allocate_array<T>(
+        &mut self,
+        count: usize,
+        min_element_bytes: usize,
+    ) -> Result<Vec<T>, DecodeError> {
+        self.charge_memory_budget(count, min_element_bytes, size_of::<T>())?;
         Ok(Vec::with_capacity(count))
     }
 
@@ -168,7 +172,7 @@ impl Reader {
     ///
     /// `dyn`, or every structure of the protocol would have a copy of this loop.
     #[inline(never)]
-    pub fn tagged_fields(
+    pub fn read_tagged_fields(
         &mut self,
         field: &mut dyn FnMut(u32, &mut Reader) -> Result<bool, DecodeError>,
     ) -> Result<(), DecodeError> {
@@ -188,20 +192,25 @@ impl Reader {
         Ok(())
     }
 
-    /// Checks that the bytes left can hold `count` elements of at least `smallest` bytes each.
-    pub fn check_count(&self, count: usize, smallest: usize) -> Result<(), DecodeError> {
+    /// Checks that the bytes left can hold `count` elements of at least `min_element_bytes` bytes each.
+    pub fn check_count(&self, count: usize, min_element_bytes: usize) -> Result<(), DecodeError> {
         let remaining = self.rest.len();
-        if count > remaining / smallest.max(1) {
+        if count > remaining / min_element_bytes.max(1) {
             return Err(self.error(DecodeErrorKind::ArrayTooLong { count, remaining }));
         }
         Ok(())
     }
 
-    /// The checks of [`Reader::array`], which are the same for elements of every type.
+    /// The checks of [`Reader::allocate_array`], which are the same for elements of every type.
     #[inline(never)]
-    fn pay_for(&mut self, count: usize, smallest: usize, element: usize) -> Result<(), DecodeError> {
-        self.check_count(count, smallest)?;
-        let needed = count.saturating_mul(element);
+    fn charge_memory_budget(
+        &mut self,
+        count: usize,
+        min_element_bytes: usize,
+        element_memory_bytes: usize,
+    ) -> Result<(), DecodeError> {
+        self.check_count(count, min_element_bytes)?;
+        let needed = count.saturating_mul(element_memory_bytes);
         if needed > self.budget {
             return Err(self.error(DecodeErrorKind::TooMuchMemory { needed, allowed: self.budget }));
         }
@@ -209,7 +218,7 @@ impl Reader {
         Ok(())
     }
 
-    fn need(&self, length: usize) -> Result<(), DecodeError> {
+    fn ensure_remaining(&self, length: usize) -> Result<(), DecodeError> {
         let remaining = self.rest.len();
         if length > remaining {
             return Err(self.error(DecodeErrorKind::Truncated { needed: length, remaining }));
@@ -219,7 +228,7 @@ impl Reader {
 
     /// Seven bits a byte, the lowest first; the last byte has room for what is left of `bits`.
     #[inline]
-    fn read_varint_of(&mut self, bits: u32) -> Result<u64, DecodeError> {
+    fn read_varint_with_width(&mut self, bits: u32) -> Result<u64, DecodeError> {
         let mut value = 0;
         for shift in (0..bits).step_by(7) {
             let byte = self.read_u8()?;

@@ -91,8 +91,8 @@ impl fmt::Debug for Records {
 impl Field for Records {
     const KIND: Kind = Kind::Nullable(&Kind::Bytes);
 
-    fn smallest(layout: Layout) -> usize {
-        Bytes::smallest(layout)
+    fn min_encoded_len(layout: Layout) -> usize {
+        Bytes::min_encoded_len(layout)
     }
 
     fn read(reader: &mut Reader, layout: Layout) -> Result<Self, DecodeError> {

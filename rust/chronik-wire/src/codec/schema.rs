@@ -49,7 +49,7 @@ pub struct Schema {
 }
 
 /// Appends one certain value.
-pub type Append = fn(&mut Writer, Layout) -> Result<(), EncodeError>;
+pub type DefaultWriter = fn(&mut Writer, Layout) -> Result<(), EncodeError>;
 
 /// A field of a structure.
 #[derive(Debug)]
@@ -65,7 +65,7 @@ pub struct FieldSchema {
     /// The number of a tagged field.
     pub tag: Option<u32>,
     /// Appends the default, where that is not zero, empty or null.
-    pub default: Option<Append>,
+    pub default: Option<DefaultWriter>,
 }
 
 impl FieldSchema {

@@ -1,12 +1,12 @@
 //! The writer: a list of pieces, so that record bytes leave by vectored write without having been copied.
 //!
-//! Small fields gather in one buffer; byte strings of [`SHARE_BYTES`] and more are appended as shared handles.
+//! Small fields gather in one buffer; byte strings of [`ZERO_COPY_MIN_BYTES`] and more are appended as shared handles.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::EncodeError;
 use crate::error_code::ErrorCode;
-use crate::limits::{SHARE_BYTES, SMALL_MESSAGE_BYTES};
+use crate::limits::{SMALL_MESSAGE_BYTES, ZERO_COPY_MIN_BYTES};
 
 const LENGTH_PREFIX_BYTES: usize = 4;
 
@@ -102,9 +102,9 @@ impl Writer {
         self.tail.put_slice(bytes);
     }
 
-    /// Appends bytes, sharing them from [`SHARE_BYTES`] on.
+    /// Appends bytes, sharing them from [`ZERO_COPY_MIN_BYTES`] on.
     pub fn put_bytes(&mut self, bytes: &Bytes) {
-        if bytes.len() < SHARE_BYTES {
+        if bytes.len() < ZERO_COPY_MIN_BYTES {
             self.tail.put_slice(bytes);
         } else {
             self.close_tail();

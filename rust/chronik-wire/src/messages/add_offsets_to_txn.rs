@@ -2,7 +2,7 @@
 //! 4 new errors.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Adds a group to a transaction.
@@ -26,4 +26,4 @@ message! {
     }
 }
 
-error_of_the_whole!(AddOffsetsToTxnRequest);
+impl_top_level_error_response!(AddOffsetsToTxnRequest);

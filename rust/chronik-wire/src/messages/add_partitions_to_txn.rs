@@ -2,7 +2,7 @@
 //! several transactions, for brokers · 5 new errors.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 
 const TRANSACTIONS_FROM: i16 = 4;
 
@@ -81,13 +81,13 @@ message! {
 }
 
 impl ErrorResponse for AddPartitionsToTxnRequest {
-    fn topics_named(&self, version: i16) -> Named {
+    fn requested_topics(&self, version: i16) -> RequestedTopics {
         let topics: Vec<_> = if version >= TRANSACTIONS_FROM {
             self.transactions.iter().flat_map(|transaction| &transaction.topics).collect()
         } else {
             self.v3_and_below_topics.iter().collect()
         };
-        Named::names(topics.into_iter().map(|topic| &topic.name))
+        RequestedTopics::from_names(topics.into_iter().map(|topic| &topic.name))
     }
 
     fn error_response(self, version: i16, code: ErrorCode) -> Self::Response {

@@ -1,7 +1,7 @@
 //! AlterConfigs (key 33), versions 0-2: replaces the whole configuration of resources. Versions: 2 flexible.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_each_resource;
+use crate::error_response::impl_per_resource_error_response;
 
 message! {
     /// Asks to replace configuration.
@@ -51,4 +51,4 @@ message! {
     }
 }
 
-error_of_each_resource!(AlterConfigsRequest => AlterConfigsResponse);
+impl_per_resource_error_response!(AlterConfigsRequest => AlterConfigsResponse);

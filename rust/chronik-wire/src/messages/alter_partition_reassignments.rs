@@ -2,7 +2,7 @@
 //! replicas that must stay.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 
 message! {
     /// Asks to move partitions.
@@ -65,8 +65,8 @@ message! {
 }
 
 impl ErrorResponse for AlterPartitionReassignmentsRequest {
-    fn topics_named(&self, _version: i16) -> Named {
-        Named::names(self.topics.iter().map(|topic| &topic.name))
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        RequestedTopics::from_names(self.topics.iter().map(|topic| &topic.name))
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

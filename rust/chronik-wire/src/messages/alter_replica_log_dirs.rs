@@ -2,7 +2,7 @@
 //! flexible.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 
 message! {
     /// Asks to move replicas.
@@ -53,8 +53,8 @@ message! {
 }
 
 impl ErrorResponse for AlterReplicaLogDirsRequest {
-    fn topics_named(&self, _version: i16) -> Named {
-        Named::names(self.dirs.iter().flat_map(|dir| &dir.topics).map(|topic| &topic.name))
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        RequestedTopics::from_names(self.dirs.iter().flat_map(|dir| &dir.topics).map(|topic| &topic.name))
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

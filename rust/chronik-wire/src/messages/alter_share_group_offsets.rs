@@ -1,7 +1,7 @@
 //! AlterShareGroupOffsets (key 91), version 0: moves the start offsets of an empty share group.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 use crate::types::TopicId;
 
 message! {
@@ -63,8 +63,8 @@ message! {
 }
 
 impl ErrorResponse for AlterShareGroupOffsetsRequest {
-    fn topics_named(&self, _version: i16) -> Named {
-        Named::names(self.topics.iter().map(|topic| &topic.topic_name))
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        RequestedTopics::from_names(self.topics.iter().map(|topic| &topic.topic_name))
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

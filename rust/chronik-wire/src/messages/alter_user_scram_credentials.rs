@@ -59,9 +59,9 @@ message! {
 
 impl ErrorResponse for AlterUserScramCredentialsRequest {
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
-        let deleted = self.deletions.into_iter().map(|one| one.name);
+        let deleted = self.deletions.into_iter().map(|credential| credential.name);
         let users: BTreeSet<String> =
-            deleted.chain(self.upsertions.into_iter().map(|one| one.name)).collect();
+            deleted.chain(self.upsertions.into_iter().map(|credential| credential.name)).collect();
         let result = |user| AlterUserScramCredentialsResult { user, error_code, error_message: None };
         AlterUserScramCredentialsResponse {
             results: users.into_iter().map(result).collect(),

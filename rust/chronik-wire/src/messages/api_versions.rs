@@ -3,7 +3,7 @@
 //! The response header is always v0. An unknown version is answered with UNSUPPORTED_VERSION and the body of v0.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Asks which APIs the broker has.
@@ -63,4 +63,4 @@ message! {
     }
 }
 
-error_of_the_whole!(ApiVersionsRequest);
+impl_top_level_error_response!(ApiVersionsRequest);

@@ -3,7 +3,7 @@
 //! id.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 use crate::types::TopicId;
 
 message! {
@@ -66,4 +66,4 @@ message! {
 
 nullable_struct!(Assignment);
 
-error_of_the_whole!(ConsumerGroupHeartbeatRequest);
+impl_top_level_error_response!(ConsumerGroupHeartbeatRequest);

@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subscription_is_what_clients_send() {
+    fn subscription_matches_the_client_encoding() {
         let subscription = ConsumerProtocolSubscription {
             topics: vec!["t".into()],
             owned_partitions: partitions(),
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_from_the_future_is_read_as_the_newest() {
+    fn unknown_higher_version_is_decoded_as_the_latest() {
         let assignment = ConsumerProtocolAssignment {
             assigned_partitions: partitions(),
             user_data: Some(Bytes::from_static(b"u")),
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_bytes_are_an_error() {
+    fn malformed_bytes_are_an_error() {
         for bytes in [&b""[..], b"\0", b"\0\0", b"\xff\xff\0\0\0\0", b"\0\0\x7f\xff\xff\xff"] {
             let bytes = Bytes::copy_from_slice(bytes);
             assert!(read_versioned::<ConsumerProtocolSubscription>(bytes.clone()).is_err());

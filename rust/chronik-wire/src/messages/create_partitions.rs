@@ -2,7 +2,7 @@
 //! errors.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 
 message! {
     /// Asks for more partitions.
@@ -51,8 +51,8 @@ message! {
 }
 
 impl ErrorResponse for CreatePartitionsRequest {
-    fn topics_named(&self, _version: i16) -> Named {
-        Named::names(self.topics.iter().map(|topic| &topic.name))
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        RequestedTopics::from_names(self.topics.iter().map(|topic| &topic.name))
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

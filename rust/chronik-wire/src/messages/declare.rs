@@ -52,7 +52,7 @@ macro_rules! message {
             const KIND: $crate::codec::Kind = $crate::codec::Kind::Struct(&Self::SCHEMA);
 
             #[allow(unused_mut)]
-            fn smallest(layout: $crate::codec::Layout) -> usize {
+            fn min_encoded_len(layout: $crate::codec::Layout) -> usize {
                 let mut bytes = usize::from(layout.flexible);
                 $(message!(@smallest bytes, layout, $type, $($spec)*);)*
                 bytes
@@ -65,7 +65,7 @@ macro_rules! message {
                 let mut value = $name::default();
                 $(message!(@read value, reader, layout, $name, $field, $($spec)*);)*
                 if layout.flexible {
-                    reader.tagged_fields(&mut |_tag, _reader| {
+                    reader.read_tagged_fields(&mut |_tag, _reader| {
                         $(message!(@read_tagged value, _tag, _reader, layout, $name, $field, $($spec)*);)*
                         Ok(false)
                     })?;
@@ -93,7 +93,7 @@ macro_rules! message {
 
         #[cfg(any(test, feature = "testing"))]
         impl $crate::testing::sample::Sample for $name {
-            fn sample(source: &mut $crate::testing::sample::Source, layout: $crate::codec::Layout) -> Self {
+            fn sample(source: &mut $crate::testing::sample::SampleSource, layout: $crate::codec::Layout) -> Self {
                 let mut value = $name::default();
                 $(message!(@sample value, source, layout, $field, $($spec)*);)*
                 value
@@ -132,7 +132,7 @@ macro_rules! message {
     (@smallest $bytes:ident, $layout:ident, $type:ty, $versions:expr, tag $tag:literal) => {};
     (@smallest $bytes:ident, $layout:ident, $type:ty, $versions:expr $(, nullable $nullable:expr)?) => {
         if ($versions).contains(&$layout.version) {
-            $bytes += <$type as $crate::codec::Field>::smallest($layout);
+            $bytes += <$type as $crate::codec::Field>::min_encoded_len($layout);
         }
     };
 
@@ -141,7 +141,7 @@ macro_rules! message {
     (@read $value:ident, $reader:ident, $layout:ident, $name:ident, $field:ident,
         $versions:expr $(, nullable $nullable:expr)?) => {
         if ($versions).contains(&$layout.version) {
-            $reader.at(concat!(stringify!($name), ".", stringify!($field)));
+            $reader.set_context(concat!(stringify!($name), ".", stringify!($field)));
             $value.$field = $crate::codec::Field::read($reader, message!(@layout $layout $(, $nullable)?))?;
         }
     };
@@ -149,7 +149,7 @@ macro_rules! message {
     (@read_tagged $value:ident, $seen:ident, $reader:ident, $layout:ident, $name:ident, $field:ident,
         $versions:expr, tag $tag:literal) => {
         if $seen == $tag && ($versions).contains(&$layout.version) {
-            $reader.at(concat!(stringify!($name), ".", stringify!($field)));
+            $reader.set_context(concat!(stringify!($name), ".", stringify!($field)));
             $value.$field = $crate::codec::Field::read($reader, message!(@layout $layout))?;
             return Ok(true);
         }
@@ -204,7 +204,7 @@ macro_rules! message {
 macro_rules! nullable_struct {
     ($name:ident) => {
         impl $crate::codec::Nullable for $name {
-            fn smallest_nullable(_: $crate::codec::Layout) -> usize {
+            fn min_nullable_len(_: $crate::codec::Layout) -> usize {
                 1
             }
 
@@ -218,7 +218,7 @@ macro_rules! nullable_struct {
                 <$name as $crate::codec::Field>::read(reader, layout).map(Some)
             }
 
-            fn write_present(
+            fn write_non_null(
                 &self,
                 writer: &mut $crate::codec::Writer,
                 layout: $crate::codec::Layout,

@@ -1,7 +1,7 @@
 //! DeleteRecords (key 21), versions 0-2: moves the start of logs. Versions: 2 flexible.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 
 message! {
     /// Asks to delete records.
@@ -56,8 +56,8 @@ message! {
 }
 
 impl ErrorResponse for DeleteRecordsRequest {
-    fn topics_named(&self, _version: i16) -> Named {
-        Named::names(self.topics.iter().map(|topic| &topic.name))
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        RequestedTopics::from_names(self.topics.iter().map(|topic| &topic.name))
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

@@ -1,7 +1,7 @@
 //! DeleteShareGroupOffsets (key 92), version 0: forgets how far an empty share group has come.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 use crate::types::TopicId;
 
 message! {
@@ -45,8 +45,8 @@ message! {
 }
 
 impl ErrorResponse for DeleteShareGroupOffsetsRequest {
-    fn topics_named(&self, _version: i16) -> Named {
-        Named::names(self.topics.iter().map(|topic| &topic.topic_name))
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        RequestedTopics::from_names(self.topics.iter().map(|topic| &topic.topic_name))
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

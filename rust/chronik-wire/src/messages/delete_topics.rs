@@ -1,7 +1,7 @@
 //! DeleteTopics (key 20), versions 1-6. Versions: 4 flexible · 5 error messages · 6 by name or by id.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named, TopicName};
+use crate::error_response::{ErrorResponse, RequestedTopics, TopicNameOrId};
 use crate::types::TopicId;
 
 const TOPIC_STATES_FROM: i16 = 6;
@@ -47,14 +47,18 @@ message! {
 }
 
 impl ErrorResponse for DeleteTopicsRequest {
-    fn topics_named(&self, version: i16) -> Named {
+    fn requested_topics(&self, version: i16) -> RequestedTopics {
         if version < TOPIC_STATES_FROM {
-            return Named::names(self.topic_names.iter());
+            return RequestedTopics::from_names(self.topic_names.iter());
         }
         let name = |topic: &DeleteTopicState| {
-            TopicName::new(topic.name.is_none(), topic.name.as_deref().unwrap_or_default(), topic.topic_id)
+            TopicNameOrId::new(
+                topic.name.is_none(),
+                topic.name.as_deref().unwrap_or_default(),
+                topic.topic_id,
+            )
         };
-        Named::Topics(self.topics.iter().map(name).collect())
+        RequestedTopics::Topics(self.topics.iter().map(name).collect())
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

@@ -1,7 +1,7 @@
 //! DescribeAcls (key 29), versions 1-3: access control entries. Versions: 2 flexible · 3 user resources.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Asks for entries that match.
@@ -59,4 +59,4 @@ message! {
     }
 }
 
-error_of_the_whole!(DescribeAclsRequest);
+impl_top_level_error_response!(DescribeAclsRequest);

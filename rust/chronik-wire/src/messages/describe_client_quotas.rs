@@ -1,7 +1,7 @@
 //! DescribeClientQuotas (key 48), versions 0-1: quotas of clients. Versions: 1 flexible.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Asks for quotas that match.
@@ -59,4 +59,4 @@ message! {
     }
 }
 
-error_of_the_whole!(DescribeClientQuotasRequest);
+impl_top_level_error_response!(DescribeClientQuotasRequest);

@@ -2,7 +2,7 @@
 
 use super::common::OPERATIONS_UNKNOWN;
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Asks about the cluster.
@@ -50,4 +50,4 @@ message! {
     }
 }
 
-error_of_the_whole!(DescribeClusterRequest);
+impl_top_level_error_response!(DescribeClusterRequest);

@@ -1,7 +1,7 @@
 //! DescribeConfigs (key 32), versions 1-4. Versions: 3 types and documentation · 4 flexible.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 
 message! {
     /// Asks for configuration.
@@ -78,8 +78,8 @@ message! {
 }
 
 impl ErrorResponse for DescribeConfigsRequest {
-    fn topics_named(&self, _version: i16) -> Named {
-        Named::among_resources(
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        RequestedTopics::from_config_resources(
             self.resources.iter().map(|resource| (resource.resource_type, &resource.resource_name)),
         )
     }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Asks about tokens.
@@ -63,4 +63,4 @@ message! {
     }
 }
 
-error_of_the_whole!(DescribeDelegationTokenRequest);
+impl_top_level_error_response!(DescribeDelegationTokenRequest);

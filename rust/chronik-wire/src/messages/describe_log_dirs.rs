@@ -4,9 +4,9 @@
 //! The tags from 10,000 on are chronik's own. Other brokers pass over the question, and who does not ask gets none.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 
-const WHOLE_LOG_DIRS_ERROR_FROM: i16 = 3;
+const TOP_LEVEL_ERROR_FROM: i16 = 3;
 
 message! {
     /// Asks about replicas.
@@ -97,13 +97,15 @@ message! {
 }
 
 impl ErrorResponse for DescribeLogDirsRequest {
-    fn topics_named(&self, _version: i16) -> Named {
-        Named::names_or_all(self.topics.as_ref().map(|topics| topics.iter().map(|topic| &topic.topic)))
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        RequestedTopics::from_names_or_all(
+            self.topics.as_ref().map(|topics| topics.iter().map(|topic| &topic.topic)),
+        )
     }
 
     fn error_response(self, version: i16, error_code: ErrorCode) -> Self::Response {
         // Older clients take an answer without directories for a refusal.
-        if version >= WHOLE_LOG_DIRS_ERROR_FROM || error_code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED {
+        if version >= TOP_LEVEL_ERROR_FROM || error_code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED {
             return DescribeLogDirsResponse { error_code, ..DescribeLogDirsResponse::default() };
         }
         let results = vec![DescribeLogDirsResult { error_code, ..DescribeLogDirsResult::default() }];

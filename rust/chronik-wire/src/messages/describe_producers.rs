@@ -1,7 +1,7 @@
 //! DescribeProducers (key 61), version 0: the producers a partition knows.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 
 message! {
     /// Asks about partitions.
@@ -64,8 +64,8 @@ message! {
 }
 
 impl ErrorResponse for DescribeProducersRequest {
-    fn topics_named(&self, _version: i16) -> Named {
-        Named::names(self.topics.iter().map(|topic| &topic.name))
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        RequestedTopics::from_names(self.topics.iter().map(|topic| &topic.name))
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

@@ -2,7 +2,7 @@
 //! messages, directories and nodes.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 use crate::types::TopicId;
 
 message! {
@@ -100,8 +100,8 @@ message! {
 }
 
 impl ErrorResponse for DescribeQuorumRequest {
-    fn topics_named(&self, _version: i16) -> Named {
-        Named::names(self.topics.iter().map(|topic| &topic.topic_name))
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        RequestedTopics::from_names(self.topics.iter().map(|topic| &topic.topic_name))
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

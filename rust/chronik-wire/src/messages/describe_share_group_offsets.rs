@@ -1,7 +1,7 @@
 //! DescribeShareGroupOffsets (key 90), versions 0-1: how far share groups have come. Versions: 1 the lag.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named, TopicName};
+use crate::error_response::{ErrorResponse, RequestedTopics, TopicNameOrId};
 use crate::types::TopicId;
 
 message! {
@@ -75,13 +75,13 @@ message! {
 }
 
 impl ErrorResponse for DescribeShareGroupOffsetsRequest {
-    fn topics_named(&self, _version: i16) -> Named {
-        let mut named = Vec::new();
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        let mut requested_topics = Vec::new();
         for group in &self.groups {
-            let Some(topics) = &group.topics else { return Named::AllTopics };
-            named.extend(topics.iter().map(|topic| TopicName::Name(topic.topic_name.clone())));
+            let Some(topics) = &group.topics else { return RequestedTopics::AllTopics };
+            requested_topics.extend(topics.iter().map(|topic| TopicNameOrId::Name(topic.topic_name.clone())));
         }
-        Named::Topics(named)
+        RequestedTopics::Topics(requested_topics)
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

@@ -2,7 +2,7 @@
 
 use super::common::OPERATIONS_UNKNOWN;
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 use crate::types::TopicId;
 
 message! {
@@ -82,12 +82,12 @@ message! {
 nullable_struct!(Cursor);
 
 impl ErrorResponse for DescribeTopicPartitionsRequest {
-    fn topics_named(&self, _version: i16) -> Named {
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
         // No names ask for all.
         if self.topics.is_empty() {
-            return Named::AllTopics;
+            return RequestedTopics::AllTopics;
         }
-        Named::names(self.topics.iter().map(|topic| &topic.name))
+        RequestedTopics::from_names(self.topics.iter().map(|topic| &topic.name))
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

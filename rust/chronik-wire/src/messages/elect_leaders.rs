@@ -2,7 +2,7 @@
 //! flexible.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 
 message! {
     /// Asks for elections.
@@ -53,9 +53,9 @@ message! {
 }
 
 impl ErrorResponse for ElectLeadersRequest {
-    fn topics_named(&self, _version: i16) -> Named {
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
         let topics = self.topic_partitions.as_ref();
-        Named::names_or_all(topics.map(|topics| topics.iter().map(|topic| &topic.topic)))
+        RequestedTopics::from_names_or_all(topics.map(|topics| topics.iter().map(|topic| &topic.topic)))
     }
 
     fn error_response(self, _version: i16, code: ErrorCode) -> Self::Response {

@@ -2,7 +2,7 @@
 //! epoch of the next transaction (KIP-890).
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Ends a transaction.
@@ -30,4 +30,4 @@ message! {
     }
 }
 
-error_of_the_whole!(EndTxnRequest);
+impl_top_level_error_response!(EndTxnRequest);

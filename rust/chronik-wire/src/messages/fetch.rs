@@ -7,7 +7,7 @@
 use super::common::{LeaderIdAndEpoch, NodeEndpoint};
 use crate::codec::Records;
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 use crate::types::TopicId;
 
 message! {
@@ -162,4 +162,4 @@ message! {
     }
 }
 
-error_of_the_whole!(FetchRequest);
+impl_top_level_error_response!(FetchRequest);

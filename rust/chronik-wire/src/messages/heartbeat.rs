@@ -2,7 +2,7 @@
 //! flexible.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Says that a member is alive.
@@ -26,4 +26,4 @@ message! {
     }
 }
 
-error_of_the_whole!(HeartbeatRequest);
+impl_top_level_error_response!(HeartbeatRequest);

@@ -1,7 +1,7 @@
 //! IncrementalAlterConfigs (key 44), versions 0-1: changes single configuration entries. Versions: 1 flexible.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_each_resource;
+use crate::error_response::impl_per_resource_error_response;
 
 message! {
     /// Asks to change configuration.
@@ -53,4 +53,4 @@ message! {
     }
 }
 
-error_of_each_resource!(IncrementalAlterConfigsRequest => IncrementalAlterConfigsResponse);
+impl_per_resource_error_response!(IncrementalAlterConfigsRequest => IncrementalAlterConfigsResponse);

@@ -2,7 +2,7 @@
 //! too · 4 flexible · 5 reason.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Takes members out of a group.
@@ -46,4 +46,4 @@ message! {
     }
 }
 
-error_of_the_whole!(LeaveGroupRequest);
+impl_top_level_error_response!(LeaveGroupRequest);

@@ -2,7 +2,7 @@
 //! kinds than client metrics.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Asks for resources.
@@ -30,4 +30,4 @@ message! {
     }
 }
 
-error_of_the_whole!(ListConfigResourcesRequest);
+impl_top_level_error_response!(ListConfigResourcesRequest);

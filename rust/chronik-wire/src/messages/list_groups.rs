@@ -1,7 +1,7 @@
 //! ListGroups (key 16), versions 0-5: the groups this broker coordinates. Versions: 3 flexible · 4 states · 5 types.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Asks for groups.
@@ -35,4 +35,4 @@ message! {
     }
 }
 
-error_of_the_whole!(ListGroupsRequest);
+impl_top_level_error_response!(ListGroupsRequest);

@@ -2,7 +2,7 @@
 //! 9 -5 · 10 timeout · 11 -6.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 
 /// Timestamp that asks for the end of the partition.
 pub const LATEST_TIMESTAMP: i64 = -1;
@@ -80,8 +80,8 @@ message! {
 }
 
 impl ErrorResponse for ListOffsetsRequest {
-    fn topics_named(&self, _version: i16) -> Named {
-        Named::names(self.topics.iter().map(|topic| &topic.name))
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        RequestedTopics::from_names(self.topics.iter().map(|topic| &topic.name))
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

@@ -1,7 +1,7 @@
 //! ListPartitionReassignments (key 46), version 0: the partitions that are being moved.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 
 message! {
     /// Asks about reassignments.
@@ -54,8 +54,10 @@ message! {
 }
 
 impl ErrorResponse for ListPartitionReassignmentsRequest {
-    fn topics_named(&self, _version: i16) -> Named {
-        Named::names_or_all(self.topics.as_ref().map(|topics| topics.iter().map(|topic| &topic.name)))
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        RequestedTopics::from_names_or_all(
+            self.topics.as_ref().map(|topics| topics.iter().map(|topic| &topic.name)),
+        )
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

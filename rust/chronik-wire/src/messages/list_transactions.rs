@@ -2,7 +2,7 @@
 //! pattern.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Asks for transactions.
@@ -40,4 +40,4 @@ message! {
     }
 }
 
-error_of_the_whole!(ListTransactionsRequest);
+impl_top_level_error_response!(ListTransactionsRequest);

@@ -2,10 +2,10 @@
 //! epoch · 7 static members · 8 flexible · 9 member epochs of KIP-848 · 10 topic ids instead of names.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named, TopicName};
+use crate::error_response::{ErrorResponse, RequestedTopics, TopicNameOrId};
 use crate::types::TopicId;
 
-const COMMIT_BY_ID_FROM: i16 = 10;
+const TOPIC_IDS_FROM: i16 = 10;
 
 message! {
     /// Asks to keep offsets.
@@ -74,11 +74,11 @@ message! {
 }
 
 impl ErrorResponse for OffsetCommitRequest {
-    fn topics_named(&self, version: i16) -> Named {
+    fn requested_topics(&self, version: i16) -> RequestedTopics {
         let name = |topic: &OffsetCommitRequestTopic| {
-            TopicName::new(version >= COMMIT_BY_ID_FROM, &topic.name, topic.topic_id)
+            TopicNameOrId::new(version >= TOPIC_IDS_FROM, &topic.name, topic.topic_id)
         };
-        Named::Topics(self.topics.iter().map(name).collect())
+        RequestedTopics::Topics(self.topics.iter().map(name).collect())
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

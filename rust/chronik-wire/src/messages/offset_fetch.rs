@@ -2,10 +2,10 @@
 //! flexible · 7 only stable offsets · 8 several groups · 9 members of KIP-848 · 10 topic ids instead of names.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named, TopicName};
+use crate::error_response::{ErrorResponse, RequestedTopics, TopicNameOrId};
 use crate::types::TopicId;
 
-const COMMIT_BY_ID_FROM: i16 = 10;
+const TOPIC_IDS_FROM: i16 = 10;
 const FETCH_GROUPS_FROM: i16 = 8;
 
 message! {
@@ -121,18 +121,19 @@ message! {
 }
 
 impl ErrorResponse for OffsetFetchRequest {
-    fn topics_named(&self, version: i16) -> Named {
+    fn requested_topics(&self, version: i16) -> RequestedTopics {
         if version < FETCH_GROUPS_FROM {
             let topics = self.topics.as_ref().map(|topics| topics.iter().map(|topic| &topic.name));
-            return Named::names_or_all(topics);
+            return RequestedTopics::from_names_or_all(topics);
         }
-        let mut named = Vec::new();
+        let mut requested_topics = Vec::new();
         for group in &self.groups {
-            let Some(topics) = &group.topics else { return Named::AllTopics };
-            let by_id = version >= COMMIT_BY_ID_FROM;
-            named.extend(topics.iter().map(|topic| TopicName::new(by_id, &topic.name, topic.topic_id)));
+            let Some(topics) = &group.topics else { return RequestedTopics::AllTopics };
+            let by_id = version >= TOPIC_IDS_FROM;
+            requested_topics
+                .extend(topics.iter().map(|topic| TopicNameOrId::new(by_id, &topic.name, topic.topic_id)));
         }
-        Named::Topics(named)
+        RequestedTopics::Topics(requested_topics)
     }
 
     fn error_response(self, version: i16, error_code: ErrorCode) -> Self::Response {

@@ -1,7 +1,7 @@
 //! OffsetForLeaderEpoch (key 23), versions 2-4: where an epoch ended (KIP-320). Versions: 3 replica id · 4 flexible.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 
 message! {
     /// Asks where epochs ended.
@@ -60,8 +60,8 @@ message! {
 }
 
 impl ErrorResponse for OffsetForLeaderEpochRequest {
-    fn topics_named(&self, _version: i16) -> Named {
-        Named::names(self.topics.iter().map(|topic| &topic.topic))
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        RequestedTopics::from_names(self.topics.iter().map(|topic| &topic.topic))
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Names a token.
@@ -25,4 +25,4 @@ message! {
     }
 }
 
-error_of_the_whole!(RenewDelegationTokenRequest);
+impl_top_level_error_response!(RenewDelegationTokenRequest);

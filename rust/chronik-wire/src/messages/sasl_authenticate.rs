@@ -5,7 +5,7 @@
 use bytes::Bytes;
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Brings the client's next token.
@@ -27,4 +27,4 @@ message! {
     }
 }
 
-error_of_the_whole!(SaslAuthenticateRequest);
+impl_top_level_error_response!(SaslAuthenticateRequest);

@@ -4,7 +4,7 @@
 
 use crate::codec::NEVER;
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Names a mechanism.
@@ -22,4 +22,4 @@ message! {
     }
 }
 
-error_of_the_whole!(SaslHandshakeRequest);
+impl_top_level_error_response!(SaslHandshakeRequest);

@@ -3,7 +3,7 @@
 use super::common::{LeaderIdAndEpoch, NodeEndpoint};
 use super::share_fetch::AcknowledgementBatch;
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 use crate::types::TopicId;
 
 message! {
@@ -74,4 +74,4 @@ message! {
     }
 }
 
-error_of_the_whole!(ShareAcknowledgeRequest);
+impl_top_level_error_response!(ShareAcknowledgeRequest);

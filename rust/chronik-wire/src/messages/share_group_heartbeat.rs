@@ -2,7 +2,7 @@
 //! changed since the member's last heartbeat.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 use crate::types::TopicId;
 
 message! {
@@ -55,4 +55,4 @@ message! {
 
 nullable_struct!(Assignment);
 
-error_of_the_whole!(ShareGroupHeartbeatRequest);
+impl_top_level_error_response!(ShareGroupHeartbeatRequest);

@@ -12,7 +12,7 @@ pub trait ShareStateRequest: Request {
     type Result;
 
     /// A request about one partition.
-    fn of(group_id: String, topic_id: TopicId, partition: Self::PartitionRequest) -> Self;
+    fn for_partition(group_id: String, topic_id: TopicId, partition: Self::PartitionRequest) -> Self;
 
     /// The group, and what is asked, in order.
     fn into_partitions(self) -> (String, Vec<(TopicId, Self::PartitionRequest)>);
@@ -21,7 +21,7 @@ pub trait ShareStateRequest: Request {
     fn build_response(results: Vec<(TopicId, Self::Result)>) -> Self::Response;
 
     /// The results of a response, in order.
-    fn results(response: Self::Response) -> Vec<Self::Result>;
+    fn partition_results(response: Self::Response) -> Vec<Self::Result>;
 }
 
 /// Implements [`ShareStateRequest`] and the error response for a message with Kafka's names.
@@ -31,7 +31,11 @@ macro_rules! share_state_request {
             type PartitionRequest = PartitionData;
             type Result = PartitionResult;
 
-            fn of(group_id: String, topic_id: $crate::types::TopicId, asked: PartitionData) -> Self {
+            fn for_partition(
+                group_id: String,
+                topic_id: $crate::types::TopicId,
+                asked: PartitionData,
+            ) -> Self {
                 $request { group_id, topics: vec![$asked { topic_id, partitions: vec![asked] }] }
             }
 
@@ -53,8 +57,8 @@ macro_rules! share_state_request {
                 $response { results: topics }
             }
 
-            fn results(response: $response) -> Vec<PartitionResult> {
-                response.results.into_iter().flat_map(|topic| topic.partitions).collect()
+            fn partition_results(response: $response) -> Vec<PartitionResult> {
+                response.partition_results.into_iter().flat_map(|topic| topic.partitions).collect()
             }
         }
 

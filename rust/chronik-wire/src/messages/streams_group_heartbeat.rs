@@ -3,7 +3,7 @@
 
 use super::streams_common::{Endpoint, KeyValue, TaskIds, TaskOffset, Topology};
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Says that a member is alive, and what has changed.
@@ -119,4 +119,4 @@ pub mod status {
     pub const ASSIGNMENT_DELAYED: i8 = 5;
 }
 
-error_of_the_whole!(StreamsGroupHeartbeatRequest);
+impl_top_level_error_response!(StreamsGroupHeartbeatRequest);

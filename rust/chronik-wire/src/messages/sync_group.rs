@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Hands in the assignment, or asks for it.
@@ -48,4 +48,4 @@ message! {
     }
 }
 
-error_of_the_whole!(SyncGroupRequest);
+impl_top_level_error_response!(SyncGroupRequest);

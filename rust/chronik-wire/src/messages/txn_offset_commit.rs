@@ -2,7 +2,7 @@
 //! 3 flexible, with the generation · 4 new errors · 5 the group is added to the transaction here (KIP-890).
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 
 message! {
     /// Asks to keep offsets once the transaction commits.
@@ -71,8 +71,8 @@ message! {
 }
 
 impl ErrorResponse for TxnOffsetCommitRequest {
-    fn topics_named(&self, _version: i16) -> Named {
-        Named::names(self.topics.iter().map(|topic| &topic.name))
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        RequestedTopics::from_names(self.topics.iter().map(|topic| &topic.name))
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

@@ -1,7 +1,7 @@
 //! UnregisterBroker (key 64), version 0: forgets a broker that is gone for good.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Names the broker to forget.
@@ -21,4 +21,4 @@ message! {
     }
 }
 
-error_of_the_whole!(UnregisterBrokerRequest);
+impl_top_level_error_response!(UnregisterBrokerRequest);

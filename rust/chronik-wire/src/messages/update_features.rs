@@ -2,7 +2,7 @@
 //! only checking · 2 no results per feature.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::error_of_the_whole;
+use crate::error_response::impl_top_level_error_response;
 
 message! {
     /// Asks for other levels.
@@ -50,4 +50,4 @@ message! {
     }
 }
 
-error_of_the_whole!(UpdateFeaturesRequest);
+impl_top_level_error_response!(UpdateFeaturesRequest);

@@ -2,7 +2,7 @@
 //! version.
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, Named};
+use crate::error_response::{ErrorResponse, RequestedTopics};
 
 message! {
     /// Asks for markers.
@@ -67,8 +67,10 @@ message! {
 }
 
 impl ErrorResponse for WriteTxnMarkersRequest {
-    fn topics_named(&self, _version: i16) -> Named {
-        Named::names(self.markers.iter().flat_map(|marker| &marker.topics).map(|topic| &topic.name))
+    fn requested_topics(&self, _version: i16) -> RequestedTopics {
+        RequestedTopics::from_names(
+            self.markers.iter().flat_map(|marker| &marker.topics).map(|topic| &topic.name),
+        )
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {

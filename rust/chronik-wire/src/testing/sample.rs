@@ -9,15 +9,15 @@ use crate::types::TopicId;
 
 /// The random bytes.
 #[derive(Debug, Clone)]
-pub struct Source {
+pub struct SampleSource {
     bytes: Vec<u8>,
     used: usize,
 }
 
-impl Source {
+impl SampleSource {
     /// Draws from the front of these bytes.
     pub fn new(bytes: Vec<u8>) -> Self {
-        Source { bytes, used: 0 }
+        SampleSource { bytes, used: 0 }
     }
 
     /// The next byte; 0 when none is left.
@@ -27,12 +27,12 @@ impl Source {
         byte
     }
 
-    fn number<const N: usize>(&mut self) -> [u8; N] {
+    fn next_bytes<const N: usize>(&mut self) -> [u8; N] {
         std::array::from_fn(|_| self.byte())
     }
 
     /// A small count, so that nested arrays stay small.
-    fn count(&mut self) -> usize {
+    fn small_count(&mut self) -> usize {
         usize::from(self.byte() % 4)
     }
 }
@@ -41,14 +41,14 @@ impl Source {
 /// default, and null occurs only where it is allowed.
 pub trait Sample {
     /// Draws a value that the layout can carry.
-    fn sample(source: &mut Source, layout: Layout) -> Self;
+    fn sample(source: &mut SampleSource, layout: Layout) -> Self;
 }
 
 macro_rules! numbers {
     ($($type:ty),*) => {
         $(impl Sample for $type {
-            fn sample(source: &mut Source, _: Layout) -> Self {
-                <$type>::from_be_bytes(source.number())
+            fn sample(source: &mut SampleSource, _: Layout) -> Self {
+                <$type>::from_be_bytes(source.next_bytes())
             }
         })*
     };
@@ -58,31 +58,31 @@ numbers!(i8, i16, u16, i32, u32, i64);
 
 impl Sample for f64 {
     /// Never a NaN, which is not equal to itself.
-    fn sample(source: &mut Source, layout: Layout) -> Self {
+    fn sample(source: &mut SampleSource, layout: Layout) -> Self {
         f64::from(i32::sample(source, layout)) / 8.0
     }
 }
 
 impl Sample for bool {
-    fn sample(source: &mut Source, _: Layout) -> Self {
+    fn sample(source: &mut SampleSource, _: Layout) -> Self {
         source.byte() & 1 == 1
     }
 }
 
 impl Sample for ErrorCode {
-    fn sample(source: &mut Source, layout: Layout) -> Self {
+    fn sample(source: &mut SampleSource, layout: Layout) -> Self {
         ErrorCode(i16::sample(source, layout))
     }
 }
 
 impl Sample for TopicId {
-    fn sample(source: &mut Source, _: Layout) -> Self {
-        TopicId(u128::from_be_bytes(source.number()))
+    fn sample(source: &mut SampleSource, _: Layout) -> Self {
+        TopicId(u128::from_be_bytes(source.next_bytes()))
     }
 }
 
 impl Sample for String {
-    fn sample(source: &mut Source, _: Layout) -> Self {
+    fn sample(source: &mut SampleSource, _: Layout) -> Self {
         let alphabet = ['a', 'Z', '7', '.', '_', 'ä', '\u{1f980}'];
         // Now and then longer than one byte of varint can say.
         let length = match source.byte() {
@@ -94,7 +94,7 @@ impl Sample for String {
 }
 
 impl Sample for Bytes {
-    fn sample(source: &mut Source, _: Layout) -> Self {
+    fn sample(source: &mut SampleSource, _: Layout) -> Self {
         // Now and then long enough to be shared instead of copied.
         let length = match source.byte() {
             240.. => 700,
@@ -105,19 +105,19 @@ impl Sample for Bytes {
 }
 
 impl Sample for Records {
-    fn sample(source: &mut Source, layout: Layout) -> Self {
-        (0..source.count()).map(|_| Bytes::sample(source, layout)).collect()
+    fn sample(source: &mut SampleSource, layout: Layout) -> Self {
+        (0..source.small_count()).map(|_| Bytes::sample(source, layout)).collect()
     }
 }
 
 impl<T: Sample> Sample for Vec<T> {
-    fn sample(source: &mut Source, layout: Layout) -> Self {
-        (0..source.count()).map(|_| T::sample(source, layout)).collect()
+    fn sample(source: &mut SampleSource, layout: Layout) -> Self {
+        (0..source.small_count()).map(|_| T::sample(source, layout)).collect()
     }
 }
 
 impl<T: Sample> Sample for Option<T> {
-    fn sample(source: &mut Source, layout: Layout) -> Self {
+    fn sample(source: &mut SampleSource, layout: Layout) -> Self {
         let null = layout.nullable && source.byte().is_multiple_of(4);
         (!null).then(|| T::sample(source, layout))
     }

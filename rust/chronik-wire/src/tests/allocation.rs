@@ -1,12 +1,12 @@
 //! The counting allocator of these tests counts.
 
-use crate::testing::allocation::{Counting, peak_bytes};
+use crate::testing::allocation::{CountingAllocator, peak_bytes};
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 #[test]
-fn the_counter_sees_what_is_taken_and_given_back() {
+fn peak_bytes_accounts_for_allocations_and_frees() {
     let peak = peak_bytes(|| {
         drop(Vec::<u8>::with_capacity(100_000));
         drop(Vec::<u8>::with_capacity(50_000));

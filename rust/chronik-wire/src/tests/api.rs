@@ -8,10 +8,10 @@ use crate::for_each_api;
 use crate::messages::*;
 
 /// What the other implementation does not have yet.
-const UNKNOWN_TO_THEM: [ApiKey; 2] = [ApiKey::StreamsGroupHeartbeat, ApiKey::StreamsGroupDescribe];
+const APIS_UNKNOWN_TO_ORACLE: [ApiKey; 2] = [ApiKey::StreamsGroupHeartbeat, ApiKey::StreamsGroupDescribe];
 
 #[test]
-fn header_versions_are_those_of_the_schema() {
+fn header_versions_match_kafka_schema() {
     fn check<R: Request, TheirRequest: HeaderVersion, TheirResponse: HeaderVersion>() {
         for version in R::VERSIONS {
             let (request, response) =
@@ -23,10 +23,10 @@ fn header_versions_are_those_of_the_schema() {
     let mut checked = Vec::new();
     macro_rules! each {
         (StreamsGroupHeartbeatRequest, $response:ident) => {
-            checked.push(UNKNOWN_TO_THEM[0]);
+            checked.push(APIS_UNKNOWN_TO_ORACLE[0]);
         };
         (StreamsGroupDescribeRequest, $response:ident) => {
-            checked.push(UNKNOWN_TO_THEM[1]);
+            checked.push(APIS_UNKNOWN_TO_ORACLE[1]);
         };
         ($request:ident, $response:ident) => {
             check::<$request, theirs::$request, theirs::$response>();
@@ -38,12 +38,12 @@ fn header_versions_are_those_of_the_schema() {
 }
 
 #[test]
-fn keys_are_unique_sorted_and_found_again() {
+fn api_keys_are_sorted_unique_and_match_kafka_schema() {
     assert!(ApiKey::ALL.windows(2).all(|pair| pair[0] < pair[1]));
     for &api in ApiKey::ALL {
         assert_eq!(ApiKey::from_i16(api as i16), Some(api));
         let theirs = theirs::ApiKey::try_from(api as i16).map(|key| format!("{key:?}"));
-        let known = !UNKNOWN_TO_THEM.contains(&api);
+        let known = !APIS_UNKNOWN_TO_ORACLE.contains(&api);
         assert_eq!(theirs.ok(), known.then(|| format!("{api:?}")));
     }
     assert_eq!(ApiKey::from_i16(-1), None);
@@ -51,7 +51,7 @@ fn keys_are_unique_sorted_and_found_again() {
 }
 
 #[test]
-fn produce_alone_advertises_more_than_it_decodes() {
+fn only_produce_advertises_versions_it_cannot_decode() {
     for &api in ApiKey::ALL {
         let same = api.versions() == api.decodable_versions();
         assert_eq!(same, api != ApiKey::Produce, "{api}");
@@ -60,7 +60,7 @@ fn produce_alone_advertises_more_than_it_decodes() {
 }
 
 #[test]
-fn error_codes_are_those_of_the_schema() {
+fn error_codes_match_kafka_schema() {
     use crate::error_code::ErrorCode;
     use kafka_protocol::ResponseError;
 
@@ -70,8 +70,8 @@ fn error_codes_are_those_of_the_schema() {
             continue;
         };
         if !matches!(theirs, ResponseError::Unknown(_)) {
-            let shouted = shout(&format!("{theirs:?}"));
-            assert_eq!(code.name(), Some(shouted.as_str()), "{code}");
+            let converted = to_upper_snake_case(&format!("{theirs:?}"));
+            assert_eq!(code.name(), Some(converted.as_str()), "{code}");
         }
     }
     assert_eq!(ErrorCode(999).name(), None);
@@ -80,13 +80,13 @@ fn error_codes_are_those_of_the_schema() {
 }
 
 /// `NotLeaderOrFollower` as `NOT_LEADER_OR_FOLLOWER`.
-fn shout(name: &str) -> String {
-    let mut shouted = String::new();
+fn to_upper_snake_case(name: &str) -> String {
+    let mut converted = String::new();
     for (at, letter) in name.char_indices() {
         if at > 0 && letter.is_uppercase() {
-            shouted.push('_');
+            converted.push('_');
         }
-        shouted.extend(letter.to_uppercase());
+        converted.extend(letter.to_uppercase());
     }
-    shouted
+    converted
 }

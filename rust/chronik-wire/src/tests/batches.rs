@@ -6,23 +6,23 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 
-use super::cases;
+use super::config_with_cases;
 use crate::batch::*;
 use crate::error_code::ErrorCode;
 use crate::limits::{MAX_DECOMPRESSED_BYTES, MAX_STREAMED_BYTES};
 use crate::testing::allocation::peak_bytes;
 use crate::types::{LeaderEpoch, Offset};
 
-type PlainHeader = (String, Option<Vec<u8>>);
-type PlainRecord = (i64, Option<Vec<u8>>, Option<Vec<u8>>, Vec<PlainHeader>);
+type TestHeader = (String, Option<Vec<u8>>);
+type TestRecord = (i64, Option<Vec<u8>>, Option<Vec<u8>>, Vec<TestHeader>);
 
-fn plain_records() -> impl Strategy<Value = Vec<PlainRecord>> {
+fn test_records() -> impl Strategy<Value = Vec<TestRecord>> {
     let bytes = || option::of(vec(any::<u8>(), 0..40));
     let headers = vec(("[a-z]{0,6}", bytes()), 0..3);
     vec((0i64..1 << 45, bytes(), bytes(), headers), 1..20)
 }
 
-fn built(builder: BatchBuilder, records: &[PlainRecord]) -> Bytes {
+fn build_batch(builder: BatchBuilder, records: &[TestRecord]) -> Bytes {
     let mut builder = builder;
     for (timestamp, key, value, headers) in records {
         let headers: Vec<_> = headers.iter().map(|(key, value)| (key.as_str(), value.as_deref())).collect();
@@ -31,7 +31,7 @@ fn built(builder: BatchBuilder, records: &[PlainRecord]) -> Bytes {
     builder.build().unwrap()
 }
 
-fn plain(record: Record) -> PlainRecord {
+fn to_test_record(record: Record) -> TestRecord {
     let vec = |bytes: Bytes| bytes.to_vec();
     let headers = record.headers.iter();
     let headers = headers.map(|header| (String::from_utf8(vec(header.key)).unwrap(), header.value.map(vec)));
@@ -47,7 +47,7 @@ fn one_record(value: &[u8], codec: Compression) -> Bytes {
 }
 
 /// The records of a batch by the rules that every topic has.
-fn check(batch: &BatchView) -> Result<RecordsSummary, BatchError> {
+fn validate_with_default_rules(batch: &BatchView) -> Result<RecordsSummary, BatchError> {
     validate_records(batch, &RecordRules::default())
 }
 
@@ -56,7 +56,7 @@ fn validate(batch: &Bytes) -> Result<BatchView, BatchError> {
 }
 
 /// Changes a batch and makes its checksum fit again.
-fn resealed(batch: &Bytes, change: impl FnOnce(&mut [u8])) -> Bytes {
+fn modify_and_fix_crc(batch: &Bytes, change: impl FnOnce(&mut [u8])) -> Bytes {
     let mut batch = BytesMut::from(&batch[..]);
     change(&mut batch);
     let crc = crc32c::crc32c(&batch[21..]);
@@ -65,20 +65,20 @@ fn resealed(batch: &Bytes, change: impl FnOnce(&mut [u8])) -> Bytes {
 }
 
 proptest! {
-    #![proptest_config(cases(400))]
+    #![proptest_config(config_with_cases(400))]
 
     #[test]
-    fn every_codec_brings_the_records_back(records in plain_records(), codec in codecs()) {
+    fn records_round_trip_with_every_codec(records in test_records(), codec in codecs()) {
         let builder = BatchBuilder::new().compression(codec).base_offset(Offset(500)).producer(9, 2, 77);
-        let batch = built(builder, &records);
+        let batch = build_batch(builder, &records);
         prop_assert_eq!(validate(&batch).unwrap_err(), BatchError::BaseOffset { offset: 500 });
         let batch = BatchView::parse(batch).unwrap();
-        let summary = check(&batch).unwrap();
+        let summary = validate_with_default_rules(&batch).unwrap();
         let largest = records.iter().map(|record| record.0).max().unwrap();
         prop_assert_eq!(summary.max_timestamp, largest.max(-1));
-        let keyed = RecordRules { keys: true, ..RecordRules::default() };
+        let keyed = RecordRules { requires_key: true, ..RecordRules::default() };
         let rejected = validate_records(&batch, &keyed).unwrap().rejected;
-        let keyless: Vec<_> = (0..).zip(&records).filter(|(_, record)| record.1.is_none()).map(|(at, _)| (at, Unsuitable::NoKey)).collect();
+        let keyless: Vec<_> = (0..).zip(&records).filter(|(_, record)| record.1.is_none()).map(|(at, _)| (at, RecordViolation::MissingKey)).collect();
         prop_assert_eq!(rejected, keyless);
         prop_assert_eq!(batch.header().max_timestamp, largest);
         prop_assert_eq!(batch.header().next_offset(), Offset(500 + records.len() as i64));
@@ -86,17 +86,17 @@ proptest! {
         let read: Vec<_> = batch.records().unwrap().map(Result::unwrap).collect();
         let offsets: Vec<_> = read.iter().map(|record| record.offset.0 - 500).collect();
         prop_assert_eq!(offsets, (0..records.len() as i64).collect::<Vec<_>>());
-        prop_assert_eq!(read.into_iter().map(plain).collect::<Vec<_>>(), records);
+        prop_assert_eq!(read.into_iter().map(to_test_record).collect::<Vec<_>>(), records);
     }
 
     /// The oracle is built without codecs, so that it reads and writes plain batches.
     #[test]
-    fn the_other_implementation_reads_our_batches(records in plain_records(), transactional in any::<bool>()) {
+    fn kafka_protocol_crate_decodes_our_batches(records in test_records(), transactional in any::<bool>()) {
         let mut builder = BatchBuilder::new().base_offset(Offset(3)).leader_epoch(LeaderEpoch(8)).producer(9, 2, 77);
         if transactional {
             builder = builder.transactional();
         }
-        let batch = built(builder, &records);
+        let batch = build_batch(builder, &records);
         let set = theirs::RecordBatchDecoder::decode(&mut batch.clone()).unwrap();
         prop_assert_eq!(set.records.len(), records.len());
         for (index, (record, (timestamp, key, value, headers))) in set.records.iter().zip(&records).enumerate() {
@@ -113,10 +113,10 @@ proptest! {
     }
 
     #[test]
-    fn damage_never_panics_and_never_passes(
-        records in plain_records(), codec in codecs(), at in any::<prop::sample::Index>(), flip in 1u8..,
+    fn corrupt_batch_is_rejected_without_panic(
+        records in test_records(), codec in codecs(), at in any::<prop::sample::Index>(), flip in 1u8..,
     ) {
-        let batch = built(BatchBuilder::new().compression(codec), &records);
+        let batch = build_batch(BatchBuilder::new().compression(codec), &records);
         let mut corrupt = batch.to_vec();
         let at = at.index(corrupt.len());
         corrupt[at] ^= flip;
@@ -125,9 +125,9 @@ proptest! {
         let unchecked = (12..16).contains(&at);
         prop_assert_eq!(validate(&corrupt).is_ok(), unchecked, "byte {}", at);
         // The same damage under a checksum that fits reaches the decoders.
-        let sealed = resealed(&batch, |bytes| bytes[at] ^= flip);
-        if let Ok(view) = BatchView::parse(sealed) {
-            let _ = check(&view);
+        let with_valid_crc = modify_and_fix_crc(&batch, |bytes| bytes[at] ^= flip);
+        if let Ok(view) = BatchView::parse(with_valid_crc) {
+            let _ = validate_with_default_rules(&view);
             if let Ok(records) = view.records() {
                 let _ = records.flatten().map(|record| record.headers.iter().count()).sum::<usize>();
             }
@@ -135,8 +135,8 @@ proptest! {
     }
 
     #[test]
-    fn random_bytes_are_no_records(bytes in vec(any::<u8>(), 0..400), codec in codecs(), count in any::<i32>()) {
-        let batch = resealed(&one_record(&bytes, Compression::None), |header| {
+    fn random_payload_is_parsed_within_bounded_memory(bytes in vec(any::<u8>(), 0..400), codec in codecs(), count in any::<i32>()) {
+        let batch = modify_and_fix_crc(&one_record(&bytes, Compression::None), |header| {
             header[22] = codec.id() as u8;
             header[57..61].copy_from_slice(&count.to_be_bytes());
         });
@@ -146,7 +146,7 @@ proptest! {
         batch[8..12].copy_from_slice(&length.to_be_bytes());
         let peak = peak_bytes(|| {
             let view = BatchView::parse(batch.freeze()).unwrap();
-            let _ = check(&view);
+            let _ = validate_with_default_rules(&view);
             let _ = view.records().map(|records| records.flatten().count());
         });
         // Codecs have windows and tables of a fixed size.
@@ -154,10 +154,10 @@ proptest! {
     }
 
     #[test]
-    fn several_batches_come_apart_again(counts in vec(1usize..5, 0..6), cut in 1usize..60) {
+    fn split_batches_separates_batches_and_detects_truncation(counts in vec(1usize..5, 0..6), cut in 1usize..60) {
         let batches: Vec<_> = counts.iter().map(|count| {
             let records = vec![(5, None, Some(vec![1, 2, 3]), Vec::new()); *count];
-            built(BatchBuilder::new(), &records)
+            build_batch(BatchBuilder::new(), &records)
         }).collect();
         let joined = super::concat_chunks(batches.clone());
         let split: Result<Vec<_>, _> = split_batches(joined.clone()).map(|view| view.map(BatchView::into_bytes)).collect();
@@ -173,49 +173,61 @@ proptest! {
 }
 
 #[test]
-fn each_fault_has_its_code() {
+fn each_batch_error_maps_to_its_error_code() {
     let good = one_record(b"value", Compression::None);
-    let check = |batch: Bytes, code: ErrorCode| {
+    let expect_error = |batch: Bytes, code: ErrorCode| {
         let error = validate(&batch).unwrap_err();
         assert_eq!(error.error_code(), code, "{error}");
         error
     };
     let set = |at: usize, field: &[u8]| {
         let field = field.to_vec();
-        resealed(&good, move |batch| batch[at..at + field.len()].copy_from_slice(&field))
+        modify_and_fix_crc(&good, move |batch| batch[at..at + field.len()].copy_from_slice(&field))
     };
     let mut flipped = good.to_vec();
     flipped[70] ^= 1;
-    let error = check(flipped.into(), ErrorCode::CORRUPT_MESSAGE);
+    let error = expect_error(flipped.into(), ErrorCode::CORRUPT_MESSAGE);
     assert!(matches!(error, BatchError::Checksum { .. }));
     let invalid = ErrorCode::INVALID_RECORD;
-    assert_eq!(check(Bytes::new(), invalid), BatchError::NotOneBatch { count: 0 });
+    assert_eq!(expect_error(Bytes::new(), invalid), BatchError::NotOneBatch { count: 0 });
     assert_eq!(
-        check(super::concat_chunks(vec![good.clone(), good.clone()]), invalid),
+        expect_error(super::concat_chunks(vec![good.clone(), good.clone()]), invalid),
         BatchError::NotOneBatch { count: 2 }
     );
-    assert!(matches!(check(good.slice(..good.len() - 1), invalid), BatchError::Truncated { .. }));
-    assert!(matches!(check(good.slice(..30), invalid), BatchError::Truncated { needed: 61, received: 30 }));
-    assert_eq!(check(set(16, &[1]), invalid), BatchError::Magic { magic: 1 });
+    assert!(matches!(expect_error(good.slice(..good.len() - 1), invalid), BatchError::Truncated { .. }));
+    assert!(matches!(
+        expect_error(good.slice(..30), invalid),
+        BatchError::Truncated { needed: 61, received: 30 }
+    ));
+    assert_eq!(expect_error(set(16, &[1]), invalid), BatchError::Magic { magic: 1 });
     let corrupt = ErrorCode::CORRUPT_MESSAGE;
-    assert_eq!(check(set(16, &[3]), corrupt), BatchError::Magic { magic: 3 });
-    assert_eq!(check(set(16, &[0x82]), corrupt), BatchError::Magic { magic: -126 });
-    assert_eq!(check(set(8, &[0xff; 4]), corrupt), BatchError::BadLength { length: -1 });
-    assert_eq!(check(set(8, &[0, 0, 0, 48]), corrupt), BatchError::BadLength { length: 48 });
-    assert_eq!(check(set(57, &[0; 4]), invalid), BatchError::Count { count: 0, last_offset_delta: 0 });
-    assert_eq!(check(set(57, &[0, 0, 0, 2]), invalid), BatchError::Count { count: 2, last_offset_delta: 0 });
-    assert_eq!(check(set(23, &[0xff; 4]), invalid), BatchError::Count { count: 1, last_offset_delta: -1 });
-    let error = check(set(57, &[0x80, 0, 0, 0]), invalid);
+    assert_eq!(expect_error(set(16, &[3]), corrupt), BatchError::Magic { magic: 3 });
+    assert_eq!(expect_error(set(16, &[0x82]), corrupt), BatchError::Magic { magic: -126 });
+    assert_eq!(expect_error(set(8, &[0xff; 4]), corrupt), BatchError::BadLength { length: -1 });
+    assert_eq!(expect_error(set(8, &[0, 0, 0, 48]), corrupt), BatchError::BadLength { length: 48 });
+    assert_eq!(expect_error(set(57, &[0; 4]), invalid), BatchError::Count { count: 0, last_offset_delta: 0 });
+    assert_eq!(
+        expect_error(set(57, &[0, 0, 0, 2]), invalid),
+        BatchError::Count { count: 2, last_offset_delta: 0 }
+    );
+    assert_eq!(
+        expect_error(set(23, &[0xff; 4]), invalid),
+        BatchError::Count { count: 1, last_offset_delta: -1 }
+    );
+    let error = expect_error(set(57, &[0x80, 0, 0, 0]), invalid);
     assert_eq!(error, BatchError::Count { count: i32::MIN, last_offset_delta: 0 });
-    assert_eq!(check(set(22, &[0x20]), invalid), BatchError::ControlBatch);
-    assert!(matches!(check(set(22, &[0x10]), invalid), BatchError::Producer { transactional: true, .. }));
-    assert!(matches!(check(set(43, &[0; 8]), invalid), BatchError::Producer { producer_id: 0, .. }));
+    assert_eq!(expect_error(set(22, &[0x20]), invalid), BatchError::ControlBatch);
+    assert!(matches!(
+        expect_error(set(22, &[0x10]), invalid),
+        BatchError::Producer { transactional: true, .. }
+    ));
+    assert!(matches!(expect_error(set(43, &[0; 8]), invalid), BatchError::Producer { producer_id: 0, .. }));
     let unsupported = ErrorCode::UNSUPPORTED_COMPRESSION_TYPE;
-    assert_eq!(check(set(22, &[5]), unsupported), BatchError::UnknownCompression { id: 5 });
+    assert_eq!(expect_error(set(22, &[5]), unsupported), BatchError::UnknownCompression { id: 5 });
 }
 
 #[test]
-fn a_legacy_lz4_frame_is_refused_before_it_takes_memory() {
+fn legacy_lz4_frame_is_rejected_before_allocating() {
     let magic = 0x184C_2102_u32.to_le_bytes();
     let legacy = Bytes::from([&magic[..], &24_u32.to_le_bytes(), &[0x0f; 24]].concat());
     let peak = peak_bytes(|| {
@@ -252,7 +264,7 @@ fn stamping_keeps_the_checksum_and_every_other_byte() {
 }
 
 #[test]
-fn append_time_replaces_every_timestamp_under_a_new_checksum() {
+fn stamp_append_time_replaces_timestamps_and_updates_crc() {
     let mut batch = BatchBuilder::new().record(1, None, None).record(9, None, None).build_mut().unwrap();
     stamp_append_time(&mut batch, 1_234);
     let view = validate(&batch.freeze()).unwrap();
@@ -261,11 +273,11 @@ fn append_time_replaces_every_timestamp_under_a_new_checksum() {
 }
 
 #[test]
-fn shared_bytes_are_copied_and_sole_ones_are_not() {
-    let sole = Bytes::from(vec![1; 100_000]);
-    let address = sole.as_ptr();
-    let other = sole.clone();
-    let copy = into_unique(sole);
+fn into_unique_copies_only_shared_bytes() {
+    let unshared = Bytes::from(vec![1; 100_000]);
+    let address = unshared.as_ptr();
+    let other = unshared.clone();
+    let copy = into_unique(unshared);
     assert_ne!(copy.as_ptr(), address);
     assert_eq!(into_unique(other).as_ptr(), address);
 }
@@ -310,7 +322,7 @@ fn with_payload(codec: Compression, payload: &[u8]) -> BatchView {
 }
 
 /// Compressed zeros that fill the size bound and a little more, made by repeating one compressed piece.
-fn bomb(codec: Compression) -> Vec<u8> {
+fn decompression_bomb(codec: Compression) -> Vec<u8> {
     let chunk_bytes = if codec == Compression::Snappy { 32_000 } else { 64_000 };
     let chunk = one_record(&vec![0; chunk_bytes], codec).slice(HEADER_BYTES..);
     let chunk_count = MAX_DECOMPRESSED_BYTES / chunk_bytes + 1;
@@ -326,12 +338,12 @@ fn bomb(codec: Compression) -> Vec<u8> {
 }
 
 #[test]
-fn a_value_that_compresses_well_passes() {
+fn large_compressible_value_is_validated_in_bounded_memory() {
     for codec in Compression::ALL {
         let batch = one_record(&vec![b'x'; 16 << 20], codec);
         let view = BatchView::parse(batch.clone()).unwrap();
         let mut result = None;
-        let peak = peak_bytes(|| result = Some(check(&view)));
+        let peak = peak_bytes(|| result = Some(validate_with_default_rules(&view)));
         result.unwrap().unwrap_or_else(|error| panic!("{codec}: {error}"));
         // Windows and blocks, not the value.
         assert!(peak < 5 << 20, "{codec} took {peak} bytes");
@@ -339,13 +351,13 @@ fn a_value_that_compresses_well_passes() {
 }
 
 #[test]
-fn bombs_are_refused_within_bounded_memory() {
+fn decompression_bombs_are_rejected_within_bounded_memory() {
     for codec in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
-        let view = with_payload(codec, &bomb(codec));
+        let view = with_payload(codec, &decompression_bomb(codec));
         let mut result = None;
         let peak = peak_bytes(|| result = Some(view.records().map(drop)));
         let error = result.unwrap().unwrap_err();
-        assert_eq!(error, BatchError::Bomb { codec, limit: MAX_DECOMPRESSED_BYTES });
+        assert_eq!(error, BatchError::DecompressionBomb { codec, limit: MAX_DECOMPRESSED_BYTES });
         assert_eq!(error.error_code(), ErrorCode::INVALID_RECORD);
         // A vector that grows holds its old and its new self for a moment.
         assert!(peak <= 4 * MAX_DECOMPRESSED_BYTES, "{codec} took {peak} bytes");
@@ -353,31 +365,31 @@ fn bombs_are_refused_within_bounded_memory() {
 }
 
 #[test]
-fn a_record_beyond_the_bound_of_a_batch_is_refused_before_it_is_read() {
+fn record_above_decompressed_limit_is_rejected_before_it_is_read() {
     // A length of 512 MiB and one byte more, then nothing.
     let length = [0x82, 0x80, 0x80, 0x80, 0x04];
-    let packed = zstd::stream::encode_all(&length[..], 1).unwrap();
-    let view = with_payload(Compression::Zstd, &packed);
-    let compacted = RecordRules { keys: true, ..RecordRules::default() };
+    let compressed = zstd::stream::encode_all(&length[..], 1).unwrap();
+    let view = with_payload(Compression::Zstd, &compressed);
+    let compacted = RecordRules { requires_key: true, ..RecordRules::default() };
     for (rules, limit) in [(RecordRules::default(), MAX_STREAMED_BYTES), (compacted, MAX_DECOMPRESSED_BYTES)]
     {
         let error = validate_records(&view, &rules).unwrap_err();
-        assert_eq!(error, BatchError::Bomb { codec: Compression::Zstd, limit });
+        assert_eq!(error, BatchError::DecompressionBomb { codec: Compression::Zstd, limit });
     }
 }
 
 #[test]
-fn a_snappy_block_is_not_believed() {
+fn snappy_block_with_impossible_size_is_rejected_before_allocating() {
     // The varint claims 2 GiB; nothing follows.
     let view = with_payload(Compression::Snappy, &[0xff, 0xff, 0xff, 0xff, 0x07]);
     let mut error = None;
-    let peak = peak_bytes(|| error = check(&view).err());
+    let peak = peak_bytes(|| error = validate_with_default_rules(&view).err());
     assert!(error.unwrap().to_string().contains("impossible uncompressed size"));
     assert!(peak < 50_000, "{peak}");
 }
 
 #[test]
-fn the_rules_of_a_topic_name_the_records_that_break_them() {
+fn validation_lists_the_records_that_violate_topic_rules() {
     let records = [(-1, None), (5, Some(b"k")), (50, Some(b"k")), (20, None)];
     let mut builder = BatchBuilder::new();
     for (timestamp, key) in records {
@@ -385,32 +397,37 @@ fn the_rules_of_a_topic_name_the_records_that_break_them() {
     }
     let batch = builder.build().unwrap();
     let view = validate(&batch).unwrap();
-    let rejected =
-        |keys, timestamps| validate_records(&view, &RecordRules { keys, timestamps }).unwrap().rejected;
+    let rejected = |requires_key, allowed_timestamps| {
+        validate_records(&view, &RecordRules { requires_key, allowed_timestamps }).unwrap().rejected
+    };
     // A record without a timestamp is in no bounds and out of none.
-    let late = (2, Unsuitable::Timestamp(50));
+    let late = (2, RecordViolation::TimestampOutOfRange(50));
     assert_eq!(rejected(false, Some(5..=20)), [late]);
-    assert_eq!(rejected(true, Some(5..=20)), [(0, Unsuitable::NoKey), late, (3, Unsuitable::NoKey)]);
+    assert_eq!(
+        rejected(true, Some(5..=20)),
+        [(0, RecordViolation::MissingKey), late, (3, RecordViolation::MissingKey)]
+    );
     assert_eq!(rejected(false, None), []);
 
-    let claimed = resealed(&batch, |header| header[22] |= 8);
-    let view = validate(&claimed).unwrap();
-    let summary = validate_records(&view, &RecordRules { keys: false, timestamps: None }).unwrap();
+    let log_append_time_batch = modify_and_fix_crc(&batch, |header| header[22] |= 8);
+    let view = validate(&log_append_time_batch).unwrap();
+    let summary =
+        validate_records(&view, &RecordRules { requires_key: false, allowed_timestamps: None }).unwrap();
     assert_eq!(summary.rejected.len(), 4);
-    assert_eq!(summary.rejected[0], (0, Unsuitable::NotTheBrokers));
+    assert_eq!(summary.rejected[0], (0, RecordViolation::LogAppendTimeFromProducer));
 }
 
 #[test]
 fn raw_snappy_is_read_as_well_as_the_java_framing() {
-    let plain = one_record(b"some value", Compression::None).slice(HEADER_BYTES..);
-    let raw = snap::raw::Encoder::new().compress_vec(&plain).unwrap();
+    let uncompressed = one_record(b"some value", Compression::None).slice(HEADER_BYTES..);
+    let raw = snap::raw::Encoder::new().compress_vec(&uncompressed).unwrap();
     let view = with_payload(Compression::Snappy, &raw);
     assert_eq!(view.records().unwrap().next().unwrap().unwrap().value.unwrap()[..], b"some value"[..]);
     assert!(one_record(b"some value", Compression::Snappy)[HEADER_BYTES..].starts_with(b"\x82SNAPPY\0"));
 }
 
 #[test]
-fn a_zstd_window_beyond_the_bound_is_refused() {
+fn zstd_window_above_the_limit_is_rejected() {
     use std::io::Write;
     let compress = |window_log: u32| {
         let mut encoder = zstd::stream::Encoder::new(Vec::new(), 1).unwrap();
@@ -419,22 +436,22 @@ fn a_zstd_window_beyond_the_bound_is_refused() {
         encoder.flush().unwrap();
         encoder.finish().unwrap()
     };
-    let error = check(&with_payload(Compression::Zstd, &compress(28))).unwrap_err();
+    let error = validate_with_default_rules(&with_payload(Compression::Zstd, &compress(28))).unwrap_err();
     assert!(matches!(error, BatchError::Decompress { codec: Compression::Zstd, .. }), "{error}");
     // At the bound the frame opens; that its content is no record is another matter.
-    let error = check(&with_payload(Compression::Zstd, &compress(27))).unwrap_err();
+    let error = validate_with_default_rules(&with_payload(Compression::Zstd, &compress(27))).unwrap_err();
     assert!(matches!(error, BatchError::Record { .. }), "{error}");
 }
 
 #[test]
-fn records_are_held_to_their_batch() {
+fn malformed_records_are_rejected_with_a_reason() {
     let expect_rejected = |payload: &[u8], reason: &str| {
-        let error = check(&with_payload(Compression::None, payload)).unwrap_err();
+        let error = validate_with_default_rules(&with_payload(Compression::None, payload)).unwrap_err();
         assert!(error.to_string().contains(reason), "{error}");
     };
     // length 6: attributes, timestamp delta, offset delta, null key, null value, no headers
     let good = [12, 0, 0, 0, 1, 1, 0];
-    check(&with_payload(Compression::None, &good)).unwrap();
+    validate_with_default_rules(&with_payload(Compression::None, &good)).unwrap();
     expect_rejected(&[], "it is truncated");
     expect_rejected(&[13, 0, 0, 0, 1, 1, 0], "length is negative");
     expect_rejected(&[14, 0, 0, 0, 1, 1, 0], "past the end of the batch");
@@ -456,17 +473,17 @@ fn a_null_key_and_an_empty_one_differ() {
     let records: Vec<_> = view.records().unwrap().map(Result::unwrap).collect();
     assert_eq!((records[0].key.clone(), records[0].value.clone()), (None, Some(Bytes::new())));
     assert_eq!((records[1].key.clone(), records[1].value.clone()), (Some(Bytes::new()), None));
-    let keyed = RecordRules { keys: true, ..RecordRules::default() };
-    assert_eq!(validate_records(&view, &keyed).unwrap().rejected, [(0, Unsuitable::NoKey)]);
+    let keyed = RecordRules { requires_key: true, ..RecordRules::default() };
+    assert_eq!(validate_records(&view, &keyed).unwrap().rejected, [(0, RecordViolation::MissingKey)]);
 }
 
 #[test]
-fn the_builder_measures_itself() {
+fn builder_reports_its_record_count_and_encoded_size() {
     let mut builder = BatchBuilder::new();
     assert!(builder.is_empty());
     builder.push(i64::MAX, Some(b"key"), Some(&[0; 300]), &[("h", None), ("", Some(b"x"))]);
     builder.push(0, None, None, &[]);
     assert_eq!(builder.len(), 2);
-    let expected = builder.plain_bytes();
+    let expected = builder.uncompressed_bytes();
     assert_eq!(builder.build().unwrap().len(), expected);
 }

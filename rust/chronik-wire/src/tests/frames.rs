@@ -4,13 +4,13 @@ use bytes::{BufMut, Bytes, BytesMut};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::cases;
+use super::config_with_cases;
 use crate::frame::{FrameError, FrameLimits, bytes_to_reserve, length_prefix, next_frame};
 use crate::testing::allocation::peak_bytes;
 
 const LIMITS: FrameLimits = FrameLimits { max_frame_bytes: 1_000_000 };
 
-fn stream(frames: &[Vec<u8>]) -> BytesMut {
+fn encode_frames(frames: &[Vec<u8>]) -> BytesMut {
     let mut stream = BytesMut::new();
     for frame in frames {
         stream.put_i32(frame.len() as i32);
@@ -20,7 +20,7 @@ fn stream(frames: &[Vec<u8>]) -> BytesMut {
 }
 
 proptest! {
-    #![proptest_config(cases(200))]
+    #![proptest_config(config_with_cases(200))]
 
     /// However the stream is cut into reads, the same frames come out.
     #[test]
@@ -28,7 +28,7 @@ proptest! {
         frames in vec(vec(any::<u8>(), 0..200), 0..8),
         cuts in vec(1usize..50, 1..20),
     ) {
-        let stream = stream(&frames);
+        let stream = encode_frames(&frames);
         let (mut buffer, mut seen, mut rest) = (BytesMut::new(), Vec::new(), &stream[..]);
         for cut in cuts.iter().cycle() {
             let (received, later) = rest.split_at((*cut).min(rest.len()));
@@ -64,9 +64,9 @@ fn lengths_are_checked_before_anything_is_reserved() {
 
 #[test]
 fn the_buffer_grows_with_bytes_received() {
-    let claim = (LIMITS.max_frame_bytes as i32).to_be_bytes();
-    assert_eq!(bytes_to_reserve(&claim, &LIMITS), 4096, "four bytes earn no megabyte");
-    let mut received = BytesMut::from(&claim[..]);
+    let length_field = (LIMITS.max_frame_bytes as i32).to_be_bytes();
+    assert_eq!(bytes_to_reserve(&length_field, &LIMITS), 4096, "four bytes earn no megabyte");
+    let mut received = BytesMut::from(&length_field[..]);
     received.put_bytes(0, 300_000);
     assert_eq!(bytes_to_reserve(&received, &LIMITS), 300_004);
     received.put_bytes(0, 690_000);
@@ -78,8 +78,8 @@ fn other_protocols_are_recognised() {
     for start in ["GET / HTTP/1.1\r\n", "POST /", "HTTP/1.1 200", "PRI * HTTP/2.0", "OPTIONS *"] {
         assert_eq!(next_frame(&mut BytesMut::from(start), &LIMITS), Err(FrameError::Http), "{start}");
     }
-    let hello = [0x16, 0x03, 0x01, 0x02, 0x00, 0x01];
-    assert_eq!(next_frame(&mut BytesMut::from(&hello[..]), &LIMITS), Err(FrameError::Tls));
+    let client_hello = [0x16, 0x03, 0x01, 0x02, 0x00, 0x01];
+    assert_eq!(next_frame(&mut BytesMut::from(&client_hello[..]), &LIMITS), Err(FrameError::Tls));
     // Both are recognised although their lengths exceed no limit a user could set.
     let unlimited = FrameLimits { max_frame_bytes: i32::MAX as usize };
     assert_eq!(next_frame(&mut BytesMut::from("GET /"), &unlimited), Err(FrameError::Http));
@@ -87,7 +87,7 @@ fn other_protocols_are_recognised() {
 
 #[test]
 fn a_large_frame_alone_in_its_buffer_becomes_writable_without_a_copy() {
-    let mut buffer = stream(&[vec![7; 100_000]]);
+    let mut buffer = encode_frames(&[vec![7; 100_000]]);
     let frame = next_frame(&mut buffer, &LIMITS).unwrap().unwrap();
     let records = frame.slice(10..);
     drop(frame);
@@ -99,7 +99,7 @@ fn a_large_frame_alone_in_its_buffer_becomes_writable_without_a_copy() {
 }
 
 #[test]
-fn the_length_prefix_counts_all_pieces() {
+fn length_prefix_counts_all_chunks() {
     let chunks = [Bytes::from_static(b"abc"), Bytes::new(), Bytes::from_static(b"de")];
     assert_eq!(length_prefix(&chunks), Ok([0, 0, 0, 5]));
 }

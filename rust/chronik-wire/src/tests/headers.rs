@@ -14,16 +14,16 @@ use crate::messages::api_versions::ApiVersion;
 use crate::messages::*;
 
 /// A frame without its length, which is checked.
-fn body(chunks: Vec<Bytes>) -> Bytes {
+fn strip_length_prefix(chunks: Vec<Bytes>) -> Bytes {
     let mut frame = concat_chunks(chunks);
     assert_eq!(frame.get_i32() as usize, frame.len());
     frame
 }
 
-fn exchange<R: Request>() {
+fn check_frames_round_trip<R: Request>() {
     for version in R::VERSIONS {
         for client_id in [None, Some(""), Some("tester")] {
-            let frame = body(request_frame(version, 77, client_id, &R::default()).unwrap());
+            let frame = strip_length_prefix(request_frame(version, 77, client_id, &R::default()).unwrap());
             let header_version = R::KEY.request_header_version(version);
             let theirs = TheirHeader::decode(&mut frame.clone(), header_version).unwrap();
             assert_eq!((theirs.request_api_key, theirs.request_api_version), (R::KEY as i16, version));
@@ -36,7 +36,7 @@ fn exchange<R: Request>() {
             decode_request::<R>(reader, version).unwrap();
         }
         let response = R::Response::default();
-        let frame = body(response_frame(R::KEY, version, 78, &response).unwrap());
+        let frame = strip_length_prefix(response_frame(R::KEY, version, 78, &response).unwrap());
         assert_eq!(concat_chunks(response_chunks(R::KEY, version, 78, &response).unwrap().0), frame);
         let theirs = TheirResponseHeader::decode(&mut frame.clone(), R::KEY.response_header_version(version));
         assert_eq!(theirs.unwrap().correlation_id, 78);
@@ -49,10 +49,10 @@ fn exchange<R: Request>() {
 }
 
 #[test]
-fn every_request_and_response_makes_a_frame() {
+fn every_request_and_response_round_trips_as_a_frame() {
     macro_rules! each {
         ($request:ident, $response:ident) => {
-            exchange::<$request>()
+            check_frames_round_trip::<$request>()
         };
     }
     for_each_api!(each);
@@ -60,7 +60,7 @@ fn every_request_and_response_makes_a_frame() {
 
 #[test]
 fn the_client_id_is_never_compact() {
-    let frame = body(request_frame(9, 1, Some("ab"), &MetadataRequest::default()).unwrap());
+    let frame = strip_length_prefix(request_frame(9, 1, Some("ab"), &MetadataRequest::default()).unwrap());
     assert_eq!(frame[..13], [0, 3, 0, 9, 0, 0, 0, 1, 0, 2, b'a', b'b', 0]);
 }
 
@@ -81,7 +81,7 @@ fn unknown_apis_and_versions_keep_the_correlation_id() {
 }
 
 #[test]
-fn an_unknown_version_of_api_versions_is_answered_in_version_0() {
+fn unsupported_api_versions_request_gets_a_version_0_response() {
     let entry = ApiVersion { api_key: 18, min_version: 0, max_version: 4 };
     let frame = concat_chunks(unsupported_version_chunks(5, vec![entry.clone()]).unwrap());
     assert_eq!(frame[..], [0, 0, 0, 5, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 4]);
@@ -91,7 +91,7 @@ fn an_unknown_version_of_api_versions_is_answered_in_version_0() {
 }
 
 #[test]
-fn what_follows_a_request_is_not_looked_at() {
+fn trailing_bytes_after_a_request_are_ignored() {
     let surplus = Bytes::from_static(&[1, 1, 0, 0xde, 0xad]);
     decode_request::<ApiVersionsRequest>(Reader::new(surplus), 3).unwrap();
     // All topics, as librdkafka 2.15 asks for them: a count of four bytes where a compact one has a single byte.
@@ -101,7 +101,7 @@ fn what_follows_a_request_is_not_looked_at() {
 }
 
 #[test]
-fn records_travel_as_slices_and_leave_as_slices() {
+fn records_are_encoded_and_decoded_without_copying() {
     use crate::messages::fetch::{FetchableTopicResponse, PartitionData};
     let batch = Bytes::from(vec![7u8; 5_000]);
     let partition = PartitionData { records: batch.clone().into(), ..Default::default() };
@@ -114,7 +114,7 @@ fn records_travel_as_slices_and_leave_as_slices() {
     let partition = PartitionProduceData { index: 0, records: Some(batch) };
     let topic = TopicProduceData { partition_data: vec![partition], ..Default::default() };
     let request = ProduceRequest { topic_data: vec![topic], ..Default::default() };
-    let frame = body(request_frame(9, 1, None, &request).unwrap());
+    let frame = strip_length_prefix(request_frame(9, 1, None, &request).unwrap());
     let mut reader = Reader::new(frame.clone());
     RequestHeader::read(&mut reader).unwrap();
     let request = decode_request::<ProduceRequest>(reader, 9).unwrap();

@@ -4,11 +4,11 @@ mod allocation;
 mod api;
 mod batches;
 mod frames;
+mod golden;
+mod golden_share;
+mod golden_streams;
 mod headers;
-mod hostile;
-mod newer;
-mod newer_share;
-mod newer_streams;
+mod malicious_input;
 mod oracle;
 mod roundtrip;
 mod schema;
@@ -18,15 +18,15 @@ use proptest::prelude::*;
 use proptest::test_runner::Config;
 
 use crate::codec::{Message, Writer};
-use crate::testing::sample::Source;
+use crate::testing::sample::SampleSource;
 
 /// Random bytes for a few structures.
-pub(crate) fn sources() -> impl Strategy<Value = Source> {
-    vec(any::<u8>(), 0..600).prop_map(Source::new)
+pub(crate) fn sample_sources() -> impl Strategy<Value = SampleSource> {
+    vec(any::<u8>(), 0..600).prop_map(SampleSource::new)
 }
 
 /// The bytes of a body in one piece.
-pub(crate) fn encoded<M: Message>(message: &M, version: i16) -> Bytes {
+pub(crate) fn encode_body<M: Message>(message: &M, version: i16) -> Bytes {
     let mut writer = Writer::new();
     message.encode(&mut writer, version).unwrap();
     concat_chunks(writer.finish())
@@ -44,6 +44,6 @@ pub(crate) fn concat_chunks(chunks: Vec<Bytes>) -> Bytes {
 }
 
 /// A number of cases that keeps each test within a few seconds, and leaves no files behind.
-pub(crate) fn cases(cases: u32) -> Config {
+pub(crate) fn config_with_cases(cases: u32) -> Config {
     Config { cases, failure_persistence: None, ..Config::default() }
 }

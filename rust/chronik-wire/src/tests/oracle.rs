@@ -8,42 +8,43 @@ use kafka_protocol::messages as theirs;
 use kafka_protocol::protocol::{Decodable, Encodable, Message as TheirMessage};
 use proptest::prelude::*;
 
-use super::{cases, encoded, sources};
+use super::{config_with_cases, encode_body, sample_sources};
 use crate::codec::{Layout, Message, Reader};
 use crate::for_each_api;
 use crate::messages::*;
-use crate::testing::sample::{Sample, Source};
+use crate::testing::sample::{Sample, SampleSource};
 
-fn check<Ours, Theirs>(source: &Source)
+fn check<Ours, Theirs>(source: &SampleSource)
 where
     Ours: Message + Sample,
     Theirs: TheirMessage + Encodable + Decodable + std::fmt::Debug,
 {
     for version in Ours::VERSIONS {
         if version > Theirs::VERSIONS.max || version < Theirs::VERSIONS.min {
-            let known =
-                THEIRS_LACK.iter().any(|(api, lacks)| Ours::NAME.starts_with(api) && *lacks == version);
+            let known = VERSIONS_UNKNOWN_TO_ORACLE
+                .iter()
+                .any(|(api, lacks)| Ours::NAME.starts_with(api) && *lacks == version);
             assert!(known, "{} version {version} is unknown to the other implementation", Ours::NAME);
             continue;
         }
         let ours = Ours::sample(&mut source.clone(), Layout::new(version, Ours::FLEXIBLE_FROM));
-        let bytes = encoded(&ours, version);
+        let bytes = encode_body(&ours, version);
         let mut rest = bytes.clone();
         let theirs = Theirs::decode(&mut rest, version)
             .unwrap_or_else(|error| panic!("{} version {version}: {error:#}", Ours::NAME));
         assert!(rest.is_empty(), "{} version {version}: {} bytes left", Ours::NAME, rest.len());
-        let mut again = bytes::BytesMut::new();
-        theirs.encode(&mut again, version).unwrap();
-        assert_eq!(again, bytes, "{} version {version}", Ours::NAME);
-        let of = |debug: String| facts(Ours::NAME, &debug);
-        assert_eq!(of(format!("{ours:?}")), of(format!("{theirs:?}")), "version {version}");
-        let back = Ours::decode(&mut Reader::new(again.freeze()), version).unwrap();
-        assert_eq!(back, ours, "version {version}");
+        let mut reencoded = bytes::BytesMut::new();
+        theirs.encode(&mut reencoded, version).unwrap();
+        assert_eq!(reencoded, bytes, "{} version {version}", Ours::NAME);
+        let tokens_of = |debug: String| comparable_tokens(Ours::NAME, &debug);
+        assert_eq!(tokens_of(format!("{ours:?}")), tokens_of(format!("{theirs:?}")), "version {version}");
+        let decoded = Ours::decode(&mut Reader::new(reencoded.freeze()), version).unwrap();
+        assert_eq!(decoded, ours, "version {version}");
     }
 }
 
 /// Versions that Kafka has and their crate does not yet: `newer` compares those with fixed bytes.
-const THEIRS_LACK: [(&str, i16); 10] = [
+const VERSIONS_UNKNOWN_TO_ORACLE: [(&str, i16); 10] = [
     ("ListOffsets", 11),
     ("OffsetCommit", 10),
     ("OffsetFetch", 10),
@@ -58,7 +59,7 @@ const THEIRS_LACK: [(&str, i16); 10] = [
 
 /// What only one side's structures have, by the beginning of the message's name: the bin for unknown tags, fields of
 /// versions that are not offered, fields of versions that the other side lacks, and chronik's own tags.
-const ONE_SIDE_ALONE: [(&str, &str); 16] = [
+const IGNORED_FIELDS: [(&str, &str); 16] = [
     ("", "unknown_tagged_fields"),
     ("InitProducerId", "enable_2_pc"),
     ("InitProducerId", "keep_prepared_txn"),
@@ -79,31 +80,32 @@ const ONE_SIDE_ALONE: [(&str, &str); 16] = [
 
 /// Field names and scalars of a debug text, in order, without the wrappers that differ between the two. Null and empty
 /// are left out: the bytes tell them apart, and the two disagree about some defaults of fields a version lacks.
-fn facts(message: &str, debug: &str) -> Vec<String> {
-    let alone = |name| ONE_SIDE_ALONE.iter().any(|(of, field)| message.starts_with(of) && *field == name);
-    let mut facts = Vec::new();
+fn comparable_tokens(message: &str, debug: &str) -> Vec<String> {
+    let is_ignored =
+        |name| IGNORED_FIELDS.iter().any(|(prefix, field)| message.starts_with(prefix) && *field == name);
+    let mut tokens = Vec::new();
     let mut skipping = false;
     // The last field of its message, and chronik's own.
     let debug = debug.split(", progress: [").next().unwrap_or_default();
     for word in
-        without_byte_strings(&without_unknown_tags(debug)).split([' ', ',', '(', ')', '[', ']', '{', '}'])
+        without_byte_strings(&normalize_extension_tags(debug)).split([' ', ',', '(', ')', '[', ']', '{', '}'])
     {
         let name = word.strip_suffix(':');
         if let Some(name) = name {
-            skipping = alone(name) || name == "records";
-            if !alone(name) {
+            skipping = is_ignored(name) || name == "records";
+            if !is_ignored(name) {
                 // `match` is a word of the language, and the two sides got around it differently.
-                facts.push(if name == "_match" { "match_name" } else { name }.to_owned());
+                tokens.push(if name == "_match" { "match_name" } else { name }.to_owned());
             }
         } else if !skipping && is_scalar(word) {
-            facts.push(if word.len() == 36 { word.replace('-', "") } else { word.to_owned() });
+            tokens.push(if word.len() == 36 { word.replace('-', "") } else { word.to_owned() });
         }
     }
-    facts
+    tokens
 }
 
 /// Has the bytes of tags that the other side does not know look like other byte strings, without their numbers.
-fn without_unknown_tags(debug: &str) -> String {
+fn normalize_extension_tags(debug: &str) -> String {
     debug.replace("10000: b\"", "(b\"").replace("10001: b\"", "(b\"")
 }
 
@@ -134,12 +136,12 @@ fn is_scalar(word: &str) -> bool {
 }
 
 proptest! {
-    #![proptest_config(cases(200))]
+    #![proptest_config(config_with_cases(200))]
 
     #[test]
-    fn every_message_is_what_the_other_implementation_reads_and_writes(source in sources()) {
+    fn every_message_matches_the_kafka_protocol_crate(source in sample_sources()) {
         macro_rules! each {
-            // Their crate does not know streams groups: `newer_streams` compares those with fixed bytes.
+            // Their crate does not know streams groups: `golden_streams` compares those with fixed bytes.
             (StreamsGroupHeartbeatRequest, $response:ident) => {};
             (StreamsGroupDescribeRequest, $response:ident) => {};
             ($request:ident, $response:ident) => {
@@ -152,9 +154,12 @@ proptest! {
 }
 
 #[test]
-fn swapped_fields_would_be_noticed() {
+fn comparison_detects_swapped_fields_and_changed_values() {
     let (a, b) = ("P { leader_id: BrokerId(5), rack: None }", "P { rack: None, leader_id: 5 }");
-    assert_ne!(facts("P", a), facts("P", b));
-    assert_eq!(facts("P", a), facts("P", "P { leader_id: 5, rack: None, unknown_tagged_fields: {} }"));
-    assert_ne!(facts("P", a), facts("P", "P { leader_id: 6, rack: None }"));
+    assert_ne!(comparable_tokens("P", a), comparable_tokens("P", b));
+    assert_eq!(
+        comparable_tokens("P", a),
+        comparable_tokens("P", "P { leader_id: 5, rack: None, unknown_tagged_fields: {} }")
+    );
+    assert_ne!(comparable_tokens("P", a), comparable_tokens("P", "P { leader_id: 6, rack: None }"));
 }

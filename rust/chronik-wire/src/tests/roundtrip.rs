@@ -2,35 +2,35 @@
 
 use proptest::prelude::*;
 
-use super::{cases, encoded, sources};
+use super::{config_with_cases, encode_body, sample_sources};
 use crate::codec::{DecodeErrorKind, EncodeError, Layout, Message, Reader, Writer};
 use crate::for_each_message;
 use crate::messages::*;
-use crate::testing::sample::{Sample, Source};
+use crate::testing::sample::{Sample, SampleSource};
 
-fn check<M: Message + Sample>(source: &Source) {
+fn check<M: Message + Sample>(source: &SampleSource) {
     for version in M::VERSIONS {
         let message = M::sample(&mut source.clone(), Layout::new(version, M::FLEXIBLE_FROM));
-        let bytes = encoded(&message, version);
+        let bytes = encode_body(&message, version);
         let mut reader = Reader::new(bytes.clone());
-        let back = M::decode(&mut reader, version).unwrap();
-        assert_eq!(back, message, "version {version}");
+        let decoded = M::decode(&mut reader, version).unwrap();
+        assert_eq!(decoded, message, "version {version}");
         assert_eq!(reader.remaining(), 0, "{} version {version}", M::NAME);
-        assert_eq!(encoded(&back, version), bytes, "{} version {version}", M::NAME);
+        assert_eq!(encode_body(&decoded, version), bytes, "{} version {version}", M::NAME);
     }
 }
 
 proptest! {
-    #![proptest_config(cases(300))]
+    #![proptest_config(config_with_cases(300))]
 
     #[test]
-    fn every_message_survives_a_round_trip(source in sources()) {
+    fn every_message_survives_a_round_trip(source in sample_sources()) {
         for_each_message!(check(&source));
     }
 }
 
 #[test]
-fn versions_outside_the_range_are_refused_both_ways() {
+fn unsupported_versions_fail_to_encode_and_decode() {
     fn check_rejected<M: Message>() {
         for version in [M::VERSIONS.start() - 1, M::VERSIONS.end() + 1, i16::MIN, i16::MAX] {
             let error = M::decode(&mut Reader::new(bytes::Bytes::new()), version).unwrap_err();
@@ -58,10 +58,10 @@ fn fetch_without_records_is_empty_and_not_null() {
     let partitions = vec![PartitionData { aborted_transactions: None, ..PartitionData::default() }];
     let responses = vec![FetchableTopicResponse { partitions, ..FetchableTopicResponse::default() }];
     let response = FetchResponse { responses, ..FetchResponse::default() };
-    let old = encoded(&response, 11);
+    let old = encode_body(&response, 11);
     assert_eq!(old[old.len() - 4..], [0, 0, 0, 0], "length 0, not -1");
     // Compact length 1, then the empty tags of partition, topic and response.
-    let new = encoded(&response, 12);
+    let new = encode_body(&response, 12);
     assert_eq!(new[new.len() - 4..], [1, 0, 0, 0]);
 }
 
@@ -71,17 +71,18 @@ fn null_and_empty_topics_of_metadata_differ() {
     let none = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
     for version in 1..=13 {
         for request in [&all, &none] {
-            let back = MetadataRequest::decode(&mut Reader::new(encoded(request, version)), version).unwrap();
-            assert_eq!(back.topics, request.topics, "version {version}");
+            let decoded =
+                MetadataRequest::decode(&mut Reader::new(encode_body(request, version)), version).unwrap();
+            assert_eq!(decoded.topics, request.topics, "version {version}");
         }
     }
-    assert_eq!(encoded(&all, 0), encoded(&none, 0), "version 0 asks for all with the empty list");
+    assert_eq!(encode_body(&all, 0), encode_body(&none, 0), "version 0 asks for all with the empty list");
 }
 
 #[test]
 fn a_tagged_field_with_its_default_takes_no_bytes() {
-    let quiet = encoded(&ProduceResponse::default(), 10);
-    assert_eq!(quiet[..], [1, 0, 0, 0, 0, 0]);
+    let bytes = encode_body(&ProduceResponse::default(), 10);
+    assert_eq!(bytes[..], [1, 0, 0, 0, 0, 0]);
 }
 
 #[test]
@@ -93,5 +94,5 @@ fn list_offsets_11_has_the_layout_of_10() {
         }],
         ..Default::default()
     };
-    assert_eq!(encoded(&request, 11), encoded(&request, 10));
+    assert_eq!(encode_body(&request, 11), encode_body(&request, 10));
 }

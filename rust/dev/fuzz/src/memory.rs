@@ -1,10 +1,10 @@
 //! How much memory a piece of work takes, and how much it may take.
 
 use chronik_wire::limits::DECODE_BYTES_FLOOR;
-use chronik_wire::testing::allocation::{self, Counting};
+use chronik_wire::testing::allocation::{self, CountingAllocator};
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// Most bytes of memory per byte of input.
 const BYTES_PER_INPUT_BYTE: usize = 16;

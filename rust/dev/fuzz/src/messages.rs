@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use chronik_wire::codec::{Layout, Message, Reader, Writer};
 use chronik_wire::for_each_api;
 use chronik_wire::messages::*;
-use chronik_wire::testing::sample::{Sample, Source};
+use chronik_wire::testing::sample::{Sample, SampleSource};
 use kafka_protocol::messages as theirs;
 use kafka_protocol::protocol::{Decodable, Encodable, Message as TheirMessage};
 
@@ -77,11 +77,12 @@ fn body<Ours: Message + Sample>(through_theirs: fn(&Bytes, i16) -> Option<Bytes>
             let mut reader = Reader::new(bytes);
             let message = Ours::decode(&mut reader, version).ok()?;
             reader.finish().ok()?;
-            Some(encoded(&message, version))
+            Some(encode_body(&message, version))
         },
         sample: |bytes, version| {
-            let message = Ours::sample(&mut Source::new(bytes), Layout::new(version, Ours::FLEXIBLE_FROM));
-            encoded(&message, version)
+            let message =
+                Ours::sample(&mut SampleSource::new(bytes), Layout::new(version, Ours::FLEXIBLE_FROM));
+            encode_body(&message, version)
         },
         through_theirs,
     }
@@ -107,7 +108,7 @@ fn unknown_to_them(_: &Bytes, _: i16) -> Option<Bytes> {
 }
 
 /// The bytes of a body in one piece.
-pub(crate) fn encoded<M: Message>(message: &M, version: i16) -> Bytes {
+pub(crate) fn encode_body<M: Message>(message: &M, version: i16) -> Bytes {
     let mut writer = Writer::new();
     message
         .encode(&mut writer, version)

@@ -1,7 +1,7 @@
 //! Requests about committed offsets.
 
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::{ErrorResponse, TopicName};
+use chronik_wire::error_response::{ErrorResponse, TopicNameOrId};
 use chronik_wire::messages::*;
 
 use crate::authorization::enforcement::{
@@ -20,7 +20,7 @@ impl AuthorizableRequest for OffsetCommitRequest {
     }
 
     authorize_each!(topics => topics, |version, permissions, topic| {
-        let name = TopicName::new(version >= COMMIT_BY_ID_FROM, &topic.name, topic.topic_id);
+        let name = TopicNameOrId::new(version >= COMMIT_BY_ID_FROM, &topic.name, topic.topic_id);
         permissions.authorize_topic_name_or_id(&name)
     });
 }
@@ -57,7 +57,7 @@ impl AuthorizableRequest for OffsetFetchRequest {
         for group in &mut self.groups {
             let Some(topics) = &mut group.topics else { continue };
             let authorize_topic = |topic: &offset_fetch::OffsetFetchRequestTopics| {
-                let name = TopicName::new(version >= COMMIT_BY_ID_FROM, &topic.name, topic.topic_id);
+                let name = TopicNameOrId::new(version >= COMMIT_BY_ID_FROM, &topic.name, topic.topic_id);
                 permissions.authorize_topic_name_or_id(&name)
             };
             let denied =
@@ -109,7 +109,7 @@ impl AuthorizableRequest for OffsetFetchRequest {
         response.topics.retain(|topic| permissions.can_describe_topic(&topic.name));
         for group in &mut response.groups {
             group.topics.retain(|topic| {
-                let name = TopicName::new(topic.name.is_empty(), &topic.name, topic.topic_id);
+                let name = TopicNameOrId::new(topic.name.is_empty(), &topic.name, topic.topic_id);
                 permissions.can_describe_topic_name_or_id(&name)
             });
         }

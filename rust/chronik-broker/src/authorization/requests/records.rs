@@ -2,7 +2,7 @@
 
 use chronik_security::Operation;
 use chronik_wire::batch::BatchHeader;
-use chronik_wire::error_response::{ErrorResponse, TopicName};
+use chronik_wire::error_response::{ErrorResponse, TopicNameOrId};
 use chronik_wire::messages::*;
 
 use crate::authorization::enforcement::{AuthorizableRequest, DeniedItems, take_denied_items};
@@ -26,7 +26,7 @@ impl AuthorizableRequest for ProduceRequest {
     }
 
     authorize_each!(topic_data => responses, |version, permissions, topic| {
-        let name = TopicName::new(version >= PRODUCE_BY_ID_FROM, &topic.name, topic.topic_id);
+        let name = TopicNameOrId::new(version >= PRODUCE_BY_ID_FROM, &topic.name, topic.topic_id);
         permissions.authorize_topic_name_or_id(&name)
     });
 

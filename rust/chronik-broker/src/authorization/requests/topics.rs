@@ -2,7 +2,7 @@
 
 use chronik_security::{Operation, ResourceType};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::{ErrorResponse, TopicName};
+use chronik_wire::error_response::{ErrorResponse, TopicNameOrId};
 use chronik_wire::messages::*;
 
 use crate::authorization::enforcement::{AuthorizableRequest, DeniedItems, take_denied_items};
@@ -46,7 +46,7 @@ impl AuthorizableRequest for DeleteTopicsRequest {
         let authorize_name = |name: &String| permissions.authorize_delete_topic(name);
         let authorize_state = |topic: &delete_topics::DeleteTopicState| match &topic.name {
             Some(name) => authorize_name(name),
-            None => permissions.authorize_topic_name_or_id(&TopicName::Id(topic.topic_id)),
+            None => permissions.authorize_topic_name_or_id(&TopicNameOrId::Id(topic.topic_id)),
         };
         // A version has one of the two lists.
         let names =

@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use chronik_wire::limits::SHARE_BYTES;
+use chronik_wire::limits::ZERO_COPY_MIN_BYTES;
 use tokio::io::AsyncWrite;
 
 use crate::limits;
@@ -33,7 +33,7 @@ impl FrameWriter {
         let prefix = u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes();
         self.tail.put_slice(&prefix);
         for chunk in frame {
-            if chunk.len() < SHARE_BYTES {
+            if chunk.len() < ZERO_COPY_MIN_BYTES {
                 self.tail.put_slice(&chunk);
             } else {
                 self.has_grown = true;

@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use chronik_wire::batch::{
     BatchBuilder, BatchError, BatchLimits, BatchView, Compression, HEADER_BYTES, MAGIC, OVERHEAD_BYTES,
-    RecordRules, Unsuitable, into_unique, split_batches, stamp, validate_produced, validate_records,
+    RecordRules, RecordViolation, into_unique, split_batches, stamp, validate_produced, validate_records,
 };
 use chronik_wire::limits::MAX_REJECTED_RECORDS;
 use chronik_wire::types::{LeaderEpoch, Offset};
@@ -53,11 +53,11 @@ fn stamped(batch: &BatchView) {
 /// Records that pass the check can be walked, and are as many as the header says.
 fn records(batch: &BatchView) -> FuzzOutcome {
     let walked = batch.records().map(|records| records.collect::<Vec<_>>());
-    let rules = RecordRules { keys: true, ..RecordRules::default() };
+    let rules = RecordRules { requires_key: true, ..RecordRules::default() };
     let Ok(summary) = validate_records(batch, &rules) else { return FuzzOutcome::Rejected };
     let walked = match walked {
         // Who holds the plain bytes in memory has a lower bound than who reads them once.
-        Err(BatchError::Bomb { .. }) => return FuzzOutcome::Accepted,
+        Err(BatchError::DecompressionBomb { .. }) => return FuzzOutcome::Accepted,
         walked => walked.expect("records that pass the check decompress"),
     };
     assert_eq!(walked.len(), batch.header().record_count as usize);
@@ -69,7 +69,7 @@ fn records(batch: &BatchView) -> FuzzOutcome {
         keyless += usize::from(record.key.is_none());
     }
     assert_eq!(
-        summary.rejected.iter().filter(|(_, why)| *why == Unsuitable::NoKey).count(),
+        summary.rejected.iter().filter(|(_, why)| *why == RecordViolation::MissingKey).count(),
         keyless.min(MAX_REJECTED_RECORDS)
     );
     if batch.header().attributes.compression() == Ok(Compression::None) {

@@ -12,7 +12,7 @@ use chronik_wire::messages::*;
 use crate::FuzzOutcome;
 use crate::input::Input;
 use crate::memory::bounded;
-use crate::messages::encoded;
+use crate::messages::encode_body;
 
 /// Tags from here on are in no schema: Kafka's count from 0, and chronik's own from 10,000.
 const UNKNOWN_TAG_FIRST: u32 = 12_000;
@@ -61,7 +61,7 @@ fn tags<'a>(input: &mut Input<'a>) -> Vec<&'a [u8]> {
 }
 
 fn check<R: Request>(version: i16, additions: &Additions<'_>) -> FuzzOutcome {
-    let plain = encoded(&R::default(), version);
+    let plain = encode_body(&R::default(), version);
     // A body of defaults ends with the number of its tagged fields, which is 0.
     let (count, fields) = plain.split_last().expect("a flexible body has tagged fields");
     assert_eq!(*count, 0, "{} version {version}", R::NAME);
@@ -92,7 +92,7 @@ fn check<R: Request>(version: i16, additions: &Additions<'_>) -> FuzzOutcome {
         assert!(!additions.too_many, "the header has more tagged fields than it may");
         assert_eq!((header.api, header.version, header.correlation_id), (R::KEY, version, 77));
         let request = decode_request::<R>(reader, version).expect("what follows the body is not looked at");
-        assert_eq!(encoded(&request, version), plain, "{} version {version}", R::NAME);
+        assert_eq!(encode_body(&request, version), plain, "{} version {version}", R::NAME);
         FuzzOutcome::Accepted
     })
 }

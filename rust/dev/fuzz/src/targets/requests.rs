@@ -11,7 +11,7 @@ use chronik_wire::messages::*;
 
 use crate::FuzzOutcome;
 use crate::memory::bounded;
-use crate::messages::{self, encoded};
+use crate::messages::{self, encode_body};
 
 /// Reads `data` as a request frame without its length. A request that decodes must encode to bytes that mean the same.
 pub fn run(data: &[u8]) -> FuzzOutcome {
@@ -60,7 +60,7 @@ fn typed_body<R: Request>(header: &RequestHeader, reader: Reader, frame_bytes: u
     let mut again = Reader::new(Bytes::from(chunks.concat()).slice(4..));
     assert_eq!(RequestHeader::read(&mut again).as_ref(), Ok(header));
     let same = decode_request::<R>(again, version).expect("what we write we read");
-    assert_eq!(encoded(&same, version), encoded(&request, version), "{} version {version}", R::NAME);
+    assert_eq!(encode_body(&same, version), encode_body(&request, version), "{} version {version}", R::NAME);
     true
 }
 

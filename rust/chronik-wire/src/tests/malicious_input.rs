@@ -4,13 +4,13 @@ use bytes::{Bytes, BytesMut};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::{cases, encoded, sources};
+use super::{config_with_cases, encode_body, sample_sources};
 use crate::codec::{DecodeErrorKind, Layout, Message, Reader, put_unsigned_varlong, put_varlong};
 use crate::for_each_message;
 use crate::limits::{DECODE_BYTES_FLOOR, MAX_TAGGED_FIELDS};
 use crate::messages::*;
 use crate::testing::allocation::peak_bytes;
-use crate::testing::sample::{Sample, Source};
+use crate::testing::sample::{Sample, SampleSource};
 
 /// Decodes and checks the memory taken on the way, successful or not.
 fn decode_bounded<M: Message>(bytes: &Bytes, version: i16) -> bool {
@@ -26,42 +26,42 @@ fn decode_bounded<M: Message>(bytes: &Bytes, version: i16) -> bool {
     complete
 }
 
-fn each_version_bounded<M: Message>(bytes: &Bytes) {
+fn decode_bounded_in_each_version<M: Message>(bytes: &Bytes) {
     for version in M::VERSIONS {
         decode_bounded::<M>(bytes, version);
     }
 }
 
-fn each_version<M: Message + Sample>(source: &Source, check: impl Fn(&Bytes, i16)) {
+fn for_each_encoded_version<M: Message + Sample>(source: &SampleSource, check: impl Fn(&Bytes, i16)) {
     for version in M::VERSIONS {
         let message = M::sample(&mut source.clone(), Layout::new(version, M::FLEXIBLE_FROM));
-        check(&encoded(&message, version), version);
+        check(&encode_body(&message, version), version);
     }
 }
 
 /// Overwrites every byte, and every four bytes, with numbers that make bad lengths.
-fn mutate<M: Message + Sample>(source: &Source) {
-    each_version::<M>(source, |bytes, version| {
+fn check_mutations<M: Message + Sample>(source: &SampleSource) {
+    for_each_encoded_version::<M>(source, |bytes, version| {
         // Long samples take turns, so that the test stays fast.
         let step = 1 + bytes.len() / 100;
         for at in (0..bytes.len()).step_by(step) {
             for byte in [0x00, 0x01, 0x7f, 0x80, 0xff] {
-                let mut hostile = bytes.to_vec();
-                hostile[at] = byte;
-                decode_bounded::<M>(&hostile.into(), version);
+                let mut mutated = bytes.to_vec();
+                mutated[at] = byte;
+                decode_bounded::<M>(&mutated.into(), version);
             }
             for number in [-1, -2, i32::MIN, i32::MAX, 0x00ff_ffff, -1 << 8] {
-                let mut hostile = bytes.to_vec();
+                let mut mutated = bytes.to_vec();
                 let end = bytes.len().min(at + 4);
-                hostile[at..end].copy_from_slice(&number.to_be_bytes()[..end - at]);
-                decode_bounded::<M>(&hostile.into(), version);
+                mutated[at..end].copy_from_slice(&number.to_be_bytes()[..end - at]);
+                decode_bounded::<M>(&mutated.into(), version);
             }
         }
     });
 }
 
-fn truncate<M: Message + Sample>(source: &Source) {
-    each_version::<M>(source, |bytes, version| {
+fn check_truncations<M: Message + Sample>(source: &SampleSource) {
+    for_each_encoded_version::<M>(source, |bytes, version| {
         for end in 0..bytes.len() {
             let complete = decode_bounded::<M>(&bytes.slice(..end), version);
             assert!(
@@ -75,38 +75,38 @@ fn truncate<M: Message + Sample>(source: &Source) {
 }
 
 proptest! {
-    #![proptest_config(cases(12))]
+    #![proptest_config(config_with_cases(12))]
 
     #[test]
-    fn mutated_messages_are_bounded(source in sources()) {
-        for_each_message!(mutate(&source));
+    fn mutated_messages_decode_within_bounded_memory(source in sample_sources()) {
+        for_each_message!(check_mutations(&source));
     }
 
     #[test]
-    fn no_prefix_of_a_message_is_a_message(source in sources()) {
-        for_each_message!(truncate(&source));
+    fn truncated_message_never_decodes(source in sample_sources()) {
+        for_each_message!(check_truncations(&source));
     }
 }
 
 proptest! {
-    #![proptest_config(cases(2_000))]
+    #![proptest_config(config_with_cases(2_000))]
 
     #[test]
-    fn random_bytes_are_bounded(bytes in vec(any::<u8>(), 0..300)) {
+    fn random_bytes_decode_within_bounded_memory(bytes in vec(any::<u8>(), 0..300)) {
         let bytes = Bytes::from(bytes);
-        for_each_message!(each_version_bounded(&bytes));
+        for_each_message!(decode_bounded_in_each_version(&bytes));
     }
 }
 
 /// Frames that only repeat one byte reach the worst ratio of memory to input: arrays of the smallest elements.
 #[test]
-fn large_frames_of_one_byte_are_bounded() {
+fn large_frames_of_a_repeated_byte_decode_within_bounded_memory() {
     for byte in [0x00, 0x01, 0x02, 0x03, 0x10, 0x7f, 0xff] {
         let mut frame = vec![byte; 200_000];
-        for claim in [&[][..], &[0xff, 0xff, 0x03], &[0x80, 0x80, 0x0c], &[0x00, 0x01, 0x00, 0x00]] {
-            frame[..claim.len()].copy_from_slice(claim);
+        for length_prefix in [&[][..], &[0xff, 0xff, 0x03], &[0x80, 0x80, 0x0c], &[0x00, 0x01, 0x00, 0x00]] {
+            frame[..length_prefix.len()].copy_from_slice(length_prefix);
             let bytes = Bytes::from(frame.clone());
-            for_each_message!(each_version_bounded(&bytes));
+            for_each_message!(decode_bounded_in_each_version(&bytes));
         }
     }
 }
@@ -123,7 +123,7 @@ fn seven_bytes_of_metadata_cannot_claim_two_billion_topics() {
 }
 
 #[test]
-fn negative_lengths_are_named() {
+fn negative_length_and_unexpected_null_have_distinct_errors() {
     let minus_two = Bytes::from_static(&[0xff, 0xff, 0xff, 0xfe]);
     let error = MetadataRequest::decode(&mut Reader::new(minus_two), 1).unwrap_err();
     assert_eq!(error.kind, DecodeErrorKind::NegativeLength { length: -2 });
@@ -133,7 +133,7 @@ fn negative_lengths_are_named() {
 }
 
 #[test]
-fn tagged_fields_are_counted() {
+fn number_of_tagged_fields_is_limited() {
     let frame = |count: u32| {
         let mut writer = crate::codec::Writer::new();
         writer.put_slice(&[1, 1]);
@@ -157,7 +157,7 @@ fn strings_must_be_utf8() {
 }
 
 #[test]
-fn memory_is_refused_before_it_is_taken() {
+fn array_above_the_memory_budget_is_rejected() {
     // A million empty strings: one byte each on the wire, 24 in memory.
     let mut frame = vec![0x01; 1_000_000];
     frame[..3].copy_from_slice(&[0x81, 0x80, 0x3d]);
@@ -166,7 +166,7 @@ fn memory_is_refused_before_it_is_taken() {
 }
 
 #[test]
-fn long_varints_are_read_to_their_bounds_and_no_farther() {
+fn varints_round_trip_and_out_of_range_values_are_rejected() {
     for value in [0, 1, 127, 128, 300, u64::from(u32::MAX), u64::MAX] {
         let mut out = BytesMut::new();
         put_unsigned_varlong(&mut out, value);

@@ -1,7 +1,7 @@
 //! Share groups: versions and records that the `kafka-protocol` crate does not know, against bytes that Kafka's own
 //! encoder wrote.
 
-use super::newer::{ID, TOPIC, check};
+use super::golden::{TOPIC, TOPIC_ID_BYTES, assert_encoding};
 use crate::error_code::ErrorCode;
 use crate::messages::common::LeaderIdAndEpoch;
 use crate::messages::group_records::*;
@@ -23,10 +23,10 @@ fn state_batches() -> Vec<StateBatch> {
 }
 
 /// [`state_batches`] as they travel.
-const BATCHES: &[u8] = &[2, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 8, 2, 0, 1, 0];
+const STATE_BATCHES_BYTES: &[u8] = &[2, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 8, 2, 0, 1, 0];
 
 #[test]
-fn share_fetch_2() {
+fn share_fetch_v2_matches_golden_bytes() {
     use share_fetch::*;
     let partition =
         FetchPartition { partition_index: 2, acknowledgement_batches: acknowledgements(&[1, 2, 4]) };
@@ -47,16 +47,16 @@ fn share_fetch_2() {
     let bytes: &[&[u8]] = &[
         &[2, b'g', 2, b'm', 0, 0, 0, 3, 0, 0, 0, 5, 0, 0, 0, 1, 0, 0, 0, 100, 0, 0, 0, 7, 0, 0, 0, 8, 1, 1],
         &[2],
-        ID,
+        TOPIC_ID_BYTES,
         &[2, 0, 0, 0, 2, 2, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 6, 4, 1, 2, 4, 0, 0, 0, 2],
-        ID,
+        TOPIC_ID_BYTES,
         &[2, 0, 0, 0, 9, 0, 0],
     ];
-    check(&request, 2, bytes);
+    assert_encoding(&request, 2, bytes);
 }
 
 #[test]
-fn share_acknowledge_2() {
+fn share_acknowledge_v2_matches_golden_bytes() {
     use share_acknowledge::*;
     let partition =
         AcknowledgePartition { partition_index: 2, acknowledgement_batches: acknowledgements(&[4]) };
@@ -69,10 +69,10 @@ fn share_acknowledge_2() {
     };
     let bytes: &[&[u8]] = &[
         &[2, b'g', 2, b'm', 0, 0, 0, 3, 1, 2],
-        ID,
+        TOPIC_ID_BYTES,
         &[2, 0, 0, 0, 2, 2, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 6, 2, 4, 0, 0, 0, 0],
     ];
-    check(&request, 2, bytes);
+    assert_encoding(&request, 2, bytes);
     let partition = PartitionData {
         partition_index: 2,
         error_code: ErrorCode::INVALID_RECORD_STATE,
@@ -88,14 +88,14 @@ fn share_acknowledge_2() {
     };
     let bytes: &[&[u8]] = &[
         &[0, 0, 0, 1, 0, 0, 0, 0, 0, 1, 44, 2],
-        ID,
+        TOPIC_ID_BYTES,
         &[2, 0, 0, 0, 2, 0, 121, 0, 0, 0, 0, 1, 0, 0, 0, 5, 0, 0, 0, 1, 0],
     ];
-    check(&response, 2, bytes);
+    assert_encoding(&response, 2, bytes);
 }
 
 #[test]
-fn share_group_state_1() {
+fn share_group_state_v1_matches_golden_bytes() {
     let request = {
         use write_share_group_state::*;
         let partition = PartitionData {
@@ -110,7 +110,7 @@ fn share_group_state_1() {
         WriteShareGroupStateRequest { group_id: "g".into(), topics: vec![topic] }
     };
     let numbers = [2, 0, 0, 0, 2, 0, 0, 0, 3, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 6];
-    check(&request, 1, &[&[2, b'g', 2], ID, &numbers, BATCHES, &[0, 0, 0]]);
+    assert_encoding(&request, 1, &[&[2, b'g', 2], TOPIC_ID_BYTES, &numbers, STATE_BATCHES_BYTES, &[0, 0, 0]]);
     let response = {
         use read_share_group_state_summary::*;
         let partition = PartitionResult {
@@ -125,11 +125,11 @@ fn share_group_state_1() {
         ReadShareGroupStateSummaryResponse { results: vec![topic] }
     };
     let numbers = [2, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 6];
-    check(&response, 1, &[&[2], ID, &numbers, &[0, 0, 0]]);
+    assert_encoding(&response, 1, &[&[2], TOPIC_ID_BYTES, &numbers, &[0, 0, 0]]);
 }
 
 #[test]
-fn describe_share_group_offsets_1() {
+fn describe_share_group_offsets_v1_matches_golden_bytes() {
     use describe_share_group_offsets::*;
     let partition = DescribeShareGroupOffsetsResponsePartition {
         partition_index: 2,
@@ -150,13 +150,17 @@ fn describe_share_group_offsets_1() {
     };
     let response = DescribeShareGroupOffsetsResponse { throttle_time_ms: 1, groups: vec![group] };
     let after = [2, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 6, 0, 0, 0, 0];
-    check(&response, 1, &[&[0, 0, 0, 1, 2, 2, b'g', 2, 2, b't'], ID, &after, &[0, 0, 0, 0, 0, 0]]);
+    assert_encoding(
+        &response,
+        1,
+        &[&[0, 0, 0, 1, 2, 2, b'g', 2, 2, b't'], TOPIC_ID_BYTES, &after, &[0, 0, 0, 0, 0, 0]],
+    );
 }
 
 #[test]
-fn records_of_share_group_state() {
+fn share_state_records_match_golden_bytes() {
     let key = ShareStateKey { group_id: "g".into(), topic_id: TOPIC, partition: 2 };
-    check(&key, 0, &[&[0, 1, b'g'], ID, &[0, 0, 0, 2]]);
+    assert_encoding(&key, 0, &[&[0, 1, b'g'], TOPIC_ID_BYTES, &[0, 0, 0, 2]]);
     let value = ShareSnapshotValue {
         snapshot_epoch: 1,
         state_epoch: 3,
@@ -169,8 +173,8 @@ fn records_of_share_group_state() {
     };
     let numbers = [0, 0, 0, 1, 0, 0, 0, 3, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 5];
     let times = [0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 10];
-    let settled = [1, 0, 4, 0, 0, 0, 6];
-    check(&value, 0, &[&numbers, &times, BATCHES, &settled]);
+    let complete_count_tag = [1, 0, 4, 0, 0, 0, 6];
+    assert_encoding(&value, 0, &[&numbers, &times, STATE_BATCHES_BYTES, &complete_count_tag]);
     let value = ShareUpdateValue {
         snapshot_epoch: 1,
         leader_epoch: 4,
@@ -179,34 +183,34 @@ fn records_of_share_group_state() {
         state_batches: state_batches(),
     };
     let numbers = [0, 0, 0, 1, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 5];
-    check(&value, 0, &[&numbers, BATCHES, &settled]);
+    assert_encoding(&value, 0, &[&numbers, STATE_BATCHES_BYTES, &complete_count_tag]);
 }
 
 #[test]
-fn records_of_share_groups() {
-    let given = || vec![AssignedTopicPartitions { topic_id: TOPIC, partitions: vec![2] }];
-    let given_bytes: &[&[u8]] = &[&[2], ID, &[2, 0, 0, 0, 2, 0]];
-    let given_bytes = given_bytes.concat();
+fn share_group_records_match_golden_bytes() {
+    let assigned = || vec![AssignedTopicPartitions { topic_id: TOPIC, partitions: vec![2] }];
+    let assigned_bytes: &[&[u8]] = &[&[2], TOPIC_ID_BYTES, &[2, 0, 0, 0, 2, 0]];
+    let assigned_bytes = assigned_bytes.concat();
     let value = ShareGroupMemberMetadataValue {
         rack_id: Some("r".into()),
         client_id: "c".into(),
         client_host: "h".into(),
         subscribed_topic_names: vec!["t".into()],
     };
-    check(&value, 0, &[&[2, b'r', 2, b'c', 2, b'h', 2, 2, b't', 0]]);
+    assert_encoding(&value, 0, &[&[2, b'r', 2, b'c', 2, b'h', 2, 2, b't', 0]]);
     let value = ShareGroupMetadataValue { epoch: 3, metadata_hash: 4 };
-    check(&value, 0, &[&[0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 4, 0]]);
+    assert_encoding(&value, 0, &[&[0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 4, 0]]);
     let value = ShareGroupTargetAssignmentMetadataValue { assignment_epoch: 3, assignment_timestamp: 4 };
-    check(&value, 0, &[&[0, 0, 0, 3, 1, 0, 8, 0, 0, 0, 0, 0, 0, 0, 4]]);
-    let value = ShareGroupTargetAssignmentMemberValue { topic_partitions: given() };
-    check(&value, 0, &[&given_bytes, &[0]]);
+    assert_encoding(&value, 0, &[&[0, 0, 0, 3, 1, 0, 8, 0, 0, 0, 0, 0, 0, 0, 4]]);
+    let value = ShareGroupTargetAssignmentMemberValue { topic_partitions: assigned() };
+    assert_encoding(&value, 0, &[&assigned_bytes, &[0]]);
     let value = ShareGroupCurrentMemberAssignmentValue {
         member_epoch: 3,
         previous_member_epoch: 2,
         state: 0,
-        assigned_partitions: given(),
+        assigned_partitions: assigned(),
     };
-    check(&value, 0, &[&[0, 0, 0, 3, 0, 0, 0, 2, 0], &given_bytes, &[0]]);
+    assert_encoding(&value, 0, &[&[0, 0, 0, 3, 0, 0, 0, 2, 0], &assigned_bytes, &[0]]);
     let value = ShareGroupStatePartitionMetadataValue {
         initializing_topics: vec![ShareTopicPartitions {
             topic_id: TOPIC,
@@ -216,5 +220,9 @@ fn records_of_share_groups() {
         initialized_topics: Vec::new(),
         deleting_topics: vec![ShareTopic { topic_id: TOPIC, topic_name: "u".into() }],
     };
-    check(&value, 0, &[&[2], ID, &[2, b't', 2, 0, 0, 0, 2, 0, 1, 2], ID, &[2, b'u', 0, 0]]);
+    assert_encoding(
+        &value,
+        0,
+        &[&[2], TOPIC_ID_BYTES, &[2, b't', 2, 0, 0, 0, 2, 0, 1, 2], TOPIC_ID_BYTES, &[2, b'u', 0, 0]],
+    );
 }

@@ -1,7 +1,7 @@
 //! Streams groups: messages and records that the `kafka-protocol` crate does not know, against bytes that Kafka's own
 //! encoder wrote.
 
-use super::newer::check;
+use super::golden::assert_encoding;
 use crate::error_code::ErrorCode;
 use crate::messages::streams_common::*;
 use crate::messages::streams_group_records::*;
@@ -28,7 +28,7 @@ fn offset(offset: i64) -> TaskOffset {
 }
 
 #[test]
-fn a_heartbeat() {
+fn heartbeat_request_matches_golden_bytes() {
     let subtopology = Subtopology {
         subtopology_id: "s".into(),
         source_topics: vec!["t".into()],
@@ -74,19 +74,19 @@ fn a_heartbeat() {
         b"\x02p\x01\x02h\x9c\x40\0\x02\x02k\x02v\0\x02\x02a\0\0\0\x01\0\0\0\0\0\0\0\x06\0",
         b"\x02\x02a\0\0\0\x01\0\0\0\0\0\0\0\x07\0\x01\0",
     ];
-    check(&request, 0, bytes);
-    let nothing_new = StreamsGroupHeartbeatRequest {
+    assert_encoding(&request, 0, bytes);
+    let unchanged = StreamsGroupHeartbeatRequest {
         group_id: "g".into(),
         member_id: "m".into(),
         member_epoch: 2,
         ..Default::default()
     };
     let bytes = b"\x02g\x02m\0\0\0\x02\0\0\0\0\0\0\xff\xff\xff\xff\xff\0\0\0\0\xff\0\0\0\0\0";
-    check(&nothing_new, 0, &[bytes]);
+    assert_encoding(&unchanged, 0, &[bytes]);
 }
 
 #[test]
-fn the_answer_to_a_heartbeat() {
+fn heartbeat_response_matches_golden_bytes() {
     use streams_group_heartbeat::*;
     let partitions = TopicPartition { topic: "t".into(), partitions: vec![1] };
     let response = StreamsGroupHeartbeatResponse {
@@ -114,17 +114,17 @@ fn the_answer_to_a_heartbeat() {
         b"\x02\x02a\x02\0\0\0\x01\0\x02\x02b\x02\0\0\0\x02\0\x02\x02c\x02\0\0\0\x03\0",
         b"\0\0\0\x06\x02\x02h\x9c\x40\0\x02\x02t\x02\0\0\0\x01\0\x01\0\0",
     ];
-    check(&response, 0, bytes);
+    assert_encoding(&response, 0, bytes);
     let bytes = b"\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\0\0";
-    check(&StreamsGroupHeartbeatResponse::default(), 0, &[bytes]);
+    assert_encoding(&StreamsGroupHeartbeatResponse::default(), 0, &[bytes]);
 }
 
 #[test]
-fn a_description() {
+fn describe_request_and_response_match_golden_bytes() {
     use streams_group_describe::*;
     let request =
         StreamsGroupDescribeRequest { group_ids: vec!["g".into()], include_authorized_operations: true };
-    check(&request, 0, &[b"\x02\x02g\x01\0"]);
+    assert_encoding(&request, 0, &[b"\x02\x02g\x01\0"]);
     let assignment =
         Assignment { active_tasks: tasks("a", 1), standby_tasks: tasks("b", 2), warmup_tasks: tasks("c", 3) };
     let member = Member {
@@ -167,21 +167,25 @@ fn a_description() {
         b"\x02\x02a\x02\0\0\0\x01\0\x02\x02b\x02\0\0\0\x02\0\x02\x02c\x02\0\0\0\x03\0\0",
         b"\x01\x01\x01\0\x01\0\0\0\0\x07\0\0",
     ];
-    check(&StreamsGroupDescribeResponse { throttle_time_ms: 1, groups: vec![group] }, 0, bytes);
+    assert_encoding(&StreamsGroupDescribeResponse { throttle_time_ms: 1, groups: vec![group] }, 0, bytes);
 }
 
 #[test]
-fn records_of_a_group() {
+fn group_records_match_golden_bytes() {
     let epoch = StreamsGroupMetadataValue { epoch: 2, metadata_hash: 3, ..Default::default() };
-    check(&epoch, 0, &[b"\0\0\0\x02\0\0\0\0\0\0\0\x03\0"]);
+    assert_encoding(&epoch, 0, &[b"\0\0\0\x02\0\0\0\0\0\0\0\x03\0"]);
     let validated = StreamsGroupMetadataValue {
         validated_topology_epoch: 4,
         last_assignment_configs: Some(tags()),
         ..epoch
     };
-    check(&validated, 0, &[b"\0\0\0\x02\0\0\0\0\0\0\0\x03\x02\0\x04\0\0\0\x04\x01\x06\x02\x02k\x02v\0"]);
+    assert_encoding(
+        &validated,
+        0,
+        &[b"\0\0\0\x02\0\0\0\0\0\0\0\x03\x02\0\x04\0\0\0\x04\x01\x06\x02\x02k\x02v\0"],
+    );
     let target = StreamsGroupTargetAssignmentMetadataValue { assignment_epoch: 2, assignment_timestamp: 3 };
-    check(&target, 0, &[b"\0\0\0\x02\x01\0\x08\0\0\0\0\0\0\0\x03"]);
+    assert_encoding(&target, 0, &[b"\0\0\0\x02\x01\0\x08\0\0\0\0\0\0\0\x03"]);
     let topology = Topology {
         epoch: 5,
         subtopologies: vec![Subtopology {
@@ -197,11 +201,11 @@ fn records_of_a_group() {
         b"\0\0\0\x05\x02\x02s\x02\x02t\x01\x02\x02c\0\0\0\x03\0\x02\x02\x02k\x02v\0\0",
         b"\x02\x02w\x01\x02\x02\0\0\x01\x01\0\0\0",
     ];
-    check(&topology, 0, bytes);
+    assert_encoding(&topology, 0, bytes);
 }
 
 #[test]
-fn records_of_a_member() {
+fn member_records_match_golden_bytes() {
     let member = StreamsGroupMemberMetadataValue {
         instance_id: None,
         rack_id: Some("r".into()),
@@ -214,14 +218,14 @@ fn records_of_a_member() {
         client_tags: tags(),
     };
     let bytes = b"\0\x02r\x02c\x02h\0\0\0\x04\0\0\0\x05\x02p\x01\x02h\x9c\x40\0\x02\x02k\x02v\0\0";
-    check(&member, 0, &[bytes]);
+    assert_encoding(&member, 0, &[bytes]);
     let target = StreamsGroupTargetAssignmentMemberValue {
         active_tasks: tasks("a", 1),
         standby_tasks: tasks("b", 2),
         warmup_tasks: tasks("c", 3),
     };
     let bytes = b"\x02\x02a\x02\0\0\0\x01\0\x02\x02b\x02\0\0\0\x02\0\x02\x02c\x02\0\0\0\x03\0\0";
-    check(&target, 0, &[bytes]);
+    assert_encoding(&target, 0, &[bytes]);
     let owned = |subtopology: &str, partition, assignment_epochs| {
         vec![OwnedTaskIds {
             subtopology_id: subtopology.into(),
@@ -242,5 +246,5 @@ fn records_of_a_member() {
         b"\0\0\0\x02\0\0\0\x01\x02\x02\x02a\x02\0\0\0\x01\x01\0\x05\x02\0\0\0\x07",
         b"\x02\x02b\x02\0\0\0\x02\x01\0\x01\0\x01\x02\x02c\x02\0\0\0\x03\x01\0\x05\x02\0\0\0\x08\x01\x01\0",
     ];
-    check(&current, 0, bytes);
+    assert_encoding(&current, 0, bytes);
 }

@@ -1,11 +1,11 @@
 //! A short way past the records that nearly all producers write, for uncompressed batches: there the look at each
 //! record is much of what a produce costs.
 
-use super::alike::RecordLayout;
+use super::uniform::RecordLayout;
 
 /// What the check asks of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Skimmed {
+pub(super) struct ScannedRecord {
     pub(super) timestamp_delta: i64,
     pub(super) offset_delta: i32,
     pub(super) has_key: bool,
@@ -19,73 +19,73 @@ const NULL: u32 = 1;
 /// Reads the record at `at` if it has no headers and only small numbers. `None` for any other, broken ones included:
 /// the long way reads it, or says what is wrong with it.
 #[inline(always)]
-pub(super) fn skim(plain: &[u8], at: usize) -> Option<(Skimmed, RecordLayout)> {
-    let mut head = Head { bytes: plain.get(at..)?.first_chunk()?, position: 0 };
-    let length = head.number()?;
-    let end = at + head.position + (length >> 1) as usize;
+pub(super) fn scan_simple_record(payload: &[u8], at: usize) -> Option<(ScannedRecord, RecordLayout)> {
+    let mut prefix = RecordPrefix { bytes: payload.get(at..)?.first_chunk()?, position: 0 };
+    let length = prefix.read_varint()?;
+    let end = at + prefix.position + (length >> 1) as usize;
     // Its attributes, which say nothing.
-    head.position += 1;
-    let timestamp = head.number()?;
-    let offset_position = head.position;
-    let (offset, key) = (head.number()?, head.number()?);
+    prefix.position += 1;
+    let timestamp = prefix.read_varint()?;
+    let offset_position = prefix.position;
+    let (offset, key) = (prefix.read_varint()?, prefix.read_varint()?);
     let key_bytes = if key == NULL { 0 } else { key >> 1 };
-    let value_at = at + head.position + key_bytes as usize;
-    let (value, value_from) = match *plain.get(value_at..)?.first_chunk()? {
+    let value_at = at + prefix.position + key_bytes as usize;
+    let (value, value_from) = match *payload.get(value_at..)?.first_chunk()? {
         [first @ ..0x80, _] => (u32::from(first), value_at + 1),
         [first, second @ ..0x80] => (u32::from(first & 0x7f) | u32::from(second) << 7, value_at + 2),
         _ => return None,
     };
     let headers_at = value_from + (value >> 1) as usize;
     // Odd numbers are negative.
-    let is_odd = (length | value) & 1 != 0 || key & 1 != 0 && key != NULL;
-    if is_odd || headers_at + 1 != end || *plain.get(headers_at)? != 0 {
+    let has_negative_length = (length | value) & 1 != 0 || key & 1 != 0 && key != NULL;
+    if has_negative_length || headers_at + 1 != end || *payload.get(headers_at)? != 0 {
         return None;
     }
     let layout = RecordLayout {
-        offset: offset_position,
-        key: head.position,
+        offset_delta: offset_position,
+        key: prefix.position,
         value_length: value_at - at,
         value: value_from - at,
         end: end - at,
     };
-    let (timestamp_delta, offset_delta) = (signed(timestamp).into(), signed(offset));
-    Some((Skimmed { timestamp_delta, offset_delta, has_key: key != NULL, end }, layout))
+    let (timestamp_delta, offset_delta) = (decode_zigzag(timestamp).into(), decode_zigzag(offset));
+    Some((ScannedRecord { timestamp_delta, offset_delta, has_key: key != NULL, end }, layout))
 }
 
 /// The first bytes of a record, as many as its small numbers can take.
-struct Head<'a> {
+struct RecordPrefix<'a> {
     bytes: &'a [u8; 16],
     position: usize,
 }
 
-impl Head<'_> {
+impl RecordPrefix<'_> {
     /// The next varint, if it has no more than three bytes.
     #[inline(always)]
-    fn number(&mut self) -> Option<u32> {
-        let first = self.byte(0);
+    fn read_varint(&mut self) -> Option<u32> {
+        let first = self.peek(0);
         if first < 0x80 {
             self.position += 1;
             return Some(first);
         }
-        let second = self.byte(1);
+        let second = self.peek(1);
         if second < 0x80 {
             self.position += 2;
             return Some(first & 0x7f | second << 7);
         }
-        let third = self.byte(2);
+        let third = self.peek(2);
         self.position += 3;
         (third < 0x80).then_some(first & 0x7f | (second & 0x7f) << 7 | third << 14)
     }
 
     /// Four numbers of three bytes and one more byte never pass the end; the mask says so to the compiler.
     #[inline(always)]
-    fn byte(&self, ahead: usize) -> u32 {
+    fn peek(&self, ahead: usize) -> u32 {
         self.bytes[(self.position + ahead) & 15].into()
     }
 }
 
 #[inline(always)]
-const fn signed(zigzag: u32) -> i32 {
+const fn decode_zigzag(zigzag: u32) -> i32 {
     (zigzag >> 1) as i32 ^ -((zigzag & 1) as i32)
 }
 
@@ -94,15 +94,15 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::batch::alike::count_alike;
-    use crate::batch::records::walk_record;
+    use crate::batch::records::parse_record;
+    use crate::batch::uniform::count_uniform_records;
     use crate::batch::varint::Cursor;
     use crate::batch::{BatchBuilder, HEADER_BYTES};
 
     /// Timestamp, key and value.
-    type Parts = (i64, Option<Vec<u8>>, Option<Vec<u8>>);
+    type TestRecord = (i64, Option<Vec<u8>>, Option<Vec<u8>>);
 
-    fn plain(records: &[Parts]) -> Vec<u8> {
+    fn encode_payload(records: &[TestRecord]) -> Vec<u8> {
         let builder = records.iter().fold(BatchBuilder::new(), |builder, (timestamp, key, value)| {
             builder.record(*timestamp, key.as_deref(), value.as_deref())
         });
@@ -110,25 +110,25 @@ mod tests {
     }
 
     #[test]
-    fn ordinary_records_go_the_short_way() {
+    fn typical_records_take_the_fast_path() {
         let value = vec![b'x'; 100];
         let records = vec![(5, Some(b"key".to_vec()), Some(value)); 20_000];
-        let plain = plain(&records);
+        let payload = encode_payload(&records);
         let (mut at, mut count, mut read) = (0, 0, 0);
-        while let Some((record, layout)) = skim(&plain, at) {
+        while let Some((record, layout)) = scan_simple_record(&payload, at) {
             assert_eq!((record.offset_delta, record.has_key), (count, true));
-            let alike = count_alike(&plain, at, layout, usize::MAX);
-            at = record.end + alike * layout.end;
-            count += 1 + alike as i32;
+            let uniform = count_uniform_records(&payload, at, layout, usize::MAX);
+            at = record.end + uniform * layout.end;
+            count += 1 + uniform as i32;
             read += 1;
         }
-        assert_eq!((at, count), (plain.len(), 20_000));
+        assert_eq!((at, count), (payload.len(), 20_000));
         assert!(read < 20_000 / 60, "{read} records were not passed over");
     }
 
     proptest! {
         #[test]
-        fn both_ways_read_the_same(
+        fn fast_path_agrees_with_general_parser(
             timestamps in prop::collection::vec(-3_000_000..3_000_000_i64, 1..6),
             key in prop::option::of(prop::collection::vec(any::<u8>(), 0..200)),
             value in prop::option::of(prop::collection::vec(any::<u8>(), 0..9_000)),
@@ -136,22 +136,22 @@ mod tests {
         ) {
             let records: Vec<_> =
                 timestamps.into_iter().map(|timestamp| (timestamp, key.clone(), value.clone())).collect();
-            let mut plain = plain(&records);
+            let mut payload = encode_payload(&records);
             // What is damaged must not be read as something else.
             for corrupt in [false, true] {
                 if corrupt {
-                    let position = position.index(plain.len().min(40));
-                    plain[position] = byte;
+                    let position = position.index(payload.len().min(40));
+                    payload[position] = byte;
                 }
-                for at in 0..plain.len().min(40) {
-                    if let Some((skimmed, layout)) = skim(&plain, at) {
-                        let walk = |at| walk_record(&mut Cursor::new(&plain, at)).map(|record| record.skimmed());
-                        prop_assert_eq!(walk(at), Ok(skimmed));
-                        let mut expected = skimmed;
-                        for _ in 0..count_alike(&plain, at, layout, usize::MAX) {
+                for at in 0..payload.len().min(40) {
+                    if let Some((scanned, layout)) = scan_simple_record(&payload, at) {
+                        let parse = |at| parse_record(&mut Cursor::new(&payload, at)).map(|record| record.to_scanned());
+                        prop_assert_eq!(parse(at), Ok(scanned));
+                        let mut expected = scanned;
+                        for _ in 0..count_uniform_records(&payload, at, layout, usize::MAX) {
                             let (at, size) = (expected.end, layout.end);
-                            expected = Skimmed { offset_delta: expected.offset_delta + 1, end: at + size, ..expected };
-                            prop_assert_eq!(walk(at), Ok(expected));
+                            expected = ScannedRecord { offset_delta: expected.offset_delta + 1, end: at + size, ..expected };
+                            prop_assert_eq!(parse(at), Ok(expected));
                         }
                     }
                 }

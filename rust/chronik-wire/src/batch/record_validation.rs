@@ -2,10 +2,10 @@
 
 use std::ops::RangeInclusive;
 
-use super::alike::{RecordLayout, count_alike};
-use super::plain::PlainStream;
-use super::records::walk_record;
-use super::skim::{Skimmed, skim};
+use super::decompressed_stream::DecompressedStream;
+use super::fast_path::{ScannedRecord, scan_simple_record};
+use super::records::parse_record;
+use super::uniform::{RecordLayout, count_uniform_records};
 use super::varint::Cursor;
 use super::{BatchError, BatchView, Compression};
 use crate::limits::{MAX_DECOMPRESSED_BYTES, MAX_REJECTED_RECORDS, MAX_STREAMED_BYTES};
@@ -18,27 +18,27 @@ const NO_TIMESTAMP: i64 = -1;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordRules {
     /// Whether each needs a key, since the log is compacted.
-    pub keys: bool,
+    pub requires_key: bool,
     /// Timestamps a producer may give, in milliseconds. `None` where the broker writes its own.
-    pub timestamps: Option<RangeInclusive<i64>>,
+    pub allowed_timestamps: Option<RangeInclusive<i64>>,
 }
 
 impl Default for RecordRules {
     /// Any well-formed record.
     fn default() -> Self {
-        RecordRules { keys: false, timestamps: Some(i64::MIN..=i64::MAX) }
+        RecordRules { requires_key: false, allowed_timestamps: Some(i64::MIN..=i64::MAX) }
     }
 }
 
 /// Why a record does not suit its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unsuitable {
+pub enum RecordViolation {
     /// It has no key.
-    NoKey,
+    MissingKey,
     /// Its timestamp is outside of what the topic allows.
-    Timestamp(i64),
+    TimestampOutOfRange(i64),
     /// The producer claims that the timestamp is a broker's.
-    NotTheBrokers,
+    LogAppendTimeFromProducer,
 }
 
 /// What [`validate_records`] learned of a batch whose records can be read.
@@ -47,7 +47,7 @@ pub struct RecordsSummary {
     /// Largest timestamp in milliseconds, -1 if no record has one.
     pub max_timestamp: i64,
     /// The records that break a rule, each by its place in the batch.
-    pub rejected: Vec<(i32, Unsuitable)>,
+    pub rejected: Vec<(i32, RecordViolation)>,
 }
 
 /// Looks at every record of a producer's batch: each within its bounds, offsets counting from 0 without a gap, as many
@@ -55,15 +55,16 @@ pub struct RecordsSummary {
 pub fn validate_records(batch: &BatchView, rules: &RecordRules) -> Result<RecordsSummary, BatchError> {
     let header = batch.header();
     if header.attributes.compression()? == Compression::None {
-        let mut records = Uncompressed { plain: batch.payload(), last: None, next: 0 };
-        let summary = walk(batch, rules, &mut records)?;
-        return ended(batch, records.next == records.plain.len()).map(|()| summary);
+        let mut records = UncompressedScanner { payload: batch.payload(), last: None, next_position: 0 };
+        let summary = validate_each_record(batch, rules, &mut records)?;
+        return check_no_trailing_bytes(batch, records.next_position == records.payload.len())
+            .map(|()| summary);
     }
     // Compaction holds the plain records of a batch in memory, and keeps for ever what it cannot read.
-    let limit = if rules.keys { MAX_DECOMPRESSED_BYTES } else { MAX_STREAMED_BYTES };
-    let mut stream = PlainStream::new(batch, limit)?;
-    let summary = walk(batch, rules, &mut stream)?;
-    ended(batch, stream.is_at_end()?).map(|()| summary)
+    let limit = if rules.requires_key { MAX_DECOMPRESSED_BYTES } else { MAX_STREAMED_BYTES };
+    let mut stream = DecompressedStream::new(batch, limit)?;
+    let summary = validate_each_record(batch, rules, &mut stream)?;
+    check_no_trailing_bytes(batch, stream.is_at_end()?).map(|()| summary)
 }
 
 /// Offset and timestamp of the first record at or above `from` that is not older than `time`.
@@ -73,9 +74,9 @@ pub fn first_record_since(
     time: i64,
 ) -> Result<Option<(Offset, i64)>, BatchError> {
     let header = batch.header();
-    let mut stream = PlainStream::new(batch, MAX_STREAMED_BYTES)?;
+    let mut stream = DecompressedStream::new(batch, MAX_STREAMED_BYTES)?;
     for index in 0..header.record_count {
-        let raw = walk_record(&mut stream).map_err(|fault| stream.error(index, fault))?;
+        let raw = parse_record(&mut stream).map_err(|error| stream.take_error(index, error))?;
         let found = (raw.offset(header), raw.timestamp(header));
         if found.0 >= from && found.1 >= time {
             return Ok(Some(found));
@@ -84,78 +85,78 @@ pub fn first_record_since(
     Ok(None)
 }
 
-fn ended(batch: &BatchView, at_end: bool) -> Result<(), BatchError> {
+fn check_no_trailing_bytes(batch: &BatchView, at_end: bool) -> Result<(), BatchError> {
     let index = batch.header().record_count;
     if at_end { Ok(()) } else { Err(BatchError::Record { index, reason: "bytes follow the last record" }) }
 }
 
 /// Where the records come from.
-trait Records {
+trait RecordScanner {
     /// The next record, the one with this place in its batch.
-    fn next(&mut self, index: i32) -> Result<Skimmed, BatchError>;
+    fn next_record(&mut self, index: i32) -> Result<ScannedRecord, BatchError>;
 
     /// Passes over records that are the last one again, each with the next offset; at most `most`. How many.
-    fn skip_alike(&mut self, _most: i32) -> i32 {
+    fn skip_uniform(&mut self, _max_count: i32) -> i32 {
         0
     }
 }
 
-impl Records for PlainStream<'_> {
-    fn next(&mut self, index: i32) -> Result<Skimmed, BatchError> {
-        let record = walk_record(self).map_err(|fault| self.error(index, fault))?;
-        Ok(record.skimmed())
+impl RecordScanner for DecompressedStream<'_> {
+    fn next_record(&mut self, index: i32) -> Result<ScannedRecord, BatchError> {
+        let record = parse_record(self).map_err(|error| self.take_error(index, error))?;
+        Ok(record.to_scanned())
     }
 }
 
-struct Uncompressed<'a> {
-    plain: &'a [u8],
+struct UncompressedScanner<'a> {
+    payload: &'a [u8],
     /// Where the last record began, if it was an ordinary one.
     last: Option<(usize, RecordLayout)>,
-    next: usize,
+    next_position: usize,
 }
 
-impl Records for Uncompressed<'_> {
+impl RecordScanner for UncompressedScanner<'_> {
     #[inline(always)]
-    fn next(&mut self, index: i32) -> Result<Skimmed, BatchError> {
-        let (record, last) = match skim(self.plain, self.next) {
-            Some((record, layout)) => (record, Some((self.next, layout))),
-            None => (scan_record_slow(self.plain, self.next, index)?, None),
+    fn next_record(&mut self, index: i32) -> Result<ScannedRecord, BatchError> {
+        let (record, last) = match scan_simple_record(self.payload, self.next_position) {
+            Some((record, layout)) => (record, Some((self.next_position, layout))),
+            None => (scan_record_slow(self.payload, self.next_position, index)?, None),
         };
         self.last = last;
-        self.next = record.end;
+        self.next_position = record.end;
         Ok(record)
     }
 
     #[inline(always)]
-    fn skip_alike(&mut self, most: i32) -> i32 {
+    fn skip_uniform(&mut self, max_count: i32) -> i32 {
         let Some((at, layout)) = self.last else { return 0 };
-        let count = count_alike(self.plain, at, layout, most as usize);
-        self.next += count * layout.end;
+        let count = count_uniform_records(self.payload, at, layout, max_count as usize);
+        self.next_position += count * layout.end;
         count as i32
     }
 }
 
 /// Out of line: what is done for every record stays in registers.
 #[inline(never)]
-fn scan_record_slow(plain: &[u8], at: usize, index: i32) -> Result<Skimmed, BatchError> {
-    let record = walk_record(&mut Cursor::new(plain, at));
+fn scan_record_slow(payload: &[u8], at: usize, index: i32) -> Result<ScannedRecord, BatchError> {
+    let record = parse_record(&mut Cursor::new(payload, at));
     record
-        .map(|record| record.skimmed())
-        .map_err(|fault| BatchError::Record { index, reason: fault.reason() })
+        .map(|record| record.to_scanned())
+        .map_err(|error| BatchError::Record { index, reason: error.reason() })
 }
 
 /// Holds each record against what the header claims and the topic asks.
-fn walk(
+fn validate_each_record(
     batch: &BatchView,
     rules: &RecordRules,
-    records: &mut impl Records,
+    records: &mut impl RecordScanner,
 ) -> Result<RecordsSummary, BatchError> {
     let header = batch.header();
-    let claimed = header.attributes.is_log_append_time();
+    let is_log_append_time = header.attributes.is_log_append_time();
     let mut summary = RecordsSummary { max_timestamp: NO_TIMESTAMP, rejected: Vec::new() };
     // A record between these needs no second look; those of a batch with a broker's timestamps all do.
-    let (least, most) = match &rules.timestamps {
-        _ if claimed => (i64::MAX, i64::MIN),
+    let (min_allowed, max_allowed) = match &rules.allowed_timestamps {
+        _ if is_log_append_time => (i64::MAX, i64::MIN),
         Some(allowed) => (*allowed.start(), *allowed.end()),
         None => (i64::MIN, i64::MAX),
     };
@@ -164,27 +165,27 @@ fn walk(
     while next < header.record_count {
         let index = next;
         next += 1;
-        let record = records.next(index)?;
+        let record = records.next_record(index)?;
         if record.offset_delta != index {
             return Err(BatchError::Record { index, reason: "its offset is out of sequence" });
         }
         let timestamp = header.base_timestamp.saturating_add(record.timestamp_delta);
         max_timestamp = max_timestamp.max(timestamp);
-        if least <= timestamp && timestamp <= most && (record.has_key || !rules.keys) {
-            next += records.skip_alike(header.record_count - next);
+        if min_allowed <= timestamp && timestamp <= max_allowed && (record.has_key || !rules.requires_key) {
+            next += records.skip_uniform(header.record_count - next);
             continue;
         }
-        let unsuitable = match &rules.timestamps {
-            _ if rules.keys && !record.has_key => Some(Unsuitable::NoKey),
+        let violation = match &rules.allowed_timestamps {
+            _ if rules.requires_key && !record.has_key => Some(RecordViolation::MissingKey),
             Some(allowed) if timestamp != NO_TIMESTAMP => {
-                (!allowed.contains(&timestamp)).then_some(Unsuitable::Timestamp(timestamp))
+                (!allowed.contains(&timestamp)).then_some(RecordViolation::TimestampOutOfRange(timestamp))
             }
-            _ => claimed.then_some(Unsuitable::NotTheBrokers),
+            _ => is_log_append_time.then_some(RecordViolation::LogAppendTimeFromProducer),
         };
-        if let Some(unsuitable) = unsuitable
+        if let Some(violation) = violation
             && summary.rejected.len() < MAX_REJECTED_RECORDS
         {
-            summary.rejected.push((index, unsuitable));
+            summary.rejected.push((index, violation));
         }
     }
     summary.max_timestamp = max_timestamp;
