@@ -34,7 +34,7 @@ static FILES: &[(&str, &str)] = files![
 ];
 
 /// The file at this path.
-pub(crate) fn at(path: &str) -> Option<Response> {
+pub(crate) fn find(path: &str) -> Option<Response> {
     let file_name = if path == "/" { "index.html" } else { path.strip_prefix('/')? };
     let (name, content) = FILES.iter().find(|(name, _)| *name == file_name)?;
     let content_type = match name.rsplit_once('.')?.1 {
@@ -44,5 +44,5 @@ pub(crate) fn at(path: &str) -> Option<Response> {
         "svg" => "image/svg+xml",
         _ => return None,
     };
-    Some(Response::of(content_type, (*content).to_owned()))
+    Some(Response::ok(content_type, (*content).to_owned()))
 }

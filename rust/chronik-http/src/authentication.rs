@@ -15,20 +15,22 @@ use crate::request::Request;
 use crate::response::{HttpError, Status};
 
 /// The principal that the request's `Authorization` proves.
-pub(crate) async fn principal(
+pub(crate) async fn authenticate_client(
     request: &Request,
     client: IpAddr,
     node: &dyn LocalNode,
     settings: &Arc<SaslSettings>,
 ) -> Result<String, HttpError> {
-    let offered = request.header("authorization").and_then(|header| sasl_token(header, &settings.mechanisms));
-    let Some((mechanism, token)) = offered else {
-        return Err(Status::UNAUTHORIZED
-            .because("authentication required; send a Kafka user's name and password, or a bearer token"));
+    let credentials =
+        request.header("authorization").and_then(|header| sasl_token(header, &settings.mechanisms));
+    let Some((mechanism, token)) = credentials else {
+        return Err(Status::UNAUTHORIZED.with_message(
+            "authentication required; send a Kafka user's name and password, or a bearer token",
+        ));
     };
     // By older metadata it would let in who has been removed.
     if !node.state().membership.has_caught_up() {
-        return Err(health::unavailable(node.state()));
+        return Err(health::unavailable_error(node.state()));
     }
     match authenticate(node.state(), settings, (mechanism, &token), node.wall_ms()) {
         Ok(principal) => Ok(principal),
@@ -36,7 +38,7 @@ pub(crate) async fn principal(
             tracing::info!(%client, %error, "HTTP authentication failed");
             tokio::time::sleep(Duration::from_millis(settings.failure_delay_ms)).await;
             Err(Status::UNAUTHORIZED
-                .because("authentication failed; check the user name and the password or token"))
+                .with_message("authentication failed; check the user name and the password or token"))
         }
     }
 }
@@ -51,7 +53,9 @@ fn sasl_token(header: &str, enabled: &[Mechanism]) -> Option<(Mechanism, Vec<u8>
         ));
     }
     // Browsers have no SCRAM; PLAIN checks a password against the credentials of the enabled mechanisms.
-    if !scheme.eq_ignore_ascii_case("basic") || enabled.iter().all(|one| *one == Mechanism::OauthBearer) {
+    if !scheme.eq_ignore_ascii_case("basic")
+        || enabled.iter().all(|mechanism| *mechanism == Mechanism::OauthBearer)
+    {
         return None;
     }
     let decoded = String::from_utf8(STANDARD.decode(credentials.trim()).ok()?).ok()?;

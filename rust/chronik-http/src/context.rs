@@ -15,7 +15,7 @@ use chronik_wire::messages::describe_log_dirs::{
 };
 use chronik_wire::types::NodeId;
 
-use crate::node::{LocalNode, on_shard};
+use crate::node::{LocalNode, run_on_shard};
 use crate::response::{HttpError, Status};
 use crate::{health, limits};
 
@@ -37,7 +37,8 @@ impl<'a> RequestContext<'a> {
         client: ForwardedClient,
     ) -> Result<RequestContext<'a>, HttpError> {
         let state = node.state();
-        let visibility = Visibility::for_client(state, &client).ok_or_else(|| health::unavailable(state))?;
+        let visibility =
+            Visibility::for_client(state, &client).ok_or_else(|| health::unavailable_error(state))?;
         Ok(RequestContext { node, client, visibility, image: state.image() })
     }
 
@@ -45,7 +46,7 @@ impl<'a> RequestContext<'a> {
         self.node.state()
     }
 
-    pub(crate) fn id(&self) -> NodeId {
+    pub(crate) fn node_id(&self) -> NodeId {
         self.state().config.node
     }
 
@@ -54,12 +55,12 @@ impl<'a> RequestContext<'a> {
     }
 
     /// The topics that the client may know of, by name.
-    pub(crate) fn topics(&self) -> impl Iterator<Item = &Topic> {
+    pub(crate) fn visible_topics(&self) -> impl Iterator<Item = &Topic> {
         self.image.topics().map(Arc::as_ref).filter(|topic| self.visibility.may_describe_topic(&topic.name))
     }
 
     /// One of them. Who has no right does not learn whether it exists.
-    pub(crate) fn topic(&self, name: &str) -> Result<&Topic, HttpError> {
+    pub(crate) fn authorized_topic(&self, name: &str) -> Result<&Topic, HttpError> {
         let found = if self.visibility.authorize_topic(name) {
             self.image.topic(name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
         } else {
@@ -69,7 +70,7 @@ impl<'a> RequestContext<'a> {
     }
 
     /// Turns Kafka's error about something into a refusal.
-    pub(crate) fn check(&self, code: ErrorCode, what: &str) -> Result<(), HttpError> {
+    pub(crate) fn check_error_code(&self, code: ErrorCode, what: &str) -> Result<(), HttpError> {
         if code.is_error() { Err(self.http_error(code, what)) } else { Ok(()) }
     }
 
@@ -77,17 +78,16 @@ impl<'a> RequestContext<'a> {
         match code {
             ErrorCode::TOPIC_AUTHORIZATION_FAILED
             | ErrorCode::GROUP_AUTHORIZATION_FAILED
-            | ErrorCode::CLUSTER_AUTHORIZATION_FAILED => Status::FORBIDDEN.because(format!(
+            | ErrorCode::CLUSTER_AUTHORIZATION_FAILED => Status::FORBIDDEN.with_message(format!(
                 "{} is not authorized to access {what}; add an ACL that allows it",
                 self.client.principal
             )),
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
             | ErrorCode::INVALID_TOPIC_EXCEPTION
             | ErrorCode::GROUP_ID_NOT_FOUND => Status::NOT_FOUND
-                .because(format!("{what} not found; check the name, or select it from the list")),
-            _ => {
-                Status::UNAVAILABLE.because(format!("the request for {what} failed with {code}; retry later"))
-            }
+                .with_message(format!("{what} not found; check the name, or select it from the list")),
+            _ => Status::UNAVAILABLE
+                .with_message(format!("the request for {what} failed with {code}; retry later")),
         }
     }
 
@@ -99,7 +99,7 @@ impl<'a> RequestContext<'a> {
         request: &Q,
     ) -> Result<Q::Response, HttpError> {
         let response_frame = self
-            .exchange(to, Some(self.client.clone()), request_frame(version, 0, CLIENT_ID, request))
+            .send_frame(to, Some(self.client.clone()), request_frame(version, 0, CLIENT_ID, request))
             .await?;
         decode_response::<Q>(response_frame, version)
             .map(|(_, response)| response)
@@ -108,40 +108,40 @@ impl<'a> RequestContext<'a> {
 
     /// What a node says of these replicas and of its long work. Asked with all rights: the caller shows what the client
     /// may see of it.
-    pub(crate) async fn log_dirs(
+    pub(crate) async fn describe_log_dirs(
         &self,
         to: NodeId,
         topics: Vec<DescribableLogDirTopic>,
     ) -> Option<DescribeLogDirsResponse> {
         let request = DescribeLogDirsRequest { topics: Some(topics), include_progress: true };
         let response_frame =
-            self.exchange(to, None, request_frame(LOG_DIRS_VERSION, 0, CLIENT_ID, &request)).await.ok()?;
+            self.send_frame(to, None, request_frame(LOG_DIRS_VERSION, 0, CLIENT_ID, &request)).await.ok()?;
         Some(decode_response::<DescribeLogDirsRequest>(response_frame, LOG_DIRS_VERSION).ok()?.1)
     }
 
-    async fn exchange(
+    async fn send_frame(
         &self,
         to: NodeId,
         client: Option<ForwardedClient>,
         frame: Result<Vec<Bytes>, EncodeError>,
     ) -> Result<Bytes, HttpError> {
-        let frame = frame.map_err(|error| Status::BAD_REQUEST.because(error.to_string()))?;
+        let frame = frame.map_err(|error| Status::BAD_REQUEST.with_message(error.to_string()))?;
         let frame = Bytes::from(frame.concat()).split_off(FRAME_LENGTH_BYTES);
         if !self.state().view(|view| view.is_alive(to)) {
             return Err(unresponsive_node_error(to));
         }
-        let response_frame = on_shard(self.node, async move |broker| {
-            broker.send_request(to, client, frame, limits::KAFKA_WAIT_MS).await
+        let response_frame = run_on_shard(self.node, async move |broker| {
+            broker.send_request(to, client, frame, limits::KAFKA_TIMEOUT_MS).await
         });
         response_frame
             .await
-            .ok_or_else(|| health::unavailable(self.state()))?
+            .ok_or_else(|| health::unavailable_error(self.state()))?
             .ok_or_else(|| unresponsive_node_error(to))
     }
 }
 
 fn unresponsive_node_error(node: NodeId) -> HttpError {
-    Status::UNAVAILABLE.because(format!(
+    Status::UNAVAILABLE.with_message(format!(
         "node {node} is not responding; check that it is running and connected to the other nodes"
     ))
 }

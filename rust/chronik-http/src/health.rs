@@ -2,18 +2,18 @@
 
 use chronik_broker::NodeState;
 
-use crate::leaders::controller;
-use crate::node::{LocalNode, on_shard};
+use crate::leaders::effective_controller;
+use crate::node::{LocalNode, run_on_shard};
 use crate::response::{HttpError, Response, Status};
 
 /// Why the node is not ready; `None` if it is.
-pub(crate) fn not_ready(node: &NodeState) -> Option<String> {
+pub(crate) fn not_ready_reason(node: &NodeState) -> Option<String> {
     let id = node.config.node;
     if let Some(error) = node.undecodable.error() {
         Some(format!("node {id} has stopped a replica: {error}"))
     } else if let Some((open, all)) = node.background_tasks.opening_progress() {
         Some(format!("node {id} is starting: {open} of {all} replicas are open"))
-    } else if controller(node).is_none() {
+    } else if effective_controller(node).is_none() {
         Some(format!(
             "node {id} has no controller: electing one requires a majority of the nodes to be connected"
         ))
@@ -25,33 +25,35 @@ pub(crate) fn not_ready(node: &NodeState) -> Option<String> {
 }
 
 /// For a request that the node cannot serve at present.
-pub(crate) fn unavailable(node: &NodeState) -> HttpError {
-    let cause =
-        not_ready(node).unwrap_or_else(|| format!("node {} did not respond in time", node.config.node));
-    Status::UNAVAILABLE.because(format!("{cause}; retry later"))
+pub(crate) fn unavailable_error(node: &NodeState) -> HttpError {
+    let cause = not_ready_reason(node)
+        .unwrap_or_else(|| format!("node {} did not respond in time", node.config.node));
+    Status::UNAVAILABLE.with_message(format!("{cause}; retry later"))
 }
 
 /// `/readyz`.
-pub(crate) fn ready(node: &NodeState) -> Response {
-    not_ready(node)
-        .map_or_else(|| Response::line(Status::OK, "ready"), |why| Response::line(Status::UNAVAILABLE, &why))
+pub(crate) fn check_readiness(node: &NodeState) -> Response {
+    not_ready_reason(node).map_or_else(
+        || Response::plain_text(Status::OK, "ready"),
+        |reason| Response::plain_text(Status::UNAVAILABLE, &reason),
+    )
 }
 
 /// `/healthz`: fails only where a restart may help, so neither during a start nor for want of other nodes.
-pub(crate) async fn alive(node: &dyn LocalNode) -> Response {
+pub(crate) async fn check_liveness(node: &dyn LocalNode) -> Response {
     let state = node.state();
     let is_starting =
         !state.membership.is_registered() || state.background_tasks.opening_progress().is_some();
-    let shards_respond = on_shard(node, async |broker| {
+    let shards_respond = run_on_shard(node, async |broker| {
         for reply in broker.hosts().query_each(|_| ()) {
             reply.await.ok()?;
         }
         Some(())
     });
     if is_starting || shards_respond.await.flatten().is_some() {
-        return Response::line(Status::OK, "alive");
+        return Response::plain_text(Status::OK, "alive");
     }
-    Response::line(
+    Response::plain_text(
         Status::UNAVAILABLE,
         &format!("a shard thread of node {} is not responding", state.config.node),
     )

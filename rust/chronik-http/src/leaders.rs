@@ -12,15 +12,15 @@ pub(crate) fn effective_leader(
     assignment: &Assignment,
 ) -> Option<NodeId> {
     // During a reassignment the voters are first the old replicas and then the new ones.
-    let without = |others: &[NodeId]| {
+    let has_majority_without = |others: &[NodeId]| {
         has_majority(view, assignment.replicas.iter().filter(|node| !others.contains(node)))
     };
     let (leader, _) = view.leader(key)?;
-    (without(&assignment.adding) || without(&assignment.removing)).then_some(leader)
+    (has_majority_without(&assignment.adding) || has_majority_without(&assignment.removing)).then_some(leader)
 }
 
 /// The same of the metadata.
-pub(crate) fn controller(node: &NodeState) -> Option<NodeId> {
+pub(crate) fn effective_controller(node: &NodeState) -> Option<NodeId> {
     let quorum = node.image().target_quorum(&node.config.voters);
     let voters = quorum.iter().filter(|(_, votes)| *votes).map(|(member, _)| &member.node);
     node.view(|view| view.leader(PartitionKey::META).filter(|_| has_majority(view, voters)))

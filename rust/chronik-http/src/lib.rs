@@ -22,5 +22,5 @@ mod request;
 mod response;
 mod site;
 
-pub use node::{BrokerWork, LocalNode, LocalNodes};
-pub use site::{Offer, Site, Stream};
+pub use node::{BrokerTask, LocalNode, LocalNodes};
+pub use site::{Endpoints, Site, Stream};

@@ -13,7 +13,7 @@ pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a client that has its answer may go on sending.
 pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a Kafka request may take, in milliseconds.
-pub(crate) const KAFKA_WAIT_MS: u64 = 3_000;
+pub(crate) const KAFKA_TIMEOUT_MS: u64 = 3_000;
 /// How long a scrape waits for the lag of a node's groups; Prometheus gives up after 10 s.
 pub(crate) const LAG_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a shard may take to do anything.

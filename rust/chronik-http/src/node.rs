@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use crate::limits;
 
 /// Work for a node's first shard.
-pub type BrokerWork = Box<dyn FnOnce(Rc<Broker>) -> LocalFuture<()> + Send>;
+pub type BrokerTask = Box<dyn FnOnce(Rc<Broker>) -> LocalFuture<()> + Send>;
 
 /// Gives the nodes that run at this moment: one in a server, any number in the cluster of a test.
 pub type LocalNodes = Arc<dyn Fn() -> Vec<Box<dyn LocalNode>> + Send + Sync>;
@@ -30,20 +30,20 @@ pub trait LocalNode {
     /// Its broker clock, in milliseconds since the Unix epoch.
     fn wall_ms(&self) -> i64;
     /// Hands work to its first shard, which drops it if the node does not run there.
-    fn run(&self, work: BrokerWork);
+    fn run(&self, task: BrokerTask);
 }
 
 /// What work on the node's first shard comes to; `None` if the node is gone or has no time.
-pub(crate) async fn on_shard<T: Send + 'static>(
+pub(crate) async fn run_on_shard<T: Send + 'static>(
     node: &dyn LocalNode,
-    work: impl AsyncFnOnce(Rc<Broker>) -> T + Send + 'static,
+    task: impl AsyncFnOnce(Rc<Broker>) -> T + Send + 'static,
 ) -> Option<T> {
     let (sender, result) = oneshot::channel();
     node.run(Box::new(|broker| {
         Box::pin(async move {
             if !sender.is_closed() {
                 // Whoever asked may have given up meanwhile.
-                let _ = sender.send(work(broker).await);
+                let _ = sender.send(task(broker).await);
             }
         })
     }));

@@ -6,7 +6,7 @@ use crate::request::Request;
 use crate::response::{HttpError, Status};
 
 /// Refuses what another site may have caused. `hosts` are the names that this one is known by.
-pub(crate) fn check(request: &Request, hosts: &[String]) -> Result<(), HttpError> {
+pub(crate) fn check_same_origin(request: &Request, hosts: &[String]) -> Result<(), HttpError> {
     let authority = request.header("host").unwrap_or_default();
     let host = without_port(authority);
     // A site can have its own name resolve to this address, and would then be the same origin.
@@ -14,15 +14,17 @@ pub(crate) fn check(request: &Request, hosts: &[String]) -> Result<(), HttpError
         let text = format!(
             "host name {host} is not allowed; use the node's IP address, or start it with --http-hosts {host}"
         );
-        return Err(Status::FORBIDDEN.because(text));
+        return Err(Status::FORBIDDEN.with_message(text));
     }
-    let is_foreign = match request.header("sec-fetch-site") {
+    let is_cross_origin = match request.header("sec-fetch-site") {
         Some(site) => !matches!(site, "same-origin" | "none"),
         None => request.header("origin").is_some_and(|origin| origin.split("://").nth(1) != Some(authority)),
     };
     // Anybody may link to the page itself, which holds no data.
-    if is_foreign && request.path != "/" {
-        return Err(Status::FORBIDDEN.because("cross-origin requests are not allowed; open the URL directly"));
+    if is_cross_origin && request.path != "/" {
+        return Err(
+            Status::FORBIDDEN.with_message("cross-origin requests are not allowed; open the URL directly")
+        );
     }
     Ok(())
 }

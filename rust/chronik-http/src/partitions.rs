@@ -10,7 +10,7 @@ use crate::context::RequestContext;
 use crate::leaders::effective_leader;
 
 /// A partition, as the node believes it to be.
-pub(crate) struct Partition<'a> {
+pub(crate) struct PartitionStatus<'a> {
     pub(crate) key: PartitionKey,
     pub(crate) assignment: &'a Assignment,
     pub(crate) leader: Option<NodeId>,
@@ -18,7 +18,7 @@ pub(crate) struct Partition<'a> {
     pub(crate) isr: Vec<NodeId>,
 }
 
-impl Partition<'_> {
+impl PartitionStatus<'_> {
     /// As in Kafka a replica that is being added is not missed, unless it fills a vacancy.
     pub(crate) fn is_under_replicated(&self) -> bool {
         self.leader.is_some() && self.isr.len() < self.assignment.replication_factor()
@@ -26,13 +26,19 @@ impl Partition<'_> {
 }
 
 /// The partitions of a topic.
-pub(crate) fn of<'a>(context: &RequestContext<'_>, topic: &'a Topic) -> Vec<Partition<'a>> {
+pub(crate) fn for_topic<'a>(context: &RequestContext<'_>, topic: &'a Topic) -> Vec<PartitionStatus<'a>> {
     // The shards need the view too, so it is held for one partition at a time.
     let status_of = |(key, assignment)| {
         context.state().view(|view| {
-            let (known, leader) = (view.leadership(key), effective_leader(view, key, assignment));
-            let isr = leader.and(known).map(|known| known.isr.clone()).unwrap_or_default();
-            Partition { key, assignment, leader, epoch: known.map(|known| known.epoch.0), isr }
+            let (leadership, leader) = (view.leadership(key), effective_leader(view, key, assignment));
+            let isr = leader.and(leadership).map(|leadership| leadership.isr.clone()).unwrap_or_default();
+            PartitionStatus {
+                key,
+                assignment,
+                leader,
+                epoch: leadership.map(|leadership| leadership.epoch.0),
+                isr,
+            }
         })
     };
     topic.keyed_partitions().map(status_of).collect()
@@ -42,23 +48,24 @@ pub(crate) fn of<'a>(context: &RequestContext<'_>, topic: &'a Topic) -> Vec<Part
 pub(crate) type ReplicaKey = (NodeId, PartitionKey);
 
 /// What replicas say of themselves; those that cannot be asked are missing. Unlike ListOffsets this wakes none.
-pub(crate) async fn replicas(
+pub(crate) async fn describe_replicas(
     context: &RequestContext<'_>,
     mut keys: Vec<ReplicaKey>,
 ) -> BTreeMap<ReplicaKey, DescribeLogDirsPartition> {
     keys.sort_unstable();
     keys.dedup();
     let mut found = BTreeMap::new();
-    for of_node in keys.chunk_by(|one, other| one.0 == other.0) {
-        let node = of_node[0].0;
-        let topics = of_node.chunk_by(|one, other| one.1.topic == other.1.topic).filter_map(|of_topic| {
-            let topic = context.image.topic_by_id(of_topic[0].1.topic)?.name.to_string();
-            Some(DescribableLogDirTopic {
-                topic,
-                partitions: of_topic.iter().map(|(_, key)| key.partition.0).collect(),
-            })
-        });
-        let Some(response) = context.log_dirs(node, topics.collect()).await else { continue };
+    for node_keys in keys.chunk_by(|left, right| left.0 == right.0) {
+        let node = node_keys[0].0;
+        let topics =
+            node_keys.chunk_by(|left, right| left.1.topic == right.1.topic).filter_map(|topic_keys| {
+                let topic = context.image.topic_by_id(topic_keys[0].1.topic)?.name.to_string();
+                Some(DescribableLogDirTopic {
+                    topic,
+                    partitions: topic_keys.iter().map(|(_, key)| key.partition.0).collect(),
+                })
+            });
+        let Some(response) = context.describe_log_dirs(node, topics.collect()).await else { continue };
         for described in response.results.into_iter().flat_map(|directory| directory.topics) {
             let Some(topic) = context.image.topic(&described.name) else { continue };
             for replica in described.partitions {
@@ -73,7 +80,11 @@ pub(crate) async fn replicas(
 }
 
 /// The replica that leads a partition.
-pub(crate) fn leader(context: &RequestContext<'_>, topic: &str, partition: i32) -> Option<ReplicaKey> {
+pub(crate) fn leader_replica(
+    context: &RequestContext<'_>,
+    topic: &str,
+    partition: i32,
+) -> Option<ReplicaKey> {
     let key = PartitionKey::new(context.image.topic(topic)?.id, PartitionIndex(partition));
     Some((context.state().view(|view| view.leader(key))?.0, key))
 }

@@ -17,8 +17,8 @@ impl Status {
     pub(crate) const UNAVAILABLE: Status = Status("503 Service Unavailable");
 
     /// A refusal that says the cause, then the remedy.
-    pub(crate) fn because(self, text: impl Into<String>) -> HttpError {
-        HttpError { status: self, message: text.into() }
+    pub(crate) fn with_message(self, message: impl Into<String>) -> HttpError {
+        HttpError { status: self, message: message.into() }
     }
 }
 
@@ -29,7 +29,7 @@ pub(crate) struct HttpError {
     pub(crate) message: String,
 }
 
-const OF_EVERY_RESPONSE: &str = "Connection: close\r\n\
+const COMMON_HEADERS: &str = "Connection: close\r\n\
     Cache-Control: no-store\r\n\
     Content-Security-Policy: default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'self'; \
     frame-ancestors 'none'\r\n\
@@ -44,29 +44,29 @@ pub(crate) struct Response {
 }
 
 impl Response {
-    pub(crate) fn of(content_type: &'static str, body: String) -> Response {
+    pub(crate) fn ok(content_type: &'static str, body: String) -> Response {
         Response { status: Status::OK, content_type, body }
     }
 
     pub(crate) fn json(value: &Value) -> Response {
-        Response::of("application/json", format!("{value}\n"))
+        Response::ok("application/json", format!("{value}\n"))
     }
 
-    pub(crate) fn line(status: Status, text: &str) -> Response {
+    pub(crate) fn plain_text(status: Status, text: &str) -> Response {
         Response { status, content_type: "text/plain", body: format!("{text}\n") }
     }
 
     /// What comes before the body.
     pub(crate) fn head(&self) -> String {
         let Response { status, content_type, body } = self;
-        let further = match *status {
+        let extra_headers = match *status {
             Status::UNAUTHORIZED => "WWW-Authenticate: Basic realm=\"chronik\", charset=\"UTF-8\"\r\n",
             Status::METHOD_NOT_ALLOWED => "Allow: GET, HEAD\r\n",
             _ => "",
         };
         format!(
             "HTTP/1.1 {}\r\nContent-Type: {content_type}; charset=utf-8\r\nContent-Length: {}\r\n\
-             {OF_EVERY_RESPONSE}{further}\r\n",
+             {COMMON_HEADERS}{extra_headers}\r\n",
             status.0,
             body.len()
         )

@@ -24,46 +24,52 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
 
 /// What a listener serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Offer {
+pub enum Endpoints {
     /// The web UI with its data, metrics and health.
-    Everything,
+    All,
     /// `/metrics`, `/healthz` and `/readyz`.
     MetricsAndHealth,
 }
 
 /// What is behind one HTTP listener.
 pub struct Site {
-    offer: Offer,
+    endpoints: Endpoints,
     hosts: Vec<String>,
     sasl: Option<Arc<SaslSettings>>,
     nodes: LocalNodes,
     /// Held by whoever reads records: a batch may have many megabytes, so one is in memory at a time.
-    reading: Mutex<()>,
+    record_read_lock: Mutex<()>,
 }
 
 impl Site {
     /// A site that is known by the names `hosts`, and asks for a login where there is `sasl`.
-    pub fn new(offer: Offer, hosts: Vec<String>, sasl: Option<Arc<SaslSettings>>, nodes: LocalNodes) -> Site {
-        Site { offer, hosts, sasl, nodes, reading: Mutex::new(()) }
+    pub fn new(
+        endpoints: Endpoints,
+        hosts: Vec<String>,
+        sasl: Option<Arc<SaslSettings>>,
+        nodes: LocalNodes,
+    ) -> Site {
+        Site { endpoints, hosts, sasl, nodes, record_read_lock: Mutex::new(()) }
     }
 
-    /// Answers one request and ends the stream. `certified` is who the client's certificate says that it is.
+    /// Answers one request and ends the stream. `certificate_name` is who the client's certificate says that it is.
     // Boxed, so that all of it is compiled here, for size, and not with the caller.
     pub fn serve<'a>(
         &'a self,
         stream: &'a mut dyn Stream,
         client: IpAddr,
-        certified: Option<String>,
+        certificate_name: Option<String>,
     ) -> Pin<Box<dyn Future<Output = ()> + 'a>> {
         Box::pin(async move {
-            let Ok(Some(request)) = timeout(limits::READ_TIMEOUT, read(stream)).await else { return };
+            let Ok(Some(request)) = timeout(limits::READ_TIMEOUT, read_request(stream)).await else { return };
             let has_body = !request.as_ref().is_ok_and(|request| request.method == "HEAD");
-            let routed =
-                timeout(limits::RESPONSE_TIMEOUT, async { self.route(&request?, client, certified).await });
-            let late = |_| Err(Status::UNAVAILABLE.because("the request timed out; retry later"));
-            let response = routed.await.unwrap_or_else(late).unwrap_or_else(Response::from);
+            let routed = timeout(limits::RESPONSE_TIMEOUT, async {
+                self.route(&request?, client, certificate_name).await
+            });
+            let timed_out = |_| Err(Status::UNAVAILABLE.with_message("the request timed out; retry later"));
+            let response = routed.await.unwrap_or_else(timed_out).unwrap_or_else(Response::from);
             // A client that has gone needs no answer.
-            let _ = timeout(limits::RESPONSE_TIMEOUT, write(stream, &response, has_body)).await;
+            let _ = timeout(limits::RESPONSE_TIMEOUT, write_response(stream, &response, has_body)).await;
             // Closing with bytes unread would reset the connection, and the answer might be lost with it.
             let _ = timeout(limits::CLOSE_TIMEOUT, tokio::io::copy(stream, &mut tokio::io::sink())).await;
         })
@@ -73,46 +79,46 @@ impl Site {
         &self,
         request: &Request,
         address: IpAddr,
-        certified: Option<String>,
+        certificate_name: Option<String>,
     ) -> Result<Response, HttpError> {
         if !matches!(request.method.as_str(), "GET" | "HEAD") {
             return Err(Status::METHOD_NOT_ALLOWED
-                .because("the HTTP API is read-only; use a Kafka client to make changes"));
+                .with_message("the HTTP API is read-only; use a Kafka client to make changes"));
         }
         let nodes = (self.nodes)();
         // In the cluster of a test some may be cut off; one that is ready speaks for all.
-        let best = nodes.iter().min_by_key(|node| health::not_ready(node.state()).is_some());
+        let best = nodes.iter().min_by_key(|node| health::not_ready_reason(node.state()).is_some());
         let node = &**best
-            .ok_or_else(|| Status::UNAVAILABLE.because("no node is running; restart or thaw a node"))?;
+            .ok_or_else(|| Status::UNAVAILABLE.with_message("no node is running; restart or thaw a node"))?;
         match request.path.as_str() {
-            "/healthz" => return Ok(health::alive(node).await),
-            "/readyz" => return Ok(health::ready(node.state())),
+            "/healthz" => return Ok(health::check_liveness(node).await),
+            "/readyz" => return Ok(health::check_readiness(node.state())),
             "/metrics" => {}
-            _ if self.offer == Offer::Everything => {}
+            _ if self.endpoints == Endpoints::All => {}
             _ => {
-                return Err(Status::NOT_FOUND.because(
+                return Err(Status::NOT_FOUND.with_message(
                     "this port serves only /metrics, /healthz and /readyz; enable the web UI with --http",
                 ));
             }
         }
-        origin::check(request, &self.hosts)?;
+        origin::check_same_origin(request, &self.hosts)?;
         if node.state().settings().connections.max_connections_from(address) == 0 {
             let text =
                 format!("connections from {address} are not allowed; see max.connections.per.ip.overrides");
-            return Err(Status::FORBIDDEN.because(text));
+            return Err(Status::FORBIDDEN.with_message(text));
         }
         let principal = match &self.sasl {
-            Some(settings) => authentication::principal(request, address, node, settings).await?,
-            None => certified
+            Some(settings) => authentication::authenticate_client(request, address, node, settings).await?,
+            None => certificate_name
                 .map_or_else(|| ANONYMOUS.to_owned(), |name| certificate_principal(node.state(), &name)),
         };
-        if let Some(file) = assets::at(&request.path) {
+        if let Some(file) = assets::find(&request.path) {
             return Ok(file);
         }
         let context = RequestContext::new(node, ForwardedClient { principal, address })?;
         match request.path.as_str() {
             "/metrics" => metrics::scrape(&context, &nodes).await,
-            _ => api::handle_request(&context, request, &self.reading)
+            _ => api::handle_request(&context, request, &self.record_read_lock)
                 .await
                 .map(|value| Response::json(&value)),
         }
@@ -120,7 +126,7 @@ impl Site {
 }
 
 /// `None` if the client goes before it has asked.
-async fn read(stream: &mut dyn Stream) -> Option<Result<Request, HttpError>> {
+async fn read_request(stream: &mut dyn Stream) -> Option<Result<Request, HttpError>> {
     let mut bytes = Vec::new();
     let mut stream = stream.take(limits::HEAD_BYTES_MAX as u64);
     while stream.read_buf(&mut bytes).await.ok()? > 0 {
@@ -131,7 +137,7 @@ async fn read(stream: &mut dyn Stream) -> Option<Result<Request, HttpError>> {
     None
 }
 
-async fn write(stream: &mut dyn Stream, response: &Response, has_body: bool) -> std::io::Result<()> {
+async fn write_response(stream: &mut dyn Stream, response: &Response, has_body: bool) -> std::io::Result<()> {
     stream.write_all(response.head().as_bytes()).await?;
     if has_body {
         stream.write_all(response.body.as_bytes()).await?;

@@ -6,7 +6,7 @@ use chronik_wire::error_code::ErrorCode;
 use serde_json::{Value, json};
 
 use crate::context::RequestContext;
-use crate::groups::{self, Committed, Group, Member};
+use crate::groups::{self, CommittedOffset, Group, Member};
 use crate::request::Request;
 use crate::response::{HttpError, Status};
 use crate::{limits, partitions};
@@ -15,8 +15,8 @@ use crate::{limits, partitions};
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
-    let (all, note) = all_groups(context, &request.search()).await;
-    let mut shown = request.part_of(&all)?.to_vec();
+    let (all, note) = all_groups(context, &request.name_filter()).await;
+    let mut shown = request.paginate(&all)?.to_vec();
     groups::describe(context, &mut shown).await;
     let groups = shown.iter().map(|group| {
         let members = group.members.as_ref().map(Vec::len);
@@ -26,10 +26,10 @@ pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Res
 }
 
 pub(super) async fn describe(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
-    let name = request.required("name")?;
+    let name = request.required_param("name")?;
     let (mut found, note) = all_groups(context, &|other| other == name).await;
     if let Some(note) = note.filter(|_| found.is_empty()) {
-        return Err(Status::UNAVAILABLE.because(note));
+        return Err(Status::UNAVAILABLE.with_message(note));
     }
     groups::describe(context, &mut found).await;
     let group = found
@@ -38,7 +38,7 @@ pub(super) async fn describe(context: &RequestContext<'_>, request: &Request) ->
     let (Some(members), Some(offsets)) = (&group.members, &group.offsets) else {
         let text =
             format!("the coordinator did not describe group {name}; check your ACLs for the group, or retry");
-        return Err(Status::UNAVAILABLE.because(text));
+        return Err(Status::UNAVAILABLE.with_message(text));
     };
     Ok(json!({
         "name": group.name,
@@ -47,19 +47,22 @@ pub(super) async fn describe(context: &RequestContext<'_>, request: &Request) ->
         "coordinator": group.coordinator.0,
         "lag": group.lag(),
         "members_total": members.len(),
-        "members": members.iter().take(limits::LIST_MAX).map(member).collect::<Value>(),
+        "members": members.iter().take(limits::LIST_MAX).map(member_json).collect::<Value>(),
         "total": offsets.len(),
-        "offsets": request.part_of(offsets)?.iter().map(offset).collect::<Value>(),
+        "offsets": request.paginate(offsets)?.iter().map(offset_json).collect::<Value>(),
     }))
 }
 
 /// The groups of all coordinators whose names fit, by name, and why some may be missing.
 async fn all_groups(
     context: &RequestContext<'_>,
-    fits: &dyn Fn(&str) -> bool,
+    name_filter: &dyn Fn(&str) -> bool,
 ) -> (Vec<Group>, Option<String>) {
-    let coordinators =
-        context.image.topic(OFFSETS_TOPIC).map(|topic| partitions::of(context, topic)).unwrap_or_default();
+    let coordinators = context
+        .image
+        .topic(OFFSETS_TOPIC)
+        .map(|topic| partitions::for_topic(context, topic))
+        .unwrap_or_default();
     let leaders: BTreeSet<_> = coordinators.iter().map(|partition| partition.leader).collect();
     let mut cause = leaders.contains(&None).then(|| {
         format!("a partition of {OFFSETS_TOPIC} is offline; start the nodes that host its replicas")
@@ -67,20 +70,20 @@ async fn all_groups(
     let mut all = Vec::new();
     for node in leaders.into_iter().flatten() {
         match groups::list(context, node).await {
-            Ok(groups) => all.extend(groups.into_iter().filter(|group| fits(&group.name))),
+            Ok(groups) => all.extend(groups.into_iter().filter(|group| name_filter(&group.name))),
             Err(error) => cause = Some(error.message),
         }
     }
-    all.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+    all.sort_unstable_by(|left, right| left.name.cmp(&right.name));
     (all, cause.map(|cause| format!("groups may be missing: {cause}")))
 }
 
-fn member(Member { id, client, host, assignment }: &Member) -> Value {
+fn member_json(Member { id, client, host, assignment }: &Member) -> Value {
     let assignment =
         assignment.iter().map(|(topic, partitions)| json!({ "topic": topic, "partitions": partitions }));
     json!({ "id": id, "client": client, "host": host, "assignment": assignment.collect::<Value>() })
 }
 
-fn offset(Committed { topic, partition, offset, end, lag }: &Committed) -> Value {
+fn offset_json(CommittedOffset { topic, partition, offset, end, lag }: &CommittedOffset) -> Value {
     json!({ "topic": topic, "partition": partition, "committed": offset, "end_offset": end, "lag": lag })
 }

@@ -21,7 +21,7 @@ pub(super) const LATEST: i64 = -1;
 pub(super) const EARLIEST: i64 = -2;
 
 /// Takes a record, and whether it is a marker; says whether it wants more.
-type Take<'a> = &'a mut dyn FnMut(&Record, bool) -> ControlFlow<()>;
+type RecordCallback<'a> = &'a mut dyn FnMut(&Record, bool) -> ControlFlow<()>;
 
 pub(super) struct LogReader<'a> {
     context: &'a RequestContext<'a>,
@@ -31,7 +31,7 @@ pub(super) struct LogReader<'a> {
 }
 
 /// How far a read has come.
-pub(super) struct Reached {
+pub(super) struct ReadProgress {
     pub(super) next_offset: i64,
     /// Why it has ended early.
     pub(super) note: Option<String>,
@@ -44,17 +44,17 @@ impl<'a> LogReader<'a> {
         topic: &'a str,
         partition: i64,
     ) -> Result<LogReader<'a>, HttpError> {
-        let count = context.topic(topic)?.partitions.len();
+        let count = context.authorized_topic(topic)?.partitions.len();
         let error_for = |code| context.http_error(code, &format!("partition {partition} of topic {topic}"));
         let partition = i32::try_from(partition).ok().filter(|partition| (*partition as usize) < count);
         let partition = partition.ok_or_else(|| error_for(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION))?;
-        let (leader, _) = partitions::leader(context, topic, partition)
+        let (leader, _) = partitions::leader_replica(context, topic, partition)
             .ok_or_else(|| error_for(ErrorCode::LEADER_NOT_AVAILABLE))?;
         Ok(LogReader { context, topic, partition, leader })
     }
 
     /// For a partition whose leader the caller has already looked up.
-    pub(super) fn at(
+    pub(super) fn with_leader(
         context: &'a RequestContext<'a>,
         topic: &'a str,
         partition: i32,
@@ -64,7 +64,7 @@ impl<'a> LogReader<'a> {
     }
 
     /// The offsets that there are.
-    pub(super) async fn offsets(&self) -> Result<Range<i64>, HttpError> {
+    pub(super) async fn offset_range(&self) -> Result<Range<i64>, HttpError> {
         Ok(self.offset_at(EARLIEST).await?..self.offset_at(LATEST).await?)
     }
 
@@ -73,20 +73,26 @@ impl<'a> LogReader<'a> {
         let mut results =
             list_offsets(self.context, self.leader, self.topic, &[self.partition], timestamp).await?;
         let result = results.remove(&self.partition).unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR));
-        result.or_else(|code| self.check(code).map(|()| -1))
+        result.or_else(|code| self.check_error_code(code).map(|()| -1))
     }
 
-    /// Hands over the records at these offsets, until `take` has enough or so many bytes are read as one answer may.
-    pub(super) async fn read(&self, offsets: Range<i64>, take: Take<'_>) -> Result<Reached, HttpError> {
-        let mut reached = Reached { next_offset: offsets.start, note: None, bytes: 0 };
-        while reached.next_offset < offsets.end {
-            let from = reached.next_offset;
+    /// Hands over the records at these offsets, until `on_record` has enough or so many bytes are read as one answer may.
+    pub(super) async fn read(
+        &self,
+        offsets: Range<i64>,
+        on_record: RecordCallback<'_>,
+    ) -> Result<ReadProgress, HttpError> {
+        let mut progress = ReadProgress { next_offset: offsets.start, note: None, bytes: 0 };
+        while progress.next_offset < offsets.end {
+            let from = progress.next_offset;
             let batches = self.fetch(from).await?;
-            if reached.go_through(batches, offsets.end, take).is_break() || reached.next_offset == from {
+            if progress.process_batches(batches, offsets.end, on_record).is_break()
+                || progress.next_offset == from
+            {
                 break;
             }
         }
-        Ok(reached)
+        Ok(progress)
     }
 
     pub(super) async fn fetch(&self, fetch_offset: i64) -> Result<Bytes, HttpError> {
@@ -98,14 +104,14 @@ impl<'a> LogReader<'a> {
             .context
             .send_request(self.leader, FETCH_VERSION, &FetchRequest { topics, ..FetchRequest::default() })
             .await?;
-        self.check(response.error_code)?;
+        self.check_error_code(response.error_code)?;
         let result =
             response.responses.pop().and_then(|mut topic| topic.partitions.pop()).unwrap_or_default();
-        self.check(result.error_code).map(|()| result.records.to_bytes())
+        self.check_error_code(result.error_code).map(|()| result.records.to_bytes())
     }
 
-    fn check(&self, code: ErrorCode) -> Result<(), HttpError> {
-        self.context.check(code, &format!("records of topic {}", self.topic))
+    fn check_error_code(&self, code: ErrorCode) -> Result<(), HttpError> {
+        self.context.check_error_code(code, &format!("records of topic {}", self.topic))
     }
 }
 
@@ -132,15 +138,20 @@ pub(super) async fn list_offsets(
     Ok(results.collect())
 }
 
-impl Reached {
-    fn go_through(&mut self, batches: Bytes, end: i64, take: Take<'_>) -> ControlFlow<()> {
+impl ReadProgress {
+    fn process_batches(
+        &mut self,
+        batches: Bytes,
+        end: i64,
+        on_record: RecordCallback<'_>,
+    ) -> ControlFlow<()> {
         for batch in split_batches(batches).map_while(Result::ok) {
             let (first, last) = (batch.header().base_offset.0, batch.header().last_offset().0);
             if first >= end {
                 self.next_offset = end;
                 break;
             }
-            match self.take_records(&batch, take) {
+            match self.process_records(&batch, on_record) {
                 Ok(flow) => flow?,
                 Err(error) => self.note = Some(format!("skipped offsets {first} to {last}: {error}")),
             }
@@ -155,13 +166,17 @@ impl Reached {
         ControlFlow::Continue(())
     }
 
-    fn take_records(&mut self, batch: &BatchView, take: Take<'_>) -> Result<ControlFlow<()>, BatchError> {
+    fn process_records(
+        &mut self,
+        batch: &BatchView,
+        on_record: RecordCallback<'_>,
+    ) -> Result<ControlFlow<()>, BatchError> {
         for record in batch.records()? {
             let record = record?;
             self.bytes += record.key.iter().chain(&record.value).map(Bytes::len).sum::<usize>();
             if record.offset.0 >= self.next_offset {
                 self.next_offset = record.offset.0 + 1;
-                if take(&record, batch.header().attributes.is_control()).is_break() {
+                if on_record(&record, batch.header().attributes.is_control()).is_break() {
                     return Ok(ControlFlow::Break(()));
                 }
             }

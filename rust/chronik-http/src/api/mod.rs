@@ -18,7 +18,7 @@ use crate::response::{HttpError, Status};
 pub(crate) async fn handle_request(
     context: &RequestContext<'_>,
     request: &Request,
-    reading: &Mutex<()>,
+    record_read_lock: &Mutex<()>,
 ) -> Result<Value, HttpError> {
     match request.path.as_str() {
         "/api/cluster" => Ok(cluster::overview(context)),
@@ -30,17 +30,17 @@ pub(crate) async fn handle_request(
         "/api/quotas" => settings::quotas(context, request).await,
         "/api/configs" => settings::configs(context, request).await,
         "/api/records" => {
-            let _alone = reading.lock().await;
+            let _guard = record_read_lock.lock().await;
             records::list(context, request).await
         }
         "/api/scan" => {
-            let _alone = reading.lock().await;
-            scan::page(context, request).await
+            let _guard = record_read_lock.lock().await;
+            scan::scan_page(context, request).await
         }
         "/api/schema" => {
-            let _alone = reading.lock().await;
+            let _guard = record_read_lock.lock().await;
             records::schema(context, request).await
         }
-        path => Err(Status::NOT_FOUND.because(format!("unknown path {path}; the web UI is at /"))),
+        path => Err(Status::NOT_FOUND.with_message(format!("unknown path {path}; the web UI is at /"))),
     }
 }

@@ -17,11 +17,12 @@ const BROKER: i8 = 4;
 const GROUP: i8 = 32;
 
 pub(super) async fn quotas(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
-    let response =
-        context.send_request(context.id(), QUOTAS_VERSION, &DescribeClientQuotasRequest::default()).await?;
-    context.check(response.error_code, "client quotas")?;
+    let response = context
+        .send_request(context.node_id(), QUOTAS_VERSION, &DescribeClientQuotasRequest::default())
+        .await?;
+    context.check_error_code(response.error_code, "client quotas")?;
     let all = response.entries.unwrap_or_default();
-    let quotas = request.part_of(&all)?.iter().map(|entry| {
+    let quotas = request.paginate(&all)?.iter().map(|entry| {
         let mut quota = json!({ "entity": {}, "values": {} });
         entry.entity.iter().for_each(|part| quota["entity"][&part.entity_type] = json!(part.entity_name));
         entry.values.iter().for_each(|limit| quota["values"][&limit.key] = json!(limit.value));
@@ -31,17 +32,17 @@ pub(super) async fn quotas(context: &RequestContext<'_>, request: &Request) -> R
 }
 
 pub(super) async fn configs(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
-    let (kind, name) = (request.required("kind")?, request.required("name")?);
+    let (kind, name) = (request.required_param("kind")?, request.required_param("name")?);
     let (resource_type, node) = match (kind.as_str(), name.parse()) {
-        ("topic", _) => (TOPIC, context.id()),
-        ("group", _) => (GROUP, context.id()),
+        ("topic", _) => (TOPIC, context.node_id()),
+        ("group", _) => (GROUP, context.node_id()),
         // Only a broker itself knows what it was started with.
         ("broker", Ok(id)) => (BROKER, NodeId(id)),
         _ => {
             let text = format!(
                 "invalid resource {kind} {name:?}; expected kind=topic, kind=group, or kind=broker with a node ID"
             );
-            return Err(Status::BAD_REQUEST.because(text));
+            return Err(Status::BAD_REQUEST.with_message(text));
         }
     };
     let what = format!("configuration of {kind} {name}");
@@ -50,15 +51,15 @@ pub(super) async fn configs(context: &RequestContext<'_>, request: &Request) -> 
     let request = DescribeConfigsRequest { resources, include_synonyms: true, include_documentation: false };
     let result =
         context.send_request(node, CONFIGS_VERSION, &request).await?.results.pop().unwrap_or_default();
-    context.check(result.error_code, &what)?;
+    context.check_error_code(result.error_code, &what)?;
     let configs = result.configs.iter().map(|config| {
         let synonyms = config.synonyms.iter();
         let synonyms =
-            synonyms.map(|one| json!({ "name": one.name, "value": one.value, "source": source(one.source) }));
+            synonyms.map(|synonym| json!({ "name": synonym.name, "value": synonym.value, "source": config_source_name(synonym.source) }));
         json!({
             "name": config.name,
             "value": config.value,
-            "source": source(config.config_source),
+            "source": config_source_name(config.config_source),
             "sensitive": config.is_sensitive,
             "read_only": config.read_only,
             "synonyms": synonyms.collect::<Value>(),
@@ -68,7 +69,7 @@ pub(super) async fn configs(context: &RequestContext<'_>, request: &Request) -> 
 }
 
 /// Kafka's name of where a value comes from.
-fn source(number: i8) -> &'static str {
+fn config_source_name(number: i8) -> &'static str {
     match number {
         1 => "DYNAMIC_TOPIC_CONFIG",
         2 => "DYNAMIC_BROKER_CONFIG",

@@ -14,17 +14,18 @@ pub(super) fn is_internal(topic: &Topic) -> bool {
 }
 
 pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
-    let (fits, with_internal) = (request.search(), request.text("internal").as_deref() == Some("true"));
+    let (name_filter, with_internal) =
+        (request.name_filter(), request.query_param("internal").as_deref() == Some("true"));
     let all: Vec<&Topic> = context
-        .topics()
-        .filter(|topic| fits(&topic.name) && (with_internal || !is_internal(topic)))
+        .visible_topics()
+        .filter(|topic| name_filter(&topic.name) && (with_internal || !is_internal(topic)))
         .collect();
     let shown: Vec<_> =
-        request.part_of(&all)?.iter().map(|topic| (topic, partitions::of(context, topic))).collect();
-    let leader = |partition: &partitions::Partition<'_>| Some((partition.leader?, partition.key));
+        request.paginate(&all)?.iter().map(|topic| (topic, partitions::for_topic(context, topic))).collect();
+    let leader = |partition: &partitions::PartitionStatus<'_>| Some((partition.leader?, partition.key));
     let leaders = shown.iter().flat_map(|(_, partitions)| partitions).filter_map(leader);
     let replicas =
-        partitions::replicas(context, leaders.take(limits::COUNTED_PARTITIONS_MAX).collect()).await;
+        partitions::describe_replicas(context, leaders.take(limits::COUNTED_PARTITIONS_MAX).collect()).await;
     // As with DescribeLogDirs.
     let shows_sizes = context.visibility.may_describe_cluster();
     let topics = shown.iter().map(|(topic, partitions)| {
@@ -48,12 +49,13 @@ pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Res
 }
 
 pub(super) async fn describe(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
-    let topic = context.topic(&request.required("name")?)?;
-    let all = partitions::of(context, topic);
-    let shown = request.part_of(&all)?;
-    let replica_keys =
-        shown.iter().flat_map(|one| one.assignment.replicas.iter().map(|node| (*node, one.key)));
-    let replicas = partitions::replicas(context, replica_keys.collect()).await;
+    let topic = context.authorized_topic(&request.required_param("name")?)?;
+    let all = partitions::for_topic(context, topic);
+    let shown = request.paginate(&all)?;
+    let replica_keys = shown
+        .iter()
+        .flat_map(|partition| partition.assignment.replicas.iter().map(|node| (*node, partition.key)));
+    let replicas = partitions::describe_replicas(context, replica_keys.collect()).await;
     // As with DescribeLogDirs.
     let shows_sizes = context.visibility.may_describe_cluster();
     let partitions = shown.iter().map(|partition| {
@@ -61,11 +63,11 @@ pub(super) async fn describe(context: &RequestContext<'_>, request: &Request) ->
         let replica = |node| replicas.get(&(node, partition.key)).filter(|replica| replica.high_watermark >= 0);
         let leader = partition.leader.and_then(replica);
         let replicas = partition.assignment.replicas.iter().map(|node| {
-            let own = replica(*node);
+            let log = replica(*node);
             json!({
                 "node": node.0,
-                "bytes": own.filter(|_| shows_sizes).map(|own| own.partition_size),
-                "lag": leader.zip(own).map(|(leader, own)| (leader.high_watermark - own.high_watermark).max(0)),
+                "bytes": log.filter(|_| shows_sizes).map(|log| log.partition_size),
+                "lag": leader.zip(log).map(|(leader, log)| (leader.high_watermark - log.high_watermark).max(0)),
             })
         });
         json!({

@@ -12,7 +12,7 @@ pub(crate) struct Group {
     /// `None` where they are not known.
     pub(crate) members: Option<Vec<Member>>,
     /// Topic by topic; `None` where they are not known.
-    pub(crate) offsets: Option<Vec<Committed>>,
+    pub(crate) offsets: Option<Vec<CommittedOffset>>,
 }
 
 #[derive(Clone)]
@@ -26,7 +26,7 @@ pub(crate) struct Member {
 
 /// How far a group is in one partition.
 #[derive(Clone)]
-pub(crate) struct Committed {
+pub(crate) struct CommittedOffset {
     pub(crate) topic: String,
     pub(crate) partition: i32,
     pub(crate) offset: i64,
@@ -42,6 +42,6 @@ impl Group {
 }
 
 /// `None` unless that of each is known: a sum that lacks some would look like good news.
-pub(crate) fn total_lag(offsets: &[Committed]) -> Option<i64> {
+pub(crate) fn total_lag(offsets: &[CommittedOffset]) -> Option<i64> {
     if offsets.is_empty() { None } else { offsets.iter().map(|committed| committed.lag).sum() }
 }

@@ -31,7 +31,7 @@ macro_rules! members_by_group {
 }
 
 /// The members of groups of one type at one coordinator, by group.
-pub(super) async fn of(
+pub(super) async fn describe_members(
     context: &RequestContext<'_>,
     node: NodeId,
     kind: &str,
@@ -46,7 +46,7 @@ pub(super) async fn of(
                     .assignment
                     .topic_partitions
                     .into_iter()
-                    .map(|given| (given.topic_name, given.partitions))
+                    .map(|assigned| (assigned.topic_name, assigned.partitions))
             })
         }
         "share" => {
@@ -56,7 +56,7 @@ pub(super) async fn of(
                     .assignment
                     .topic_partitions
                     .into_iter()
-                    .map(|given| (given.topic_name, given.partitions))
+                    .map(|assigned| (assigned.topic_name, assigned.partitions))
             })
         }
         "streams" => {
@@ -67,11 +67,12 @@ pub(super) async fn of(
                     let all =
                         group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
                     let sources =
-                        all.filter(|one| one.subtopology_id == tasks.subtopology_id).flat_map(|own| {
-                            own.source_topics
-                                .iter()
-                                .chain(own.repartition_source_topics.iter().map(|topic| &topic.name))
-                        });
+                        all.filter(|subtopology| subtopology.subtopology_id == tasks.subtopology_id)
+                            .flat_map(|subtopology| {
+                                subtopology.source_topics.iter().chain(
+                                    subtopology.repartition_source_topics.iter().map(|topic| &topic.name),
+                                )
+                            });
                     sources.map(|topic| (topic.clone(), tasks.partitions.clone()))
                 })
             })
@@ -80,11 +81,14 @@ pub(super) async fn of(
             let request = DescribeGroupsRequest { groups: group_ids, include_authorized_operations };
             members_by_group!(context.send_request(node, 5, &request).await?, |group, member| {
                 // Groups of other programs than consumers put anything there.
-                let read = read_versioned(member.member_assignment)
+                let decoded = read_versioned(member.member_assignment)
                     .ok()
                     .filter(|_| group.protocol_type == "consumer");
-                let assignment: ConsumerProtocolAssignment = read.unwrap_or_default();
-                assignment.assigned_partitions.into_iter().map(|given| (given.topic, given.partitions))
+                let assignment: ConsumerProtocolAssignment = decoded.unwrap_or_default();
+                assignment
+                    .assigned_partitions
+                    .into_iter()
+                    .map(|assigned| (assigned.topic, assigned.partitions))
             })
         }
     })

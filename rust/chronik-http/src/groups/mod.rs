@@ -7,7 +7,7 @@ mod offsets;
 use chronik_wire::messages::ListGroupsRequest;
 use chronik_wire::types::NodeId;
 
-pub(crate) use self::group::{Committed, Group, Member, total_lag};
+pub(crate) use self::group::{CommittedOffset, Group, Member, total_lag};
 use crate::context::RequestContext;
 use crate::partitions;
 use crate::response::HttpError;
@@ -17,7 +17,7 @@ const LIST_VERSION: i16 = 5;
 /// The groups that a node coordinates, by name, without members and offsets.
 pub(crate) async fn list(context: &RequestContext<'_>, coordinator: NodeId) -> Result<Vec<Group>, HttpError> {
     let response = context.send_request(coordinator, LIST_VERSION, &ListGroupsRequest::default()).await?;
-    context.check(response.error_code, "the group list")?;
+    context.check_error_code(response.error_code, "the group list")?;
     let groups = response.groups.into_iter().map(|listed| Group {
         name: listed.group_id,
         kind: listed.group_type.to_lowercase(),
@@ -31,23 +31,28 @@ pub(crate) async fn list(context: &RequestContext<'_>, coordinator: NodeId) -> R
 
 /// Fills in members and offsets, as far as they can be had.
 pub(crate) async fn describe(context: &RequestContext<'_>, groups: &mut [Group]) {
-    let mut left: Vec<&mut Group> = groups.iter_mut().collect();
+    let mut remaining: Vec<&mut Group> = groups.iter_mut().collect();
     // One request serves all groups of one type at one coordinator.
-    while let Some((node, kind)) = left.first().map(|first| (first.coordinator, first.kind.clone())) {
-        let alike: Vec<&mut Group> =
-            left.extract_if(.., |group| group.coordinator == node && group.kind == kind).collect();
-        let names: Vec<String> = alike.iter().map(|group| group.name.clone()).collect();
-        let mut members = members::of(context, node, &kind, names.clone()).await.unwrap_or_default();
-        let mut offsets = offsets::of(context, node, &kind, names).await.unwrap_or_default();
-        for group in alike {
+    while let Some((node, kind)) = remaining.first().map(|first| (first.coordinator, first.kind.clone())) {
+        let batch: Vec<&mut Group> =
+            remaining.extract_if(.., |group| group.coordinator == node && group.kind == kind).collect();
+        let names: Vec<String> = batch.iter().map(|group| group.name.clone()).collect();
+        let mut members =
+            members::describe_members(context, node, &kind, names.clone()).await.unwrap_or_default();
+        let mut offsets = offsets::fetch_offsets(context, node, &kind, names).await.unwrap_or_default();
+        for group in batch {
             (group.members, group.offsets) = (members.remove(&group.name), offsets.remove(&group.name));
         }
     }
     let all = groups.iter_mut().flat_map(|group| group.offsets.iter_mut().flatten());
-    let led: Vec<_> =
-        all.filter_map(|one| Some((partitions::leader(context, &one.topic, one.partition)?, one))).collect();
-    let leaders = partitions::replicas(context, led.iter().map(|(leader, _)| *leader).collect()).await;
-    for (leader, committed) in led {
+    let with_leader: Vec<_> = all
+        .filter_map(|committed| {
+            Some((partitions::leader_replica(context, &committed.topic, committed.partition)?, committed))
+        })
+        .collect();
+    let leaders =
+        partitions::describe_replicas(context, with_leader.iter().map(|(leader, _)| *leader).collect()).await;
+    for (leader, committed) in with_leader {
         committed.end = leaders.get(&leader).map(|leader| leader.high_watermark).filter(|end| *end >= 0);
         committed.lag = committed.lag.or(committed.end.map(|end| (end - committed.offset).max(0)));
     }

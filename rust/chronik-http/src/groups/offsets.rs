@@ -8,7 +8,7 @@ use chronik_wire::messages::describe_share_group_offsets::{
 use chronik_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use chronik_wire::types::NodeId;
 
-use super::group::Committed;
+use super::group::CommittedOffset;
 use crate::context::RequestContext;
 use crate::response::HttpError;
 
@@ -18,16 +18,16 @@ const OFFSET_FETCH_VERSION: i16 = 9;
 const SHARE_OFFSETS_VERSION: i16 = 1;
 
 /// The offsets of groups of one type at one coordinator, by group.
-pub(super) async fn of(
+pub(super) async fn fetch_offsets(
     context: &RequestContext<'_>,
     node: NodeId,
     kind: &str,
     names: Vec<String>,
-) -> Result<BTreeMap<String, Vec<Committed>>, HttpError> {
-    let mut found: BTreeMap<String, Vec<Committed>> = BTreeMap::new();
+) -> Result<BTreeMap<String, Vec<CommittedOffset>>, HttpError> {
+    let mut found: BTreeMap<String, Vec<CommittedOffset>> = BTreeMap::new();
     let committed = |topic: &str, partition, offset, lag: i64| {
         let lag = Some(lag).filter(|lag| *lag >= 0);
-        (offset >= 0).then(|| Committed { topic: topic.to_owned(), partition, offset, end: None, lag })
+        (offset >= 0).then(|| CommittedOffset { topic: topic.to_owned(), partition, offset, end: None, lag })
     };
     if kind == "share" {
         let groups = names
@@ -38,12 +38,12 @@ pub(super) async fn of(
         for group in response.groups.into_iter().filter(|group| !group.error_code.is_error()) {
             let offsets = found.entry(group.group_id).or_default();
             for topic in &group.topics {
-                for one in topic.partitions.iter().filter(|one| !one.error_code.is_error()) {
+                for entry in topic.partitions.iter().filter(|entry| !entry.error_code.is_error()) {
                     offsets.extend(committed(
                         &topic.topic_name,
-                        one.partition_index,
-                        one.start_offset,
-                        one.lag,
+                        entry.partition_index,
+                        entry.start_offset,
+                        entry.lag,
                     ));
                 }
             }
@@ -56,8 +56,8 @@ pub(super) async fn of(
     for group in response.groups.into_iter().filter(|group| !group.error_code.is_error()) {
         let offsets = found.entry(group.group_id).or_default();
         for topic in &group.topics {
-            for one in &topic.partitions {
-                offsets.extend(committed(&topic.name, one.partition_index, one.committed_offset, -1));
+            for entry in &topic.partitions {
+                offsets.extend(committed(&topic.name, entry.partition_index, entry.committed_offset, -1));
             }
         }
     }

@@ -8,7 +8,7 @@ use crate::node::LocalNode;
 
 /// The counters of `stats()` that operators watch, each with the name and the meaning of its metric.
 #[rustfmt::skip]
-const OF_STATS: &[(&str, &str, &str)] = &[
+const STATS_METRICS: &[(&str, &str, &str)] = &[
     ("records_appended", "kafka_server_brokertopicmetrics_messagesin_total", "Records that producers have written to this node."),
     ("bytes_appended", "kafka_server_brokertopicmetrics_bytesin_total", "Bytes that producers have written to this node."),
     ("bytes_fetched", "kafka_server_brokertopicmetrics_bytesout_total", "Bytes that clients have fetched from this node."),
@@ -64,16 +64,16 @@ const CERTIFICATE_EXPIRY: Metric = (
 );
 
 pub(super) fn write(out: &mut Exposition, node: &dyn LocalNode) {
-    out.add_with(BUILD, &[("version", env!("CARGO_PKG_VERSION"))], &1);
+    out.add_with_labels(BUILD, &[("version", env!("CARGO_PKG_VERSION"))], &1);
     out.add(LEVEL, node.state().membership.level().0);
     out.add(MAX_LEVEL, node.state().config.max_level.0);
-    out.add(READY, u8::from(health::not_ready(node.state()).is_none()));
+    out.add(READY, u8::from(health::not_ready_reason(node.state()).is_none()));
     out.add(RECOVERING, u8::from(node.state().membership.is_recovering_from_rollback()));
     for ((listener, store), seconds) in node.certificate_expiries() {
-        out.add_with(CERTIFICATE_EXPIRY, &[("listener", &listener), ("store", store)], &seconds);
+        out.add_with_labels(CERTIFICATE_EXPIRY, &[("listener", &listener), ("store", store)], &seconds);
     }
     let stats = node.stats();
-    for (counter, name, help) in OF_STATS {
+    for (counter, name, help) in STATS_METRICS {
         out.add((name, help), stats[*counter]);
     }
     let counters = &node.state().counters;
@@ -82,17 +82,17 @@ pub(super) fn write(out: &mut Exposition, node: &dyn LocalNode) {
         let count: u64 = durations.buckets().sum();
         // Most APIs are never asked for.
         if count > 0 {
-            out.add_with(REQUESTS, &[("request", api.name())], &count);
-            out.histogram(DURATIONS, &[("request", api.name())], durations);
+            out.add_with_labels(REQUESTS, &[("request", api.name())], &count);
+            out.add_histogram(DURATIONS, &[("request", api.name())], durations);
         }
     }
     for ((api, error), count) in counters.request_timings.errors() {
-        out.add_with(
+        out.add_with_labels(
             ERRORS,
             &[("request", api), ("error", error.name().unwrap_or(&error.to_string()))],
             &count,
         );
     }
-    out.histogram(GATE_WAITS, &[], &counters.gate_timings);
-    out.histogram(SYNCS, &[], node.sync_timings());
+    out.add_histogram(GATE_WAITS, &[], &counters.gate_timings);
+    out.add_histogram(SYNCS, &[], node.sync_timings());
 }

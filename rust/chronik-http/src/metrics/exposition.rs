@@ -24,34 +24,34 @@ pub(super) struct Exposition {
 impl Exposition {
     /// A counter or a gauge without labels of its own.
     pub(super) fn add(&mut self, metric: Metric, value: impl Display) {
-        self.add_with(metric, &[], &value);
+        self.add_with_labels(metric, &[], &value);
     }
 
-    pub(super) fn add_with(&mut self, metric: Metric, labels: Labels<'_>, value: &dyn Display) {
+    pub(super) fn add_with_labels(&mut self, metric: Metric, labels: Labels<'_>, value: &dyn Display) {
         let kind = if metric.0.ends_with("_total") { "counter" } else { "gauge" };
-        self.line(metric, kind, "", labels, value);
+        self.write_sample(metric, kind, "", labels, value);
     }
 
     /// Says that so many of something have no series.
-    pub(super) fn left_out(&mut self, of: &str, count: usize) {
-        self.add_with(LEFT_OUT, &[("of", of)], &count);
+    pub(super) fn add_omitted_count(&mut self, category: &str, count: usize) {
+        self.add_with_labels(LEFT_OUT, &[("of", category)], &count);
     }
 
     /// Durations, in seconds.
-    pub(super) fn histogram(&mut self, metric: Metric, labels: Labels<'_>, histogram: &Histogram) {
+    pub(super) fn add_histogram(&mut self, metric: Metric, labels: Labels<'_>, histogram: &Histogram) {
         let seconds = |us: u64| us as f64 / 1e6;
         let bounds =
             Histogram::BOUNDS_US.iter().map(|us| seconds(*us).to_string()).chain(["+Inf".to_owned()]);
         let mut count = 0;
-        for (bound, more) in bounds.zip(histogram.buckets()) {
-            count += more;
-            self.line(metric, "histogram", "_bucket", &[labels, &[("le", &bound)]].concat(), &count);
+        for (bound, bucket_count) in bounds.zip(histogram.buckets()) {
+            count += bucket_count;
+            self.write_sample(metric, "histogram", "_bucket", &[labels, &[("le", &bound)]].concat(), &count);
         }
-        self.line(metric, "histogram", "_sum", labels, &seconds(histogram.sum_us()));
-        self.line(metric, "histogram", "_count", labels, &count);
+        self.write_sample(metric, "histogram", "_sum", labels, &seconds(histogram.sum_us()));
+        self.write_sample(metric, "histogram", "_count", labels, &count);
     }
 
-    fn line(
+    fn write_sample(
         &mut self,
         (name, help): Metric,
         kind: &str,

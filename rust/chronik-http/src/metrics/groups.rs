@@ -16,38 +16,39 @@ const OFFSET: Metric =
 
 pub(super) async fn write(out: &mut Exposition, context: &RequestContext<'_>) {
     // Between two coordinators there is a gap in the series, and the rest of the scrape is still good.
-    let Ok(mut groups) = groups::list(context, context.id()).await else { return };
-    let all = groups.len();
+    let Ok(mut groups) = groups::list(context, context.node_id()).await else { return };
+    let group_count = groups.len();
     groups.retain(|group| group.name.len() <= limits::LABEL_BYTES_MAX);
     groups.truncate(limits::GROUP_SERIES_MAX);
-    out.left_out("groups", all - groups.len());
+    out.add_omitted_count("groups", group_count - groups.len());
     groups::describe(context, &mut groups).await;
     let (mut topics, mut offsets) = (0, 0);
     for group in &groups {
         let name = ("consumergroup", group.name.as_str());
         if let Some(members) = &group.members {
-            out.add_with(MEMBERS, &[name], &members.len());
+            out.add_with_labels(MEMBERS, &[name], &members.len());
         }
         if let Some(lag) = group.lag() {
-            out.add_with(GROUP_LAG, &[name], &lag);
+            out.add_with_labels(GROUP_LAG, &[name], &lag);
         }
-        let own = group.offsets.as_deref().unwrap_or_default();
-        for of_topic in
-            own.chunk_by(|one, other| one.topic == other.topic).take(limits::GROUP_SERIES_MAX - topics)
+        let group_offsets = group.offsets.as_deref().unwrap_or_default();
+        for topic_offsets in group_offsets
+            .chunk_by(|left, right| left.topic == right.topic)
+            .take(limits::GROUP_SERIES_MAX - topics)
         {
             topics += 1;
-            if let Some(lag) = total_lag(of_topic) {
-                out.add_with(TOPIC_LAG, &[name, ("topic", &of_topic[0].topic)], &lag);
+            if let Some(lag) = total_lag(topic_offsets) {
+                out.add_with_labels(TOPIC_LAG, &[name, ("topic", &topic_offsets[0].topic)], &lag);
             }
         }
-        for committed in own.iter().take(limits::GROUP_SERIES_MAX.saturating_sub(offsets)) {
+        for committed in group_offsets.iter().take(limits::GROUP_SERIES_MAX.saturating_sub(offsets)) {
             let labels = [name, ("topic", &committed.topic), ("partition", &committed.partition.to_string())];
-            out.add_with(OFFSET, &labels, &committed.offset);
+            out.add_with_labels(OFFSET, &labels, &committed.offset);
             if let Some(lag) = committed.lag {
-                out.add_with(LAG, &labels, &lag);
+                out.add_with_labels(LAG, &labels, &lag);
             }
         }
-        offsets += own.len();
+        offsets += group_offsets.len();
     }
-    out.left_out("offsets", offsets.saturating_sub(limits::GROUP_SERIES_MAX));
+    out.add_omitted_count("offsets", offsets.saturating_sub(limits::GROUP_SERIES_MAX));
 }

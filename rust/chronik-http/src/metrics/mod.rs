@@ -28,11 +28,11 @@ pub(crate) async fn scrape(
     }
     let mut out = Exposition::default();
     for context in nodes.iter().filter_map(|node| RequestContext::new(&**node, context.client.clone()).ok()) {
-        out.node = context.id().0;
+        out.node = context.node_id().0;
         counters::write(&mut out, context.node);
         replicas::write(&mut out, &context).await;
         // Lag needs other nodes, and one that is silent must not cost the whole scrape.
         let _ = timeout(limits::LAG_TIMEOUT, groups::write(&mut out, &context)).await;
     }
-    Ok(Response::of("text/plain; version=0.0.4", out.finish()))
+    Ok(Response::ok("text/plain; version=0.0.4", out.finish()))
 }

@@ -5,8 +5,8 @@ use chronik_broker::inspection::Inventory;
 
 use super::exposition::{Exposition, Metric};
 use crate::context::RequestContext;
-use crate::leaders::controller;
-use crate::node::on_shard;
+use crate::leaders::effective_controller;
+use crate::node::run_on_shard;
 use crate::{limits, partitions};
 
 const CONTROLLER: Metric = (
@@ -66,21 +66,20 @@ const WORK_DONE: Metric =
 
 pub(super) async fn write(out: &mut Exposition, context: &RequestContext<'_>) {
     write_leaders(out, context);
-    let work = match on_shard(context.node, async |broker| {
-        (broker.inventory().await, broker.progress().await)
-    })
-    .await
-    {
-        Some((inventory, work)) => {
-            write_inventory(out, context, &inventory);
-            work
-        }
-        None => context.state().background_tasks.progress(context.id(), &context.image),
-    };
+    let work =
+        match run_on_shard(context.node, async |broker| (broker.inventory().await, broker.progress().await))
+            .await
+        {
+            Some((inventory, work)) => {
+                write_inventory(out, context, &inventory);
+                work
+            }
+            None => context.state().background_tasks.progress(context.node_id(), &context.image),
+        };
     for kind in BackgroundTaskKind::ALL {
         let (count, done, total) = kind.summarize(&work);
-        out.add_with(WORK, &[("kind", kind.name())], &count);
-        out.add_with(
+        out.add_with_labels(WORK, &[("kind", kind.name())], &count);
+        out.add_with_labels(
             WORK_DONE,
             &[("kind", kind.name())],
             &if total > 0 { done as f64 / total as f64 } else { 1.0 },
@@ -89,12 +88,13 @@ pub(super) async fn write(out: &mut Exposition, context: &RequestContext<'_>) {
 }
 
 fn write_leaders(out: &mut Exposition, context: &RequestContext<'_>) {
-    let all: Vec<_> = context.image.topics().flat_map(|topic| partitions::of(context, topic)).collect();
-    let led = || all.iter().filter(|partition| partition.leader == Some(context.id()));
+    let all: Vec<_> =
+        context.image.topics().flat_map(|topic| partitions::for_topic(context, topic)).collect();
+    let led = || all.iter().filter(|partition| partition.leader == Some(context.node_id()));
     out.add(LEADERS, led().count());
     out.add(UNDER_REPLICATED, led().filter(|partition| partition.is_under_replicated()).count());
     out.add(REASSIGNING, led().filter(|partition| partition.assignment.is_reassigning()).count());
-    let is_controller = controller(context.state()) == Some(context.id());
+    let is_controller = effective_controller(context.state()) == Some(context.node_id());
     out.add(CONTROLLER, u8::from(is_controller));
     if is_controller {
         let (live, registered) = (context.live_nodes(), &context.image.brokers);
@@ -124,14 +124,14 @@ fn write_inventory(out: &mut Exposition, context: &RequestContext<'_>, inventory
     let mut named: Vec<_> = named.filter(|(topic, _)| context.visibility.may_describe_topic(topic)).collect();
     // The same ones in every scrape, and those of users before the cluster's own.
     named.sort_unstable_by_key(|(topic, replica)| (topic.starts_with("__"), *topic, replica.key.partition));
-    out.left_out("partitions", named.len().saturating_sub(limits::PARTITION_SERIES_MAX));
+    out.add_omitted_count("partitions", named.len().saturating_sub(limits::PARTITION_SERIES_MAX));
     for (topic, replica) in named.into_iter().take(limits::PARTITION_SERIES_MAX) {
         let labels = [("topic", topic), ("partition", &replica.key.partition.to_string())];
-        out.add_with(SIZE, &labels, &replica.bytes);
-        out.add_with(START, &labels, &replica.log_start.0);
-        out.add_with(END, &labels, &replica.log_end.0);
+        out.add_with_labels(SIZE, &labels, &replica.bytes);
+        out.add_with_labels(START, &labels, &replica.log_start.0);
+        out.add_with_labels(END, &labels, &replica.log_end.0);
         if replica.is_leader {
-            out.add_with(HIGH_WATERMARK, &labels, &replica.high_watermark.0);
+            out.add_with_labels(HIGH_WATERMARK, &labels, &replica.high_watermark.0);
         }
     }
 }

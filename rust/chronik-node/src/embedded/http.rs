@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use chronik_http::{LocalNode, Offer};
+use chronik_http::{Endpoints, LocalNode};
 
 use super::error::ClusterError;
 use super::node_record::{ClusterContext, bind};
@@ -35,7 +35,7 @@ pub(super) fn listen(
     };
     HttpListener::start(
         bind(host, port)?,
-        Offer::Everything,
+        Endpoints::All,
         vec![host.to_owned()],
         &context.security,
         Arc::new(live_nodes),

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use chronik_broker::{Histogram, NodeState};
-use chronik_http::{BrokerWork, LocalNode, LocalNodes, Offer, Site};
+use chronik_http::{BrokerTask, Endpoints, LocalNode, LocalNodes, Site};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::task::{self, LocalSet};
@@ -57,7 +57,7 @@ impl LocalNode for RunningNode {
         self.clock.wall_ms()
     }
 
-    fn run(&self, work: BrokerWork) {
+    fn run(&self, work: BrokerTask) {
         let node = self.state.config.node;
         self.port.send(ShardEvent::Run(Box::new(move |shard| {
             if let Some(hosted) = shard.hosted(node) {
@@ -79,7 +79,7 @@ impl HttpListener {
     /// the one to show first.
     pub(crate) fn start(
         port: BoundPort,
-        offer: Offer,
+        offer: Endpoints,
         hosts: Vec<String>,
         security: &ClientSecurity,
         nodes: LocalNodes,
@@ -125,13 +125,13 @@ impl Drop for HttpListener {
     }
 }
 
-fn warn_if_insecure(url: &str, offer: Offer, security: &ListenerSecurity) {
+fn warn_if_insecure(url: &str, offer: Endpoints, security: &ListenerSecurity) {
     if security.sasl.is_some() && security.tls.is_none() {
         tracing::warn!(
             "passwords are sent to {url} unencrypted; enable TLS on the Kafka listener, or bind HTTP to \
              loopback"
         );
-    } else if offer == Offer::Everything && security.allows_anonymous_clients() {
+    } else if offer == Endpoints::All && security.allows_anonymous_clients() {
         tracing::warn!(
             "{url} shows records without authentication; secure the Kafka listener, or bind HTTP to loopback"
         );

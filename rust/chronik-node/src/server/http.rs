@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use chronik_http::{LocalNodes, Offer};
+use chronik_http::{Endpoints, LocalNodes};
 
 use super::options::NodeOptions;
 use crate::client_security::ClientSecurity;
@@ -28,12 +28,12 @@ pub(super) fn start_listeners(
     };
     let mut listeners = Vec::new();
     if let Some(address) = &options.http {
-        let listener = start(address, Offer::Everything)?;
+        let listener = start(address, Endpoints::All)?;
         tracing::info!("node {id} serves the web UI at {}", listener.url());
         listeners.push(listener);
     }
     if let Some(port) = options.metrics_port {
-        match start(&HostPort { host: options.kafka.host.clone(), port }, Offer::MetricsAndHealth) {
+        match start(&HostPort { host: options.kafka.host.clone(), port }, Endpoints::MetricsAndHealth) {
             Ok(listener) => {
                 tracing::info!("node {id} serves metrics at {}/metrics", listener.url());
                 listeners.push(listener);

@@ -18,7 +18,7 @@ pub(super) fn decode(text: &str) -> Result<BTreeMap<i32, i64>, HttpError> {
     };
     let invalid = |entry: &str| {
         Status::BAD_REQUEST
-            .because(format!("invalid cursor entry {entry:?}; pass the cursor of the previous response"))
+            .with_message(format!("invalid cursor entry {entry:?}; pass the cursor of the previous response"))
     };
     text.split('_').map(|entry| parse(entry).ok_or_else(|| invalid(entry))).collect()
 }

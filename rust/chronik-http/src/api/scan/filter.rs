@@ -19,16 +19,20 @@ pub(super) struct Filter {
 impl Filter {
     /// Reads the query parameters `search` and `in`.
     pub(super) fn from_request(request: &Request) -> Result<Filter, HttpError> {
-        let (in_key, in_value) = match request.text("in").as_deref() {
+        let (in_key, in_value) = match request.query_param("in").as_deref() {
             None | Some("") => (true, true),
             Some("key") => (true, false),
             Some("value") => (false, true),
             Some(other) => {
                 let text = format!("invalid in={other:?}; expected key or value, or omit it to search both");
-                return Err(Status::BAD_REQUEST.because(text));
+                return Err(Status::BAD_REQUEST.with_message(text));
             }
         };
-        Ok(Filter { text: request.text("search").unwrap_or_default().to_lowercase(), in_key, in_value })
+        Ok(Filter {
+            text: request.query_param("search").unwrap_or_default().to_lowercase(),
+            in_key,
+            in_value,
+        })
     }
 
     /// The key and value of a transaction marker are not user data, so a search never matches one.

@@ -28,22 +28,22 @@ use crate::response::{HttpError, Status};
 use crate::{limits, partitions};
 
 /// A partition that can be read.
-struct Log {
+struct ReadablePartition {
     leader: NodeId,
     offsets: Range<i64>,
     /// The first offset at or after the requested time, if a time was requested.
     at_time: Option<i64>,
 }
 
-pub(super) async fn page(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
-    let topic = context.topic(&request.required("topic")?)?;
-    let (order, filter) = (order(request)?, Filter::from_request(request)?);
-    let resumed = request.text("cursor").filter(|text| !text.is_empty());
+pub(super) async fn scan_page(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
+    let topic = context.authorized_topic(&request.required_param("topic")?)?;
+    let (order, filter) = (parse_order(request)?, Filter::from_request(request)?);
+    let resumed = request.query_param("cursor").filter(|text| !text.is_empty());
     let resumed = resumed.map(|text| cursor::decode(&text)).transpose()?;
-    let (offset, timestamp) = (request.number("offset")?, request.number("timestamp")?);
+    let (offset, timestamp) = (request.number_param("offset")?, request.number_param("timestamp")?);
     let selected = selected_partitions(context, topic, request)?;
     let mut failures = BTreeMap::new();
-    let logs = locate(context, topic, selected.clone(), timestamp, &mut failures).await;
+    let logs = locate_partitions(context, topic, selected.clone(), timestamp, &mut failures).await;
 
     // A position is a boundary between offsets: the scan reads what is below it, or what is at and above it.
     let positions: BTreeMap<i32, i64> = selected
@@ -65,7 +65,10 @@ pub(super) async fn page(context: &RequestContext<'_>, request: &Request) -> Res
     let mut merge = Merge::new(order, filter, ranges);
     let deadline = Instant::now() + limits::SCAN_TIMEOUT;
     while let Some((partition, offset)) = merge.next_fetch() {
-        match LogReader::at(context, &topic.name, partition, logs[&partition].leader).fetch(offset).await {
+        match LogReader::with_leader(context, &topic.name, partition, logs[&partition].leader)
+            .fetch(offset)
+            .await
+        {
             Ok(bytes) => {
                 merge.on_fetch(partition, offset, split_batches(bytes).map_while(Result::ok).collect())
             }
@@ -96,7 +99,7 @@ pub(super) async fn page(context: &RequestContext<'_>, request: &Request) -> Res
     let remaining_offsets: i64 = logs.keys().map(|partition| length(remaining(*partition))).sum();
     let initial_offsets: i64 = logs.keys().map(|partition| length(unread(order, *partition))).sum();
     let records = merge.matches().iter().map(|found| {
-        let mut shown = records::shown(&found.record, found.is_marker);
+        let mut shown = records::record_json(&found.record, found.is_marker);
         shown["partition"] = found.partition.into();
         shown
     });
@@ -116,12 +119,13 @@ pub(super) async fn page(context: &RequestContext<'_>, request: &Request) -> Res
     }))
 }
 
-fn order(request: &Request) -> Result<Order, HttpError> {
-    match request.text("order").as_deref() {
+fn parse_order(request: &Request) -> Result<Order, HttpError> {
+    match request.query_param("order").as_deref() {
         None | Some("" | "newest") => Ok(Order::NewestFirst),
         Some("oldest") => Ok(Order::OldestFirst),
         Some(other) => {
-            Err(Status::BAD_REQUEST.because(format!("invalid order {other:?}; expected newest or oldest")))
+            Err(Status::BAD_REQUEST
+                .with_message(format!("invalid order {other:?}; expected newest or oldest")))
         }
     }
 }
@@ -132,9 +136,9 @@ fn selected_partitions(
     topic: &Topic,
     request: &Request,
 ) -> Result<Range<i32>, HttpError> {
-    let (first, count) = match request.number("partition")? {
+    let (first, count) = match request.number_param("partition")? {
         Some(partition) => (partition, 1),
-        None => (request.number("start")?.unwrap_or(0), limits::SCAN_PARTITIONS_MAX as i32),
+        None => (request.number_param("start")?.unwrap_or(0), limits::SCAN_PARTITIONS_MAX as i32),
     };
     let total = topic.partitions.len() as i32;
     match i32::try_from(first) {
@@ -147,16 +151,16 @@ fn selected_partitions(
 }
 
 /// Finds the leader and the offsets of each partition. Partitions for which that fails are added to `failures`.
-async fn locate(
+async fn locate_partitions(
     context: &RequestContext<'_>,
     topic: &Topic,
     selected: Range<i32>,
     timestamp: Option<i64>,
     failures: &mut BTreeMap<i32, HttpError>,
-) -> BTreeMap<i32, Log> {
+) -> BTreeMap<i32, ReadablePartition> {
     let error = |code| context.http_error(code, &format!("records of topic {}", topic.name));
     let mut by_leader = BTreeMap::<NodeId, Vec<i32>>::new();
-    for partition in partitions::of(context, topic) {
+    for partition in partitions::for_topic(context, topic) {
         let index = partition.key.partition.0;
         match partition.leader {
             _ if !selected.contains(&index) => {}
@@ -191,7 +195,7 @@ async fn locate(
             let found = &offsets[&partition];
             // ListOffsets returns -1 if all records are older than the timestamp.
             let at_time = found.get(2).map(|offset| if *offset < 0 { found[1] } else { *offset });
-            logs.insert(partition, Log { leader, offsets: found[0]..found[1], at_time });
+            logs.insert(partition, ReadablePartition { leader, offsets: found[0]..found[1], at_time });
         }
     }
     logs

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use chronik_broker::security::{Mechanism, SaslSettings, Secret};
 use chronik_broker::{Histogram, NodeState};
-use chronik_http::{BrokerWork, LocalNode, Offer, Site};
+use chronik_http::{BrokerTask, Endpoints, LocalNode, Site};
 
 use super::broker::node::Node;
 use crate::FuzzOutcome;
@@ -30,7 +30,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     };
     let nodes =
         move || vec![Box::new(WithoutShard(Arc::clone(&state), Histogram::default())) as Box<dyn LocalNode>];
-    let site = Site::new(Offer::Everything, Vec::new(), Some(Arc::new(sasl)), Arc::new(nodes));
+    let site = Site::new(Endpoints::All, Vec::new(), Some(Arc::new(sasl)), Arc::new(nodes));
     let mut response = Vec::new();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let mut stream = tokio::io::join(data, &mut response);
@@ -82,5 +82,5 @@ impl LocalNode for WithoutShard {
         0
     }
 
-    fn run(&self, _work: BrokerWork) {}
+    fn run(&self, _work: BrokerTask) {}
 }

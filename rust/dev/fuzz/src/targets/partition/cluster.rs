@@ -90,14 +90,14 @@ impl Cluster {
 
     /// Starts a node that is down.
     pub(super) fn restart(&mut self, node: usize) {
-        let voters: Vec<NodeId> = (0..self.nodes.len()).map(id).collect();
+        let voters: Vec<NodeId> = (0..self.nodes.len()).map(node_id).collect();
         let Some(target) = self.nodes.get_mut(node).filter(|target| target.host.is_none()) else { return };
         target.lives += 1;
         let config = HostConfig {
             incarnation: target.lives << 8 | node as u64,
             sync: SyncMode::Deferred,
             faults: self.faults,
-            ..HostConfig::for_test(id(node))
+            ..HostConfig::for_test(node_id(node))
         };
         let counters = Arc::new(ReplicaCounters::default());
         let mut host = Host::new(config, Arc::new(target.disk.clone()), counters, Arc::new(|| {}));
@@ -108,7 +108,7 @@ impl Cluster {
             generation: 0,
             successor: None,
             voter_status: None,
-            designated: id(0),
+            designated: node_id(0),
             dir: DIR.to_owned(),
             log: Arc::clone(&self.log),
             settings: TopicSettings::default(),
@@ -215,7 +215,7 @@ impl Cluster {
     /// Hands leadership from one node to another, if it has it.
     pub(super) fn transfer_leader(&mut self, node: usize, to: usize) {
         if let Some(host) = &mut self.nodes[node].host {
-            let _ = host.transfer_leader(KEY, id(to));
+            let _ = host.transfer_leader(KEY, node_id(to));
         }
     }
 
@@ -349,7 +349,7 @@ impl Cluster {
         let bytes = Bytes::from(flight.message.encode().concat());
         let message = ReplicaMessage::decode(bytes).expect("own messages decode");
         if let Some(host) = &mut self.nodes[flight.to].host {
-            host.on_message(id(flight.from), KEY, message);
+            host.on_message(node_id(flight.from), KEY, message);
         }
     }
 
@@ -443,7 +443,7 @@ fn transactional_id(producer: usize) -> i64 {
     producer as i64 + 1_000
 }
 
-fn id(node: usize) -> NodeId {
+fn node_id(node: usize) -> NodeId {
     NodeId(node as i32 + 1)
 }
 
