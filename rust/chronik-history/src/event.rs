@@ -87,7 +87,7 @@ impl Event {
         self.returned_ns = None;
         self.error = 0;
         self.status = Status::Info;
-        self.operation.forget_result();
+        self.operation.discard_result();
     }
 
     /// True if the operation succeeded.

@@ -114,7 +114,7 @@ struct LineOut<'a, A, R> {
 /// # Errors
 /// When the writer fails.
 pub fn write_event(out: &mut impl Write, event: &Event) -> std::io::Result<()> {
-    fn line<A: Serialize, R: Serialize>(
+    fn write_line<A: Serialize, R: Serialize>(
         out: &mut impl Write,
         event: &Event,
         op: &'static str,
@@ -140,25 +140,25 @@ pub fn write_event(out: &mut impl Write, event: &Event) -> std::io::Result<()> {
     }
     let op = event.operation.name();
     match &event.operation {
-        Operation::Send(call) => line(out, event, op, call),
-        Operation::Fetch(call) => line(out, event, op, call),
-        Operation::List(call) => line(out, event, op, call),
-        Operation::EpochEnd(call) => line(out, event, op, call),
-        Operation::Create(call) => line(out, event, op, call),
-        Operation::Delete(call) => line(out, event, op, call),
-        Operation::Meta(call) => line(out, event, op, call),
-        Operation::Init(call) => line(out, event, op, call),
-        Operation::Begin(call) => line(out, event, op, call),
-        Operation::End(call) => line(out, event, op, call),
-        Operation::TxnOffsetCommit(call) => line(out, event, op, call),
-        Operation::Join(call) => line(out, event, op, call),
-        Operation::Commit(call) => line(out, event, op, call),
-        Operation::OffsetFetch(call) => line(out, event, op, call),
-        Operation::Assign(call) => line(out, event, op, call),
-        Operation::Fault(call) => line(out, event, op, call),
-        Operation::Phase(call) => line(out, event, op, call),
-        Operation::Dump(call) => line(out, event, op, call),
-        Operation::State(call) => line(out, event, op, call),
+        Operation::Send(call) => write_line(out, event, op, call),
+        Operation::Fetch(call) => write_line(out, event, op, call),
+        Operation::List(call) => write_line(out, event, op, call),
+        Operation::EpochEnd(call) => write_line(out, event, op, call),
+        Operation::Create(call) => write_line(out, event, op, call),
+        Operation::Delete(call) => write_line(out, event, op, call),
+        Operation::Meta(call) => write_line(out, event, op, call),
+        Operation::Init(call) => write_line(out, event, op, call),
+        Operation::Begin(call) => write_line(out, event, op, call),
+        Operation::End(call) => write_line(out, event, op, call),
+        Operation::TxnOffsetCommit(call) => write_line(out, event, op, call),
+        Operation::Join(call) => write_line(out, event, op, call),
+        Operation::Commit(call) => write_line(out, event, op, call),
+        Operation::OffsetFetch(call) => write_line(out, event, op, call),
+        Operation::Assign(call) => write_line(out, event, op, call),
+        Operation::Fault(call) => write_line(out, event, op, call),
+        Operation::Phase(call) => write_line(out, event, op, call),
+        Operation::Dump(call) => write_line(out, event, op, call),
+        Operation::State(call) => write_line(out, event, op, call),
     }
 }
 
@@ -169,7 +169,7 @@ pub struct Reader<R> {
     line_bytes_max: usize,
     line: u64,
     buffer: Vec<u8>,
-    texts: Interner,
+    interner: Interner,
 }
 
 impl<R: BufRead> Reader<R> {
@@ -179,7 +179,7 @@ impl<R: BufRead> Reader<R> {
     }
 
     fn with_line_bytes_max(input: R, line_bytes_max: usize) -> Self {
-        Self { input, line_bytes_max, line: 0, buffer: Vec::new(), texts: Interner::default() }
+        Self { input, line_bytes_max, line: 0, buffer: Vec::new(), interner: Interner::default() }
     }
 
     /// The next event, `None` at the end of the input. An event without `i` gets the number of its line.
@@ -206,23 +206,23 @@ impl<R: BufRead> Reader<R> {
                 continue;
             }
             let mut event = parse(line, text)?;
-            self.share_texts(&mut event);
+            self.intern_texts(&mut event);
             return Ok(Some(event));
         }
     }
 
-    fn share_texts(&mut self, event: &mut Event) {
-        let texts = &mut self.texts;
-        texts.share(&mut event.process);
-        texts.share(&mut event.client);
-        texts.share(&mut event.key);
+    fn intern_texts(&mut self, event: &mut Event) {
+        let interner = &mut self.interner;
+        interner.intern(&mut event.process);
+        interner.intern(&mut event.client);
+        interner.intern(&mut event.key);
         match &mut event.operation {
-            Operation::Send(call) => call.args.values.iter_mut().for_each(|value| texts.share(value)),
+            Operation::Send(call) => call.args.values.iter_mut().for_each(|value| interner.intern(value)),
             Operation::Fetch(Call { result: Some(result), .. }) => {
-                result.records.iter_mut().for_each(|record| texts.share(&mut record.value));
+                result.records.iter_mut().for_each(|record| interner.intern(&mut record.value));
             }
             Operation::Dump(Call { result: Some(result), .. }) => {
-                result.records.iter_mut().for_each(|record| texts.share(&mut record.value));
+                result.records.iter_mut().for_each(|record| interner.intern(&mut record.value));
             }
             _ => {}
         }
@@ -276,7 +276,7 @@ fn parse(line: u64, text: &[u8]) -> Result<Event, ReadError> {
 }
 
 fn parse_operation(line: u64, raw: &LineIn<'_>) -> Result<Operation, ReadError> {
-    fn call<A: DeserializeOwned, R: DeserializeOwned>(
+    fn parse_call<A: DeserializeOwned, R: DeserializeOwned>(
         line: u64,
         raw: &LineIn<'_>,
     ) -> Result<Call<A, R>, ReadError> {
@@ -292,25 +292,25 @@ fn parse_operation(line: u64, raw: &LineIn<'_>) -> Result<Operation, ReadError> 
         })
     }
     Ok(match raw.op.as_ref() {
-        "send" => Operation::Send(call(line, raw)?),
-        "fetch" => Operation::Fetch(call(line, raw)?),
-        "list" => Operation::List(call(line, raw)?),
-        "epoch_end" => Operation::EpochEnd(call(line, raw)?),
-        "create" => Operation::Create(call(line, raw)?),
-        "delete" => Operation::Delete(call(line, raw)?),
-        "meta" => Operation::Meta(call(line, raw)?),
-        "init" => Operation::Init(call(line, raw)?),
-        "begin" => Operation::Begin(call(line, raw)?),
-        "end" => Operation::End(call(line, raw)?),
-        "txn_offset_commit" => Operation::TxnOffsetCommit(call(line, raw)?),
-        "join" => Operation::Join(call(line, raw)?),
-        "commit" => Operation::Commit(call(line, raw)?),
-        "offset_fetch" => Operation::OffsetFetch(call(line, raw)?),
-        "assign" => Operation::Assign(call(line, raw)?),
-        "fault" => Operation::Fault(call(line, raw)?),
-        "phase" => Operation::Phase(call(line, raw)?),
-        "dump" => Operation::Dump(call(line, raw)?),
-        "state" => Operation::State(call(line, raw)?),
+        "send" => Operation::Send(parse_call(line, raw)?),
+        "fetch" => Operation::Fetch(parse_call(line, raw)?),
+        "list" => Operation::List(parse_call(line, raw)?),
+        "epoch_end" => Operation::EpochEnd(parse_call(line, raw)?),
+        "create" => Operation::Create(parse_call(line, raw)?),
+        "delete" => Operation::Delete(parse_call(line, raw)?),
+        "meta" => Operation::Meta(parse_call(line, raw)?),
+        "init" => Operation::Init(parse_call(line, raw)?),
+        "begin" => Operation::Begin(parse_call(line, raw)?),
+        "end" => Operation::End(parse_call(line, raw)?),
+        "txn_offset_commit" => Operation::TxnOffsetCommit(parse_call(line, raw)?),
+        "join" => Operation::Join(parse_call(line, raw)?),
+        "commit" => Operation::Commit(parse_call(line, raw)?),
+        "offset_fetch" => Operation::OffsetFetch(parse_call(line, raw)?),
+        "assign" => Operation::Assign(parse_call(line, raw)?),
+        "fault" => Operation::Fault(parse_call(line, raw)?),
+        "phase" => Operation::Phase(parse_call(line, raw)?),
+        "dump" => Operation::Dump(parse_call(line, raw)?),
+        "state" => Operation::State(parse_call(line, raw)?),
         op => return Err(ReadError::UnknownOperation { line, op: op.to_owned() }),
     })
 }
@@ -338,7 +338,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn test_a_line_may_have_its_greatest_length_and_not_one_byte_more() {
+    fn test_line_at_length_limit_is_read_and_longer_line_is_rejected() {
         let line = r#"{"t_inv_ns":1,"op":"dump","status":"info"}"#;
         for end in ["", "\n", "\n\n"] {
             let text = format!("{line}{end}");

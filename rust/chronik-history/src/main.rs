@@ -56,7 +56,7 @@ fn main() -> ExitCode {
             let codes: Vec<u8> = files.iter().map(|file| check_file(file)).collect();
             ExitCode::from(codes.into_iter().max().unwrap_or(0))
         }
-        Command::Timeline { file, output } => match draw(&file, output) {
+        Command::Timeline { file, output } => match write_timeline(&file, output) {
             Ok(page) => {
                 println!("{}", page.display());
                 ExitCode::SUCCESS
@@ -72,7 +72,7 @@ fn main() -> ExitCode {
 
 fn check_file(path: &Path) -> u8 {
     let started = Instant::now();
-    let history = match read(path) {
+    let history = match read_history(path) {
         Ok(history) => history,
         Err(error) => {
             eprintln!("{}: {error}", path.display());
@@ -89,8 +89,8 @@ fn check_file(path: &Path) -> u8 {
 }
 
 /// Writes the timeline of a history and returns its path.
-fn draw(file: &Path, output: Option<PathBuf>) -> Result<PathBuf, String> {
-    let history = read(file).map_err(|error| format!("{}: {error}", file.display()))?;
+fn write_timeline(file: &Path, output: Option<PathBuf>) -> Result<PathBuf, String> {
+    let history = read_history(file).map_err(|error| format!("{}: {error}", file.display()))?;
     let began_ns = history.events.iter().map(|event| event.invoked_ns).min().unwrap_or(0);
     let header = serde_json::json!({"kind": "timeline", "title": file.to_string_lossy()});
     let page =
@@ -104,7 +104,7 @@ fn draw(file: &Path, output: Option<PathBuf>) -> Result<PathBuf, String> {
     }
 }
 
-fn read(path: &Path) -> Result<History, ReadError> {
+fn read_history(path: &Path) -> Result<History, ReadError> {
     let file = File::open(path).map_err(|source| ReadError::Io { line: 0, source })?;
     History::read(BufReader::new(file))
 }
@@ -121,7 +121,7 @@ fn bench(events: usize, partitions: usize, seed: u64) -> ExitCode {
     ExitCode::from(u8::from(!report.is_clean()))
 }
 
-fn print_speed(events: usize, before: &str, check_s: f64) {
+fn print_speed(events: usize, prefix: &str, check_s: f64) {
     let per_s = events as f64 / check_s.max(1e-9);
-    println!("{before}checked in {check_s:.3} s, {per_s:.0} events/s");
+    println!("{prefix}checked in {check_s:.3} s, {per_s:.0} events/s");
 }

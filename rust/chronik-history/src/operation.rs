@@ -34,33 +34,33 @@ pub enum Operation {
     /// `create`: one topic of a CreateTopics.
     Create(Call<CreateArgs, CreateResult>),
     /// `delete`: one topic of a DeleteTopics.
-    Delete(Call<DeleteArgs, Nothing>),
+    Delete(Call<DeleteArgs, NoFields>),
     /// `meta`: the topics that a Metadata answer shows.
     Meta(Call<MetaArgs, MetaResult>),
     /// `init`: InitProducerId.
     Init(Call<InitArgs, InitResult>),
     /// `begin`: a transaction begins at the client; nothing is sent.
-    Begin(Call<BeginArgs, Nothing>),
+    Begin(Call<BeginArgs, NoFields>),
     /// `end`: EndTxn.
-    End(Call<EndArgs, Nothing>),
+    End(Call<EndArgs, NoFields>),
     /// `txn_offset_commit`: TxnOffsetCommit of one partition.
-    TxnOffsetCommit(Call<TxnOffsetCommitArgs, Nothing>),
+    TxnOffsetCommit(Call<TxnOffsetCommitArgs, NoFields>),
     /// `join`: a member of a group is given a partition to read, by SyncGroup or by ConsumerGroupHeartbeat.
     Join(Call<JoinArgs, JoinResult>),
     /// `commit`: OffsetCommit of one partition.
-    Commit(Call<CommitArgs, Nothing>),
+    Commit(Call<CommitArgs, NoFields>),
     /// `offset_fetch`: OffsetFetch of one partition.
     OffsetFetch(Call<OffsetFetchArgs, OffsetFetchResult>),
     /// `assign`: this client reads this key on from here; its fetches that follow must join without a gap.
-    Assign(Call<AssignArgs, Nothing>),
+    Assign(Call<AssignArgs, NoFields>),
     /// `fault`: something was done to the cluster between invocation and return.
-    Fault(Call<FaultArgs, Nothing>),
+    Fault(Call<FaultArgs, NoFields>),
     /// `phase`: a part of the run begins.
-    Phase(Call<PhaseArgs, Nothing>),
+    Phase(Call<PhaseArgs, NoFields>),
     /// `dump`: the committed log of one replica, taken from its inside.
-    Dump(Call<Nothing, DumpResult>),
+    Dump(Call<NoFields, DumpResult>),
     /// `state`: a hash of one replica's state.
-    State(Call<Nothing, StateResult>),
+    State(Call<NoFields, StateResult>),
 }
 
 impl Operation {
@@ -90,7 +90,7 @@ impl Operation {
     }
 
     /// Takes the content of the answer away.
-    pub(crate) fn forget_result(&mut self) {
+    pub(crate) fn discard_result(&mut self) {
         match self {
             Self::Send(call) => call.result = None,
             Self::Fetch(call) => call.result = None,
@@ -142,7 +142,7 @@ impl Operation {
 
 /// An object without fields.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Nothing {}
+pub struct NoFields {}
 
 /// Which records a reader wants to see.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -114,7 +114,7 @@ impl Rule {
     }
 
     /// What it means that the rule is broken, in one sentence.
-    pub fn meaning(self) -> &'static str {
+    pub fn description(self) -> &'static str {
         match self {
             Self::LostWrite => {
                 "an acknowledged record was lost: a consumer read past its offset without finding it"
@@ -191,7 +191,7 @@ pub struct Statistics {
     /// Records read.
     pub records_read: u64,
     /// Answered questions for the end or the start of a log.
-    pub ends_listed: u64,
+    pub list_offsets_succeeded: u64,
     /// Partitions.
     pub partitions: u64,
     /// Faults that were injected.
@@ -242,7 +242,7 @@ impl fmt::Display for Statistics {
             self.fetches_succeeded,
             self.fetches_failed,
             self.records_read,
-            self.ends_listed,
+            self.list_offsets_succeeded,
             self.faults,
             if self.has_final_phase { "" } else { "; no final phase, so unread records were not judged" },
         )
@@ -258,7 +258,7 @@ impl fmt::Display for CheckReport {
         writeln!(out, "{total} {} in {}", if total == 1 { "anomaly" } else { "anomalies" }, self.statistics)?;
         for (rule, count) in &self.counts {
             let times = if *count == 1 { "time" } else { "times" };
-            write!(out, "\n{rule}, {count} {times}: {}", rule.meaning())?;
+            write!(out, "\n{rule}, {count} {times}: {}", rule.description())?;
             if *count > ANOMALIES_KEPT_PER_RULE as u64 {
                 write!(out, " (the first {ANOMALIES_KEPT_PER_RULE} are shown)")?;
             }

@@ -95,7 +95,7 @@ pub(crate) struct Interner {
 
 impl Interner {
     /// Replaces the text by the copy everybody shares.
-    pub(crate) fn share(&mut self, text: &mut Text) {
+    pub(crate) fn intern(&mut self, text: &mut Text) {
         match self.known.get(text.as_str()) {
             Some(shared) => *text = shared.clone(),
             None => {

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use chronik_history::{History, Rule, check};
 
 /// Least sizes of the two halves.
-const BAD_MIN: usize = 40;
-const GOOD_MIN: usize = 10;
+const BAD_HISTORIES_MIN: usize = 40;
+const GOOD_HISTORIES_MIN: usize = 10;
 
 fn files(folder: &str) -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(folder);
@@ -20,7 +20,7 @@ fn files(folder: &str) -> Vec<PathBuf> {
     files
 }
 
-fn read(file: &Path) -> (String, History) {
+fn read_history(file: &Path) -> (String, History) {
     let text = std::fs::read_to_string(file).expect("a file of this repository");
     let history =
         History::read(text.as_bytes()).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
@@ -28,7 +28,7 @@ fn read(file: &Path) -> (String, History) {
 }
 
 /// The rules that the head of a bad history names.
-fn expected(file: &Path, text: &str) -> BTreeSet<Rule> {
+fn expected_rules(file: &Path, text: &str) -> BTreeSet<Rule> {
     let line = text.lines().find_map(|line| line.strip_prefix("# expected: "));
     let names =
         line.unwrap_or_else(|| panic!("{}: its head says nothing of what is expected", file.display()));
@@ -41,56 +41,56 @@ fn expected(file: &Path, text: &str) -> BTreeSet<Rule> {
 }
 
 #[test]
-fn test_every_bad_history_is_accused_of_exactly_its_rules() {
-    let mut wrong = Vec::new();
+fn test_every_bad_history_violates_exactly_its_expected_rules() {
+    let mut failures = Vec::new();
     for file in files("bad") {
-        let (text, history) = read(&file);
+        let (text, history) = read_history(&file);
         let report = check(&history);
         let found: BTreeSet<Rule> = report.counts.iter().map(|(rule, _)| *rule).collect();
-        let expected = expected(&file, &text);
+        let expected = expected_rules(&file, &text);
         if found != expected {
-            wrong.push(format!("{}: expected {expected:?}, found {found:?}\n{report}", file.display()));
+            failures.push(format!("{}: expected {expected:?}, found {found:?}\n{report}", file.display()));
         }
         for anomaly in &report.anomalies {
             assert!(!anomaly.events.is_empty(), "{}: {anomaly:?} names no event", file.display());
             assert!(anomaly.explanation.contains("Expected: "), "{}: {anomaly:?}", file.display());
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[test]
-fn test_no_good_history_is_accused() {
-    let mut wrong = Vec::new();
+fn test_good_histories_have_no_anomalies() {
+    let mut failures = Vec::new();
     for file in files("good") {
-        let report = check(&read(&file).1);
+        let report = check(&read_history(&file).1);
         if !report.is_clean() {
-            wrong.push(format!("{}: {report}", file.display()));
+            failures.push(format!("{}: {report}", file.display()));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[test]
-fn test_every_rule_has_a_bad_history_of_its_own() {
+fn test_every_rule_has_a_history_that_violates_only_that_rule() {
     let files = files("bad");
-    let alone: BTreeSet<Rule> = files
+    let covered: BTreeSet<Rule> = files
         .iter()
-        .map(|file| expected(file, &read(file).0))
+        .map(|file| expected_rules(file, &read_history(file).0))
         .filter(|rules| rules.len() == 1)
         .flatten()
         .collect();
-    let missing: Vec<Rule> = Rule::ALL.into_iter().filter(|rule| !alone.contains(rule)).collect();
+    let missing: Vec<Rule> = Rule::ALL.into_iter().filter(|rule| !covered.contains(rule)).collect();
     assert!(missing.is_empty(), "no history in corpus/bad is bad by {missing:?} alone");
-    assert!(files.len() >= BAD_MIN, "{} bad histories", files.len());
-    assert!(self::files("good").len() >= GOOD_MIN);
+    assert!(files.len() >= BAD_HISTORIES_MIN, "{} bad histories", files.len());
+    assert!(self::files("good").len() >= GOOD_HISTORIES_MIN);
 }
 
 /// The order of the lines does not matter, only the times do.
 #[test]
-fn test_the_order_of_lines_does_not_change_the_verdict() {
+fn test_line_order_does_not_change_anomaly_counts() {
     for file in files("bad").into_iter().chain(files("good")) {
-        let (_, history) = read(&file);
+        let (_, history) = read_history(&file);
         let mut reversed = history.clone();
         reversed.events.reverse();
         assert_eq!(check(&history).counts, check(&reversed).counts, "{}", file.display());
@@ -99,9 +99,9 @@ fn test_the_order_of_lines_does_not_change_the_verdict() {
 
 /// Writing and reading again gives the same events.
 #[test]
-fn test_histories_survive_being_written() {
+fn test_histories_round_trip_through_json() {
     for file in files("bad").into_iter().chain(files("good")) {
-        let (_, history) = read(&file);
+        let (_, history) = read_history(&file);
         let mut written = Vec::new();
         history.write(&mut written).unwrap();
         assert_eq!(History::read(&written[..]).unwrap(), history, "{}", file.display());

@@ -4,7 +4,7 @@ use chronik_history::{History, Operation, ReadError, Status};
 
 const SEND: &str = r#"{"t_inv_ns":1,"t_ret_ns":2,"op":"send","key":"t/0","args":{"values":["a"]},"result":{"offset":0},"status":"ok"}"#;
 
-fn error(text: &str) -> ReadError {
+fn read_error(text: &str) -> ReadError {
     History::read(text.as_bytes()).expect_err("a line is wrong")
 }
 
@@ -24,26 +24,26 @@ fn test_defaults_comments_blank_lines_and_unknown_fields() {
 }
 
 #[test]
-fn test_an_unknown_operation_is_refused_with_its_line() {
+fn test_unknown_operation_is_rejected_with_its_line_number() {
     let text = format!("{SEND}\n{}", r#"{"t_inv_ns":3,"op":"guess","status":"info"}"#);
-    let error = error(&text);
+    let error = read_error(&text);
     assert!(matches!(&error, ReadError::UnknownOperation { line: 2, op } if op == "guess"), "{error}");
 }
 
 #[test]
-fn test_a_torn_line_is_refused_with_its_line() {
+fn test_truncated_line_is_rejected_with_its_line_number() {
     let text = format!("{SEND}\n{}", &SEND[..40]);
-    assert!(matches!(error(&text), ReadError::Malformed { line: 2, .. }));
+    assert!(matches!(read_error(&text), ReadError::Malformed { line: 2, .. }));
 }
 
 #[test]
-fn test_a_line_that_contradicts_itself_is_refused() {
-    for wrong in [
+fn test_line_with_contradictory_fields_is_rejected() {
+    for line in [
         r#"{"t_inv_ns":3,"t_ret_ns":4,"op":"list","args":{"timestamp":-1},"err":6,"status":"ok"}"#,
         r#"{"t_inv_ns":3,"op":"list","args":{"timestamp":-1},"status":"ok"}"#,
         r#"{"t_inv_ns":3,"t_ret_ns":2,"op":"list","args":{"timestamp":-1},"status":"fail","err":6}"#,
     ] {
-        assert!(matches!(error(wrong), ReadError::Contradiction { line: 1, .. }), "{wrong}");
+        assert!(matches!(read_error(line), ReadError::Contradiction { line: 1, .. }), "{line}");
     }
 }
 

@@ -57,9 +57,9 @@ fn acknowledged_before(history: &History, event: &Event) -> i64 {
 
 /// Spoils a history in one way; the rules of which at least one must be found broken, or `None` if the history has
 /// nothing to spoil in this way.
-type Spoil = fn(&mut History, u64) -> Option<&'static [Rule]>;
+type InjectAnomaly = fn(&mut History, u64) -> Option<&'static [Rule]>;
 
-fn stale_watermark(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
+fn inject_stale_watermark(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     let candidates = matching_indexes(history, |event| {
         fetch_result(event).is_some() && acknowledged_before(history, event) > 0
     });
@@ -72,7 +72,7 @@ fn stale_watermark(history: &mut History, seed: u64) -> Option<&'static [Rule]> 
     Some(&[Rule::StaleRead])
 }
 
-fn false_empty(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
+fn inject_false_empty(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     let candidates = matching_indexes(history, |event| match &event.operation {
         Operation::Fetch(call) => {
             call.args.isolation == Isolation::ReadUncommitted
@@ -98,7 +98,7 @@ fn inject_gap_in_response(history: &mut History, seed: u64) -> Option<&'static [
     Some(&[Rule::PollSkip, Rule::LostWrite])
 }
 
-fn unknown_value(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
+fn inject_unknown_value(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     let candidates = matching_indexes(history, |event| {
         fetch_result(event).is_some_and(|result| !result.records.is_empty())
     });
@@ -107,7 +107,7 @@ fn unknown_value(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     Some(&[Rule::Garbage])
 }
 
-fn exchanged_values(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
+fn inject_swapped_values(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     let candidates =
         matching_indexes(history, |event| fetch_result(event).is_some_and(|result| result.records.len() > 1));
     let index = pick(&candidates, seed)?;
@@ -117,7 +117,7 @@ fn exchanged_values(history: &mut History, seed: u64) -> Option<&'static [Rule]>
     Some(&[Rule::InconsistentOffset, Rule::NonmonotonicSend, Rule::Duplicate])
 }
 
-fn repeated_record(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
+fn inject_repeated_record(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     let candidates = matching_indexes(history, |event| {
         fetch_result(event).is_some_and(|result| !result.records.is_empty())
     });
@@ -128,7 +128,7 @@ fn repeated_record(history: &mut History, seed: u64) -> Option<&'static [Rule]> 
     Some(&[Rule::Duplicate, Rule::InconsistentOffset])
 }
 
-fn lost_everywhere(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
+fn inject_lost_write(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     // Below the log start nobody can tell a lost record from a deleted one.
     let log_start = |key: &str| {
         let results = history.events.iter().filter(|event| &*event.key == key).filter_map(fetch_result);
@@ -157,8 +157,8 @@ fn lost_everywhere(history: &mut History, seed: u64) -> Option<&'static [Rule]> 
     Some(&[Rule::LostWrite, Rule::Unseen])
 }
 
-fn aborted_and_shown(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let shown = |name: &str| {
+fn inject_aborted_read(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
+    let was_read = |name: &str| {
         let mut sent = history.events.iter().filter_map(|event| match &event.operation {
             Operation::Send(call) if call.args.transaction.as_deref() == Some(name) => {
                 Some((event, &call.args.values))
@@ -176,7 +176,7 @@ fn aborted_and_shown(history: &mut History, seed: u64) -> Option<&'static [Rule]
         })
     };
     let candidates = matching_indexes(history, |event| match &event.operation {
-        Operation::End(call) => call.args.commit && event.is_ok() && shown(&call.args.transaction),
+        Operation::End(call) => call.args.commit && event.is_ok() && was_read(&call.args.transaction),
         _ => false,
     });
     let index = pick(&candidates, seed)?;
@@ -186,7 +186,7 @@ fn aborted_and_shown(history: &mut History, seed: u64) -> Option<&'static [Rule]
     Some(&[Rule::G1a])
 }
 
-fn diverging_dump(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
+fn inject_diverging_dump(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     let candidates = matching_indexes(
         history,
         |event| matches!(&event.operation, Operation::Dump(Call { result: Some(result), .. }) if !result.records.is_empty()),
@@ -215,7 +215,7 @@ fn inject_rejected_but_stored_send(history: &mut History, seed: u64) -> Option<&
     Some(&[Rule::WrongCode])
 }
 
-fn lost_commit(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
+fn inject_lost_commit(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     let candidates = matching_indexes(history, |event| {
         let returned_before = |commit: &Event| {
             matches!(commit.operation, Operation::Commit(_))
@@ -239,7 +239,7 @@ fn inject_late_response(history: &mut History, seed: u64) -> Option<&'static [Ru
     Some(&[Rule::LateAnswer])
 }
 
-fn forgotten_topic(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
+fn inject_missing_topic(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     let index =
         pick(&matching_indexes(history, |event| matches!(event.operation, Operation::Meta(_))), seed)?;
     if let Operation::Meta(Call { result: Some(result), .. }) = &mut history.events[index].operation {
@@ -248,8 +248,8 @@ fn forgotten_topic(history: &mut History, seed: u64) -> Option<&'static [Rule]> 
     Some(&[Rule::MetaRegress])
 }
 
-fn counted_too_early(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let last_send = |event: &Event| {
+fn inject_premature_high_watermark(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
+    let has_later_send = |event: &Event| {
         history.events.iter().any(|send| {
             matches!(&send.operation, Operation::Send(Call { args, .. }) if args.acks == -1)
                 && send.is_ok()
@@ -257,14 +257,15 @@ fn counted_too_early(history: &mut History, seed: u64) -> Option<&'static [Rule]
                 && Some(send.invoked_ns) > event.returned_ns
         })
     };
-    let candidates = matching_indexes(history, |event| fetch_result(event).is_some() && last_send(event));
+    let candidates =
+        matching_indexes(history, |event| fetch_result(event).is_some() && has_later_send(event));
     let index = pick(&candidates, seed)?;
     let result = fetch_result_mut(&mut history.events[index]);
     result.hw = Some(1_000_000);
     Some(&[Rule::Phantom])
 }
 
-fn replaced_and_accepted(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
+fn inject_zombie_write(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     let in_transaction = |event: &Event| match &event.operation {
         Operation::Send(Call { args, .. }) => event.is_ok() && args.transaction.is_some(),
         _ => false,
@@ -280,38 +281,38 @@ fn replaced_and_accepted(history: &mut History, seed: u64) -> Option<&'static [R
     Some(&[Rule::Zombie])
 }
 
-const SPOILS: [(&str, Spoil); 15] = [
-    ("stale watermark", stale_watermark),
-    ("false empty", false_empty),
+const INJECTORS: [(&str, InjectAnomaly); 15] = [
+    ("stale watermark", inject_stale_watermark),
+    ("false empty", inject_false_empty),
     ("hole in an answer", inject_gap_in_response),
-    ("unknown value", unknown_value),
-    ("exchanged values", exchanged_values),
-    ("repeated record", repeated_record),
-    ("lost everywhere", lost_everywhere),
-    ("aborted and shown", aborted_and_shown),
-    ("diverging dump", diverging_dump),
+    ("unknown value", inject_unknown_value),
+    ("exchanged values", inject_swapped_values),
+    ("repeated record", inject_repeated_record),
+    ("lost everywhere", inject_lost_write),
+    ("aborted and shown", inject_aborted_read),
+    ("diverging dump", inject_diverging_dump),
     ("refused but stored", inject_rejected_but_stored_send),
-    ("lost commit", lost_commit),
+    ("lost commit", inject_lost_commit),
     ("late answer", inject_late_response),
-    ("forgotten topic", forgotten_topic),
-    ("counted too early", counted_too_early),
-    ("replaced and accepted", replaced_and_accepted),
+    ("forgotten topic", inject_missing_topic),
+    ("counted too early", inject_premature_high_watermark),
+    ("replaced and accepted", inject_zombie_write),
 ];
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn test_a_broker_that_is_always_right_is_never_accused(options in options()) {
+    fn test_histories_of_a_correct_broker_have_no_anomalies(options in options()) {
         let report = check(&generate(&options));
         prop_assert!(report.is_clean(), "{options:?}: {report}");
     }
 
     #[test]
-    fn test_each_way_to_spoil_a_history_is_found(options in options(), seed in any::<u64>()) {
-        for (name, spoil) in SPOILS {
+    fn test_every_injected_anomaly_is_detected(options in options(), seed in any::<u64>()) {
+        for (name, inject) in INJECTORS {
             let mut history = generate(&options);
-            let Some(rules) = spoil(&mut history, seed) else { continue };
+            let Some(rules) = inject(&mut history, seed) else { continue };
             let report = check(&history);
             prop_assert!(
                 rules.iter().any(|rule| report.count(*rule) > 0),
@@ -357,23 +358,23 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 100, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn test_no_number_makes_the_checker_panic(options in options(), seed in any::<u64>(), one_in in 2_u64..100) {
-        let spoilt = with_extremes(&generate(&options), seed, one_in);
-        let report = check(&spoilt);
-        prop_assert_eq!(report.statistics.events, spoilt.events.len() as u64);
+    fn test_checker_does_not_panic_on_extreme_numbers(options in options(), seed in any::<u64>(), one_in in 2_u64..100) {
+        let modified = with_extremes(&generate(&options), seed, one_in);
+        let report = check(&modified);
+        prop_assert_eq!(report.statistics.events, modified.events.len() as u64);
     }
 }
 
 /// Every way to spoil a history finds something to spoil in most of them; else the property above would prove nothing.
 #[test]
-fn test_most_histories_can_be_spoilt_in_each_way() {
-    for (name, spoil) in SPOILS {
-        let spoilt = (0..20)
+fn test_every_injector_applies_to_most_histories() {
+    for (name, inject) in INJECTORS {
+        let modified = (0..20)
             .filter(|seed| {
                 let options = Options { seed: *seed, events: 2_000, ..Options::default() };
-                spoil(&mut generate(&options), *seed).is_some()
+                inject(&mut generate(&options), *seed).is_some()
             })
             .count();
-        assert!(spoilt >= 15, "{name}: {spoilt} of 20");
+        assert!(modified >= 15, "{name}: {modified} of 20");
     }
 }

@@ -15,7 +15,7 @@ fn successful_event(at_ns: u64, operation: Operation) -> Event {
 }
 
 /// One acknowledged record, and questions for the end that are answered by 0.
-fn stale(read_count: usize) -> History {
+fn stale_read_history(read_count: usize) -> History {
     let mut history = History::default();
     let args = SendArgs { values: vec!["a".into()], ..SendArgs::default() };
     history.push(successful_event(
@@ -32,18 +32,18 @@ fn stale(read_count: usize) -> History {
 
 #[test]
 fn test_anomalies_are_kept_up_to_the_limit_and_counted_beyond() {
-    let at_limit = check(&stale(ANOMALIES_KEPT_PER_RULE));
+    let at_limit = check(&stale_read_history(ANOMALIES_KEPT_PER_RULE));
     assert_eq!(at_limit.anomalies.len(), ANOMALIES_KEPT_PER_RULE);
     assert!(!at_limit.to_string().contains("are shown"));
-    let beyond = check(&stale(ANOMALIES_KEPT_PER_RULE + 1));
+    let beyond = check(&stale_read_history(ANOMALIES_KEPT_PER_RULE + 1));
     assert_eq!(beyond.anomalies.len(), ANOMALIES_KEPT_PER_RULE);
     assert_eq!(beyond.count(Rule::StaleRead), ANOMALIES_KEPT_PER_RULE as u64 + 1);
     assert!(beyond.to_string().contains("the first 20 are shown"), "{beyond}");
 }
 
 #[test]
-fn test_the_text_names_rule_events_and_what_should_have_been() {
-    let text = check(&stale(1)).to_string();
+fn test_report_shows_rule_events_and_expected_behaviour() {
+    let text = check(&stale_read_history(1)).to_string();
     for part in [
         "1 anomaly in 2 events",
         "stale-read, 1 time:",
@@ -61,29 +61,29 @@ fn test_the_text_names_rule_events_and_what_should_have_been() {
 fn test_every_rule_is_found_by_its_name() {
     for rule in Rule::ALL {
         assert_eq!(Rule::from_name(rule.name()), Some(rule));
-        assert!(!rule.meaning().is_empty());
+        assert!(!rule.description().is_empty());
     }
     assert_eq!(Rule::from_name("rumour"), None);
 }
 
-fn program(arguments: &[&Path]) -> Output {
+fn run_check_command(arguments: &[&Path]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_chronik-history"));
     command.arg("check").args(arguments).output().expect("the program was built with this test")
 }
 
 #[test]
-fn test_the_program_exits_with_the_worst_of_its_files() {
+fn test_check_command_exits_with_the_highest_status_of_its_files() {
     let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus");
     let good = corpus.join("good/redirect-hint.jsonl");
     let bad = corpus.join("bad/false-empty-follower.jsonl");
     let missing = PathBuf::from("no-such-history.jsonl");
-    let clean = program(&[&good]);
+    let clean = run_check_command(&[&good]);
     assert_eq!(clean.status.code(), Some(0), "{clean:?}");
     assert!(String::from_utf8_lossy(&clean.stdout).contains("no anomaly in"));
-    let accused = program(&[&bad, &good]);
-    assert_eq!(accused.status.code(), Some(1), "{accused:?}");
-    assert!(String::from_utf8_lossy(&accused.stdout).contains("false-empty, 1 time"));
-    let unread = program(&[&missing, &bad]);
-    assert_eq!(unread.status.code(), Some(2), "{unread:?}");
-    assert!(String::from_utf8_lossy(&unread.stderr).contains("no-such-history.jsonl"));
+    let violating = run_check_command(&[&bad, &good]);
+    assert_eq!(violating.status.code(), Some(1), "{violating:?}");
+    assert!(String::from_utf8_lossy(&violating.stdout).contains("false-empty, 1 time"));
+    let unreadable = run_check_command(&[&missing, &bad]);
+    assert_eq!(unreadable.status.code(), Some(2), "{unreadable:?}");
+    assert!(String::from_utf8_lossy(&unreadable.stderr).contains("no-such-history.jsonl"));
 }

@@ -73,24 +73,24 @@ class Stock:
 
     def missing(self, bootstrap_servers: str, seed: int) -> list[str]:
         """What is not as it was written."""
-        ends: dict[tuple[str, int], int] = {}
+        end_offsets: dict[tuple[str, int], int] = {}
 
         def fetch_end_offsets() -> bool:
             # Leaders moved a moment ago, and a client that does not know it yet is told so: the next one asks again.
             admin = AdminClient(settings_for(bootstrap_servers))
-            left = {TopicPartition(*key): OffsetSpec.latest() for key in self._acknowledged if key not in ends}
+            left = {TopicPartition(*key): OffsetSpec.latest() for key in self._acknowledged if key not in end_offsets}
             for key, future in admin.list_offsets(left, request_timeout=READ_SECONDS).items():
                 with suppress(KafkaException):
                     # A request that got no answer leaves its partitions without an offset and without an error.
                     if (end := future.result().offset) >= 0:
-                        ends[key.topic, key.partition] = end
-            return len(ends) == len(self._acknowledged)
+                        end_offsets[key.topic, key.partition] = end
+            return len(end_offsets) == len(self._acknowledged)
 
         wait_for(fetch_end_offsets, END_OFFSETS_SECONDS, "the ends of all partitions")
         problems = [
-            f"{topic}/{partition} ends at {ends[topic, partition]}, and {count} records were acknowledged"
+            f"{topic}/{partition} ends at {end_offsets[topic, partition]}, and {count} records were acknowledged"
             for (topic, partition), count in self._acknowledged.items()
-            if ends[topic, partition] != count
+            if end_offsets[topic, partition] != count
         ]
         if problems:
             return problems

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use super::bounds::OffsetBounds;
 use super::findings::{Explanation, Findings};
-use super::floors::Floors;
-use super::subjects::{EventId, KeyEvents, Subjects};
+use super::indexed_history::{EventId, IndexedHistory, PartitionEvents};
 use crate::event::{Event, Status};
 use crate::operation::{Call, EARLIEST, FetchResult, LATEST, Operation};
 use crate::report::Rule;
@@ -20,7 +20,7 @@ const UNKNOWN_TOPIC: [i16; 2] = [3, 100];
 
 /// Codes a client of the API can be told. Not among them: 2 and 103 for faults of our own, and whatever the large
 /// clients take for fatal.
-fn allowed(operation: &Operation) -> &'static [i16] {
+fn allowed_error_codes(operation: &Operation) -> &'static [i16] {
     match operation {
         Operation::Send(_) => &[
             2, 3, 6, 7, 10, 17, 18, 19, 20, 21, 29, 32, 45, 46, 47, 48, 49, 51, 53, 56, 59, 76, 87, 90, 100,
@@ -45,20 +45,20 @@ fn allowed(operation: &Operation) -> &'static [i16] {
 }
 
 /// Judges every answer's code and time by itself.
-pub(super) fn check_codes_and_latency(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>) {
-    let pauses = pauses(subjects);
-    for &id in &subjects.in_order {
-        let event = subjects.event(id);
+pub(super) fn check_codes_and_latency(findings: &mut Findings<'_, '_>, history: &IndexedHistory<'_>) {
+    let pauses = collect_pauses(history);
+    for &id in &history.in_order {
+        let event = history.event(id);
         check_error_code(findings, id, event);
         check_latency(findings, id, event, &pauses);
     }
 }
 
 fn check_error_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event) {
-    if event.error != 0 && !allowed(&event.operation).contains(&event.error) {
-        findings.accuse(Rule::WrongCode, &event.key, &[id], || Explanation {
+    if event.error != 0 && !allowed_error_codes(&event.operation).contains(&event.error) {
+        findings.report(Rule::WrongCode, &event.key, &[id], || Explanation {
             what: format!("A {} request returned error {}", event.operation.name(), event.error),
-            expected: format!("one of {:?}, which clients can handle", allowed(&event.operation)),
+            expected: format!("one of {:?}, which clients can handle", allowed_error_codes(&event.operation)),
         });
         return;
     }
@@ -67,7 +67,7 @@ fn check_error_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event)
         Operation::List(Call { args, result: Some(result) })
             if event.is_ok() && [LATEST, EARLIEST].contains(&args.timestamp) && result.offset < 0 =>
         {
-            findings.accuse(Rule::WrongCode, &event.key, &[id], || Explanation {
+            findings.report(Rule::WrongCode, &event.key, &[id], || Explanation {
                 what: format!("A request for the log start or end offset succeeded with {}", result.offset),
                 expected: "an offset, or an error".to_owned(),
             });
@@ -77,9 +77,10 @@ fn check_error_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event)
 }
 
 fn check_watermarks(findings: &mut Findings<'_, '_>, id: EventId, event: &Event, result: &FetchResult) {
-    let given = [result.hw, result.lso, result.log_start].into_iter().flatten().any(|offset| offset != -1);
-    if event.error != 0 && (given || !result.records.is_empty()) {
-        findings.accuse(Rule::WrongCode, &event.key, &[id], || Explanation {
+    let has_watermarks =
+        [result.hw, result.lso, result.log_start].into_iter().flatten().any(|offset| offset != -1);
+    if event.error != 0 && (has_watermarks || !result.records.is_empty()) {
+        findings.report(Rule::WrongCode, &event.key, &[id], || Explanation {
             what: format!("Error {} was returned with watermarks or records", event.error),
             expected: "HW, LSO and log start of -1 and no records: some clients use them despite the error"
                 .to_owned(),
@@ -87,7 +88,7 @@ fn check_watermarks(findings: &mut Findings<'_, '_>, id: EventId, event: &Event,
     }
     let is_redirect = result.records.is_empty() && result.preferred.is_some_and(|node| node >= 0);
     if event.is_ok() && !is_redirect && result.hw.is_some_and(|hw| hw < 0) {
-        findings.accuse(Rule::WrongCode, &event.key, &[id], || Explanation {
+        findings.report(Rule::WrongCode, &event.key, &[id], || Explanation {
             what: "A fetch succeeded without a HW and without naming another replica".to_owned(),
             expected: "an error, or a response from a snapshot with its HW".to_owned(),
         });
@@ -97,10 +98,10 @@ fn check_watermarks(findings: &mut Findings<'_, '_>, id: EventId, event: &Event,
 /// When each node stood still.
 type Pauses = BTreeMap<i32, Vec<(u64, u64)>>;
 
-fn pauses(subjects: &Subjects<'_>) -> Pauses {
+fn collect_pauses(history: &IndexedHistory<'_>) -> Pauses {
     let mut pauses = Pauses::new();
-    for &id in &subjects.in_order {
-        let event = subjects.event(id);
+    for &id in &history.in_order {
+        let event = history.event(id);
         let Operation::Fault(call) = &event.operation else { continue };
         for node in &call.args.paused {
             pauses.entry(*node).or_default().push((event.invoked_ns, event.returned_ns.unwrap_or(u64::MAX)));
@@ -111,23 +112,23 @@ fn pauses(subjects: &Subjects<'_>) -> Pauses {
 
 fn check_latency(findings: &mut Findings<'_, '_>, id: EventId, event: &Event, pauses: &Pauses) {
     let (Some(bound_ms), Some(returned_ns)) = (event.operation.bound_ms(), event.returned_ns) else { return };
-    let took_ns = returned_ns.saturating_sub(event.invoked_ns);
+    let elapsed_ns = returned_ns.saturating_sub(event.invoked_ns);
     let bound_ns = bound_ms.saturating_mul(1_000_000).saturating_add(LATE_TOLERANCE_NS);
-    if event.status == Status::Info || took_ns <= bound_ns {
+    if event.status == Status::Info || elapsed_ns <= bound_ns {
         return;
     }
-    let stood_still_ns: u64 = event
+    let paused_ns: u64 = event
         .node
         .and_then(|node| pauses.get(&node))
         .into_iter()
         .flatten()
         .map(|(from, to)| to.min(&returned_ns).saturating_sub(*from.max(&event.invoked_ns)))
         .fold(0, u64::saturating_add);
-    if took_ns <= bound_ns.saturating_add(stood_still_ns) {
+    if elapsed_ns <= bound_ns.saturating_add(paused_ns) {
         return;
     }
-    findings.accuse(Rule::LateAnswer, &event.key, &[id], || Explanation {
-        what: format!("A {} request returned after {} ms", event.operation.name(), took_ns / 1_000_000),
+    findings.report(Rule::LateAnswer, &event.key, &[id], || Explanation {
+        what: format!("A {} request returned after {} ms", event.operation.name(), elapsed_ns / 1_000_000),
         expected: format!("a response or an error within {bound_ms} ms plus a grace period of 1000 ms"),
     });
 }
@@ -135,24 +136,28 @@ fn check_latency(findings: &mut Findings<'_, '_>, id: EventId, event: &Event, pa
 /// Judges refusals of one partition by what was true at the time.
 pub(super) fn check_partition_errors(
     findings: &mut Findings<'_, '_>,
-    subjects: &Subjects<'_>,
-    key: &KeyEvents,
-    floors: &Floors,
+    history: &IndexedHistory<'_>,
+    partition: &PartitionEvents,
+    bounds: &OffsetBounds,
 ) {
-    for &id in &key.fetches {
-        let event = subjects.event(id);
+    for &id in &partition.fetches {
+        let event = history.event(id);
         if let (OUT_OF_RANGE, Operation::Fetch(call)) = (event.error, &event.operation) {
-            check_out_of_range_error(findings, key, floors, id, event, call.args.offset);
+            check_out_of_range_error(findings, partition, bounds, id, event, call.args.offset);
         }
     }
-    let Some((served_ns, served_by)) = first_served(subjects, key) else { return };
-    let deleted_ns =
-        subjects.deleted.get(key.topic_id()).map_or(u64::MAX, |delete| subjects.event(*delete).invoked_ns);
-    for &id in key.sends.iter().chain(&key.fetches).chain(&key.lists).chain(&key.epoch_ends) {
-        let event = subjects.event(id);
-        let is_certain = served_ns < event.invoked_ns && subjects.returned_ns(id) < deleted_ns;
-        if UNKNOWN_TOPIC.contains(&event.error) && is_certain {
-            findings.accuse(Rule::WrongCode, &key.key, &[served_by, id], || Explanation {
+    let Some((served_ns, served_by)) = first_successful_response(history, partition) else { return };
+    let deleted_ns = history
+        .deleted
+        .get(partition.topic_id())
+        .map_or(u64::MAX, |delete| history.event(*delete).invoked_ns);
+    for &id in
+        partition.sends.iter().chain(&partition.fetches).chain(&partition.lists).chain(&partition.epoch_ends)
+    {
+        let event = history.event(id);
+        let is_known_to_exist = served_ns < event.invoked_ns && history.returned_ns(id) < deleted_ns;
+        if UNKNOWN_TOPIC.contains(&event.error) && is_known_to_exist {
+            findings.report(Rule::WrongCode, &partition.key, &[served_by, id], || Explanation {
                 what: format!(
                     "Error {} reports that the partition does not exist, but it had been served before",
                     event.error
@@ -167,18 +172,18 @@ pub(super) fn check_partition_errors(
 /// Error 1 makes consumers jump; it is the truth or it is not said.
 fn check_out_of_range_error(
     findings: &mut Findings<'_, '_>,
-    key: &KeyEvents,
-    floors: &Floors,
+    partition: &PartitionEvents,
+    bounds: &OffsetBounds,
     id: EventId,
     event: &Event,
     offset: i64,
 ) {
     let Some(returned_ns) = event.returned_ns else { return };
-    let Some(end) = floors.hw_before(event.invoked_ns).filter(|end| end.number >= offset) else { return };
-    let Some(start) = floors.readable.after(returned_ns).filter(|start| start.number <= offset) else {
+    let Some(end) = bounds.hw_before(event.invoked_ns).filter(|end| end.number >= offset) else { return };
+    let Some(start) = bounds.readable.after(returned_ns).filter(|start| start.number <= offset) else {
         return;
     };
-    findings.accuse(Rule::WrongCode, &key.key, &[end.event, id, start.event], || Explanation {
+    findings.report(Rule::WrongCode, &partition.key, &[end.event, id, start.event], || Explanation {
         what: format!(
             "Offset {offset} was reported as out of range, but end offset {} was confirmed and the log start was {} \
              or lower even after the request",
@@ -189,17 +194,21 @@ fn check_out_of_range_error(
 }
 
 /// The first answer that shows that the partition exists.
-fn first_served(subjects: &Subjects<'_>, key: &KeyEvents) -> Option<(u64, EventId)> {
-    key.sends
+fn first_successful_response(
+    history: &IndexedHistory<'_>,
+    partition: &PartitionEvents,
+) -> Option<(u64, EventId)> {
+    partition
+        .sends
         .iter()
-        .chain(&key.fetches)
-        .chain(&key.lists)
-        .filter(|id| subjects.event(**id).is_ok())
-        .map(|id| (subjects.returned_ns(*id), *id))
+        .chain(&partition.fetches)
+        .chain(&partition.lists)
+        .filter(|id| history.event(**id).is_ok())
+        .map(|id| (history.returned_ns(*id), *id))
         .min()
 }
 
 /// An empty key, for what concerns no partition.
-pub(super) fn no_key() -> Text {
+pub(super) fn empty_key() -> Text {
     Text::default()
 }

@@ -11,12 +11,12 @@ use crate::operation::{
 use crate::text::Text;
 
 /// Time in seconds, as explanations show it.
-pub(super) fn seconds(time_ns: u64) -> String {
+pub(super) fn format_seconds(time_ns: u64) -> String {
     format!("{}.{:06} s", time_ns / 1_000_000_000, time_ns % 1_000_000_000 / 1_000)
 }
 
 /// A value, cut to a readable length, in quotes.
-pub(super) fn value(text: &Text) -> String {
+pub(super) fn format_value(text: &Text) -> String {
     if text.chars().count() <= VALUE_CHARACTERS_DESCRIBED_MAX {
         return format!("{text:?}");
     }
@@ -26,9 +26,9 @@ pub(super) fn value(text: &Text) -> String {
 
 /// The event in one line: number, time, client, node, what it asked, what it got.
 pub fn describe(event: &Event) -> String {
-    let mut line = format!("#{} {}", event.number, seconds(event.invoked_ns));
+    let mut line = format!("#{} {}", event.number, format_seconds(event.invoked_ns));
     match event.returned_ns {
-        Some(returned_ns) => line.push_str(&format!(" to {}", seconds(returned_ns))),
+        Some(returned_ns) => line.push_str(&format!(" to {}", format_seconds(returned_ns))),
         None => line.push_str(" with no response"),
     }
     if !event.client.is_empty() {
@@ -76,7 +76,7 @@ pub(crate) fn describe_request(operation: &Operation) -> String {
         Operation::Delete(call) => format!("delete topic {}", call.args.topic_id),
         Operation::Meta(call) => match &call.args.topics {
             None => "metadata of all topics".to_owned(),
-            Some(topics) => format!("metadata of topics {}", list(topics, Text::to_string)),
+            Some(topics) => format!("metadata of topics {}", format_list(topics, Text::to_string)),
         },
         Operation::Init(call) => match &call.args.transactional_id {
             None => "init producer".to_owned(),
@@ -115,7 +115,7 @@ pub(crate) fn describe_request(operation: &Operation) -> String {
 }
 
 fn describe_send_request(args: &SendArgs) -> String {
-    let mut text = format!("send {}", list(&args.values, value));
+    let mut text = format!("send {}", format_list(&args.values, format_value));
     if args.acks != -1 {
         let _ = write!(text, " acks={}", args.acks);
     }
@@ -170,7 +170,7 @@ pub(crate) fn describe_response(operation: &Operation) -> String {
         }
         Operation::Create(Call { result: Some(result), .. }) => format!("topic id {}", result.topic_id),
         Operation::Meta(Call { result: Some(result), .. }) => {
-            format!("topics {}", list(&result.topics, Text::to_string))
+            format!("topics {}", format_list(&result.topics, Text::to_string))
         }
         Operation::Init(Call { result: Some(result), .. }) => {
             format!("producer {} epoch {}", result.id, result.epoch)
@@ -178,7 +178,7 @@ pub(crate) fn describe_response(operation: &Operation) -> String {
         Operation::Join(Call { result: Some(result), .. }) => format!("generation {}", result.generation),
         Operation::OffsetFetch(Call { result: Some(result), .. }) => format!("offset {}", result.offset),
         Operation::Dump(Call { result: Some(result), .. }) => {
-            format!("log start {}, HW {}, {}", result.log_start, result.hw, records(&result.records))
+            format!("log start {}, HW {}, {}", result.log_start, result.hw, format_records(&result.records))
         }
         Operation::State(Call { result: Some(result), .. }) => {
             format!("hash {:016x} at index {}", result.hash, result.applied)
@@ -188,7 +188,7 @@ pub(crate) fn describe_response(operation: &Operation) -> String {
 }
 
 fn describe_fetch_response(result: &FetchResult) -> String {
-    let mut text = records(&result.records);
+    let mut text = format_records(&result.records);
     for (name, watermark) in [("HW", result.hw), ("LSO", result.lso), ("log start", result.log_start)] {
         if let Some(watermark) = watermark {
             let _ = write!(text, ", {name} {watermark}");
@@ -203,19 +203,19 @@ fn describe_fetch_response(result: &FetchResult) -> String {
     text
 }
 
-fn records(records: &[Record]) -> String {
+fn format_records(records: &[Record]) -> String {
     if records.is_empty() {
         return "no records".to_owned();
     }
-    list(records, |record| format!("{}={}", record.offset, value(&record.value)))
+    format_list(records, |record| format!("{}={}", record.offset, format_value(&record.value)))
 }
 
 /// The first items and the last one.
-fn list<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
+fn format_list<T>(items: &[T], format_item: impl Fn(&T) -> String) -> String {
     if items.len() <= RECORDS_DESCRIBED_MAX {
-        return format!("[{}]", items.iter().map(show).collect::<Vec<_>>().join(", "));
+        return format!("[{}]", items.iter().map(format_item).collect::<Vec<_>>().join(", "));
     }
-    let head = items.iter().take(RECORDS_DESCRIBED_MAX - 1).map(&show).collect::<Vec<_>>().join(", ");
-    let last = items.last().map(show).unwrap_or_default();
+    let head = items.iter().take(RECORDS_DESCRIBED_MAX - 1).map(&format_item).collect::<Vec<_>>().join(", ");
+    let last = items.last().map(format_item).unwrap_or_default();
     format!("[{head}, ... {last}; {} in total]", items.len())
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::describe::describe;
-use super::subjects::{EventId, Subjects};
+use super::indexed_history::{EventId, IndexedHistory};
 use crate::limits::{ANOMALIES_KEPT_PER_RULE, EVENTS_PER_ANOMALY_MAX};
 use crate::report::{Anomaly, CheckReport, Rule, Statistics};
 use crate::text::Text;
@@ -18,18 +18,18 @@ pub(super) struct Explanation {
 /// Broken promises found so far.
 #[derive(Debug)]
 pub(super) struct Findings<'s, 'a> {
-    subjects: &'s Subjects<'a>,
+    history: &'s IndexedHistory<'a>,
     kept: BTreeMap<Rule, Vec<Anomaly>>,
     counts: BTreeMap<Rule, u64>,
 }
 
 impl<'s, 'a> Findings<'s, 'a> {
-    pub(super) fn new(subjects: &'s Subjects<'a>) -> Self {
-        Self { subjects, kept: BTreeMap::new(), counts: BTreeMap::new() }
+    pub(super) fn new(history: &'s IndexedHistory<'a>) -> Self {
+        Self { history, kept: BTreeMap::new(), counts: BTreeMap::new() }
     }
 
     /// Notes a broken promise. The story is asked for only if there is room to keep it.
-    pub(super) fn accuse(
+    pub(super) fn report(
         &mut self,
         rule: Rule,
         key: &Text,
@@ -49,12 +49,12 @@ impl<'s, 'a> Findings<'s, 'a> {
         explanation.push('.');
         for id in &events {
             explanation.push_str("\n  ");
-            explanation.push_str(&describe(self.subjects.event(*id)));
+            explanation.push_str(&describe(self.history.event(*id)));
         }
         explanation.push_str("\nExpected: ");
         explanation.push_str(&expected);
         explanation.push('.');
-        let numbers = events.iter().map(|id| self.subjects.event(*id).number).collect();
+        let numbers = events.iter().map(|id| self.history.event(*id).number).collect();
         kept.push(Anomaly { rule, key: key.clone(), events: numbers, explanation });
     }
 

@@ -8,8 +8,8 @@
 use std::collections::BTreeMap;
 
 use super::findings::{Explanation, Findings};
+use super::indexed_history::{EventId, IndexedHistory, PartitionEvents};
 use super::registers::{MaxRegister, Proof};
-use super::subjects::{EventId, KeyEvents, Subjects};
 use super::transactions::Transactions;
 use crate::event::{Event, Status};
 use crate::operation::{Call, Operation};
@@ -17,7 +17,7 @@ use crate::report::Rule;
 
 /// Error codes after which an OffsetCommit may still take effect: a coordinator that is replaced while the commit is
 /// under way says no more than that.
-const OPEN_OUTCOME: [i16; 6] = [-1, 7, 13, 14, 15, 16];
+const UNKNOWN_OUTCOME_ERRORS: [i16; 6] = [-1, 7, 13, 14, 15, 16];
 
 /// A commit that may have taken effect, at some instant between two times.
 #[derive(Debug, Clone, Copy)]
@@ -31,7 +31,7 @@ struct Commit {
 
 /// The calls of one group that concern one partition.
 #[derive(Debug, Default)]
-struct Group {
+struct GroupEvents {
     commits: Vec<Commit>,
     /// Successful OffsetFetches and what they returned.
     reads: Vec<(EventId, i64)>,
@@ -39,11 +39,11 @@ struct Group {
     generations: Vec<Proof>,
 }
 
-impl Group {
+impl GroupEvents {
     /// A member was told that the partition belongs to this generation.
-    fn prove_generation(&mut self, subjects: &Subjects<'_>, id: EventId, generation: i32) {
-        if subjects.event(id).is_ok() && generation >= 0 {
-            let (at_ns, number) = (subjects.returned_ns(id), i64::from(generation));
+    fn record_generation(&mut self, history: &IndexedHistory<'_>, id: EventId, generation: i32) {
+        if history.event(id).is_ok() && generation >= 0 {
+            let (at_ns, number) = (history.returned_ns(id), i64::from(generation));
             self.generations.push(Proof { at_ns, number, event: id });
         }
     }
@@ -52,43 +52,43 @@ impl Group {
 /// Judges all groups of one partition.
 pub(super) fn check_groups(
     findings: &mut Findings<'_, '_>,
-    subjects: &Subjects<'_>,
+    history: &IndexedHistory<'_>,
     transactions: &Transactions,
-    key: &KeyEvents,
+    partition: &PartitionEvents,
 ) {
-    let mut groups: BTreeMap<&str, Group> = BTreeMap::new();
-    for &id in &key.group_calls {
-        let event = subjects.event(id);
+    let mut groups: BTreeMap<&str, GroupEvents> = BTreeMap::new();
+    for &id in &partition.group_calls {
+        let event = history.event(id);
         match &event.operation {
             Operation::Join(Call { args, result: Some(result) }) => {
                 let group = groups.entry(&args.group).or_default();
-                group.prove_generation(subjects, id, result.generation);
+                group.record_generation(history, id, result.generation);
             }
             Operation::Commit(Call { args, .. }) => {
-                let settled_ns = settled_ns(event);
+                let settled_ns = commit_settled_ns(event);
                 let Some(settled_ns) = settled_ns else { continue };
                 let commit = Commit { id, offset: args.offset, invoked_ns: event.invoked_ns, settled_ns };
                 let group = groups.entry(&args.group).or_default();
                 group.commits.push(commit);
-                group.prove_generation(subjects, id, args.generation);
+                group.record_generation(history, id, args.generation);
             }
             Operation::TxnOffsetCommit(Call { args, .. }) => {
-                groups.entry(&args.group).or_default().prove_generation(subjects, id, args.generation);
+                groups.entry(&args.group).or_default().record_generation(history, id, args.generation);
                 let Some(transaction) = transactions.find(&args.transaction).map(|id| transactions.get(id))
                 else {
                     continue;
                 };
                 // It takes effect with the transaction, at some instant while that is being committed.
                 let (Some(_), Some(end), false) =
-                    (settled_ns(event), transaction.commit, transaction.is_aborted())
+                    (commit_settled_ns(event), transaction.commit_attempt, transaction.is_aborted())
                 else {
                     continue;
                 };
                 let commit = Commit {
                     id,
                     offset: args.offset,
-                    invoked_ns: subjects.event(end).invoked_ns.max(event.invoked_ns),
-                    settled_ns: transaction.committed.map_or(u64::MAX, |end| subjects.returned_ns(end)),
+                    invoked_ns: history.event(end).invoked_ns.max(event.invoked_ns),
+                    settled_ns: transaction.commit_ack.map_or(u64::MAX, |end| history.returned_ns(end)),
                 };
                 groups.entry(&args.group).or_default().commits.push(commit);
             }
@@ -100,30 +100,30 @@ pub(super) fn check_groups(
     }
     for (name, mut group) in groups {
         group.commits.sort_by_key(|commit| commit.invoked_ns);
-        check_generations(findings, subjects, key, name, &group.generations);
-        check_offset_fetches(findings, subjects, key, name, &group);
+        check_generations(findings, history, partition, name, &group.generations);
+        check_offset_fetches(findings, history, partition, name, &group);
     }
 }
 
 /// When a commit was in place; `None` if it certainly never was.
-fn settled_ns(event: &Event) -> Option<u64> {
+fn commit_settled_ns(event: &Event) -> Option<u64> {
     match event.status {
         Status::Ok => Some(event.returned_ns.unwrap_or(u64::MAX)),
-        Status::Fail if !OPEN_OUTCOME.contains(&event.error) => None,
+        Status::Fail if !UNKNOWN_OUTCOME_ERRORS.contains(&event.error) => None,
         Status::Fail | Status::Info => Some(u64::MAX),
     }
 }
 
 fn check_generations(
     findings: &mut Findings<'_, '_>,
-    subjects: &Subjects<'_>,
-    key: &KeyEvents,
+    history: &IndexedHistory<'_>,
+    partition: &PartitionEvents,
     name: &str,
     generations: &[Proof],
 ) {
     let newest = MaxRegister::new(generations.to_vec());
     for Proof { number: generation, event: id, .. } in generations {
-        let event = subjects.event(*id);
+        let event = history.event(*id);
         // An answer about the assignment may be late and of the past; what is accepted is of the present.
         if matches!(event.operation, Operation::Join(_)) {
             continue;
@@ -131,7 +131,7 @@ fn check_generations(
         let Some(newer) = newest.before(event.invoked_ns).filter(|newer| newer.number > *generation) else {
             continue;
         };
-        findings.accuse(Rule::Fencing, &key.key, &[newer.event, *id], || Explanation {
+        findings.report(Rule::Fencing, &partition.key, &[newer.event, *id], || Explanation {
             what: format!(
                 "Group {name:?} accepted a commit of generation {generation}, though the partition belonged to generation \
                  {} before",
@@ -144,20 +144,20 @@ fn check_generations(
 
 /// The commits of one offset by time of invocation, each with the latest time that one of them or of those before it
 /// was settled.
-type ByOffset = BTreeMap<i64, Vec<(Commit, u64)>>;
+type CommitsByOffset = BTreeMap<i64, Vec<(Commit, u64)>>;
 
 fn check_offset_fetches(
     findings: &mut Findings<'_, '_>,
-    subjects: &Subjects<'_>,
-    key: &KeyEvents,
+    history: &IndexedHistory<'_>,
+    partition: &PartitionEvents,
     name: &str,
-    group: &Group,
+    group: &GroupEvents,
 ) {
-    let mut by_offset = ByOffset::new();
+    let mut by_offset = CommitsByOffset::new();
     for commit in &group.commits {
-        let same = by_offset.entry(commit.offset).or_default();
-        let latest = same.last().map_or(0, |(_, settled_ns)| *settled_ns).max(commit.settled_ns);
-        same.push((*commit, latest));
+        let same_offset = by_offset.entry(commit.offset).or_default();
+        let latest = same_offset.last().map_or(0, |(_, settled_ns)| *settled_ns).max(commit.settled_ns);
+        same_offset.push((*commit, latest));
     }
     // Which commits are known to have taken effect, and since when: the number is their time of invocation.
     let acknowledged = group
@@ -167,20 +167,22 @@ fn check_offset_fetches(
         .map(|commit| Proof { at_ns: commit.settled_ns, number: commit.invoked_ns as i64, event: commit.id });
     let seen = group.reads.iter().filter_map(|(id, offset)| {
         let (first, _) = by_offset.get(offset)?.first()?;
-        Some(Proof { at_ns: subjects.returned_ns(*id), number: first.invoked_ns as i64, event: *id })
+        Some(Proof { at_ns: history.returned_ns(*id), number: first.invoked_ns as i64, event: *id })
     });
     let effective = MaxRegister::new(acknowledged.chain(seen).collect());
-    let deleted_ns =
-        subjects.deleted.get(key.topic_id()).map_or(u64::MAX, |delete| subjects.event(*delete).invoked_ns);
+    let deleted_ns = history
+        .deleted
+        .get(partition.topic_id())
+        .map_or(u64::MAX, |delete| history.event(*delete).invoked_ns);
     for &(id, offset) in &group.reads {
-        let (invoked_ns, returned_ns) = (subjects.event(id).invoked_ns, subjects.returned_ns(id));
+        let (invoked_ns, returned_ns) = (history.event(id).invoked_ns, history.returned_ns(id));
         if returned_ns >= deleted_ns {
             continue;
         }
         let replaced_by = effective.before(invoked_ns);
-        let same = by_offset.get(&offset).map_or(&[][..], Vec::as_slice);
-        let count = same.partition_point(|(commit, _)| commit.invoked_ns <= returned_ns);
-        let latest = count.checked_sub(1).and_then(|index| same.get(index));
+        let same_offset = by_offset.get(&offset).map_or(&[][..], Vec::as_slice);
+        let count = same_offset.partition_point(|(commit, _)| commit.invoked_ns <= returned_ns);
+        let latest = count.checked_sub(1).and_then(|index| same_offset.get(index));
         let what = match (latest, replaced_by) {
             (None, None) if offset < 0 => continue,
             (None, None) => {
@@ -201,7 +203,7 @@ fn check_offset_fetches(
                 .into_iter()
                 .flatten()
                 .collect();
-        findings.accuse(Rule::OffsetRegress, &key.key, &events, || Explanation {
+        findings.report(Rule::OffsetRegress, &partition.key, &events, || Explanation {
             what,
             expected:
                 "the last commit that was acknowledged before the request, or one whose outcome is still unknown"

@@ -4,20 +4,20 @@
 //! the other in linear-log time. Only the real-time order counts, and what nobody knows may have happened or not: a
 //! history is accused only of what no broker that keeps its promises can have done.
 
+mod bounds;
 mod codes;
 mod cycles;
 mod describe;
-mod ends;
+mod end_offsets;
 mod findings;
-mod floors;
 mod gaps;
 mod groups;
 mod hash;
+mod indexed_history;
 mod order;
 mod polls;
 mod registers;
 mod replicas;
-mod subjects;
 mod topics;
 mod transactions;
 mod values;
@@ -29,70 +29,70 @@ pub(crate) use describe::{describe_request, describe_response};
 use crate::event::History;
 use crate::operation::Operation;
 use crate::report::{CheckReport, Statistics};
+use bounds::OffsetBounds;
 use cycles::Dependencies;
 use findings::Findings;
-use floors::Floors;
-use gaps::Gaps;
-use subjects::{KeyEvents, Subjects};
+use gaps::GapContext;
+use indexed_history::{IndexedHistory, PartitionEvents};
 use transactions::Transactions;
-use values::{Fate, Values, fate};
+use values::{SendOutcome, Values, send_outcome};
 
 /// Judges a history by all rules.
 pub fn check(history: &History) -> CheckReport {
-    let subjects = Subjects::new(history);
-    let mut findings = Findings::new(&subjects);
-    let mut transactions = Transactions::new(&subjects);
-    let mut dependencies = Dependencies::new(&subjects, &transactions);
+    let indexed = IndexedHistory::new(history);
+    let mut findings = Findings::new(&indexed);
+    let mut transactions = Transactions::new(&indexed);
+    let mut dependencies = Dependencies::new(&indexed, &transactions);
     // What readers were shown of a transaction in one partition counts in the others: values of all partitions first.
     let mut values: Vec<Values<'_>> = Vec::new();
-    for key in &subjects.partitions {
-        values.push(Values::new(&mut findings, &subjects, &mut transactions, key));
+    for partition in &indexed.partitions {
+        values.push(Values::new(&mut findings, &indexed, &mut transactions, partition));
     }
-    for (key, values) in subjects.partitions.iter().zip(&mut values) {
-        check_partition(&mut findings, &subjects, &transactions, &mut dependencies, key, values);
+    for (partition, values) in indexed.partitions.iter().zip(&mut values) {
+        check_partition(&mut findings, &indexed, &transactions, &mut dependencies, partition, values);
     }
-    codes::check_codes_and_latency(&mut findings, &subjects);
-    topics::check_metadata(&mut findings, &subjects);
-    zombies::check_zombies(&mut findings, &subjects);
-    dependencies.check_cycles(&mut findings, &subjects, &transactions);
-    findings.into_report(statistics(history, &subjects))
+    codes::check_codes_and_latency(&mut findings, &indexed);
+    topics::check_metadata(&mut findings, &indexed);
+    zombies::check_zombies(&mut findings, &indexed);
+    dependencies.check_cycles(&mut findings, &indexed, &transactions);
+    findings.into_report(collect_statistics(history, &indexed))
 }
 
 fn check_partition(
     findings: &mut Findings<'_, '_>,
-    subjects: &Subjects<'_>,
+    indexed: &IndexedHistory<'_>,
     transactions: &Transactions,
     dependencies: &mut Dependencies,
-    key: &KeyEvents,
+    partition: &PartitionEvents,
     values: &mut Values<'_>,
 ) {
-    let floors = Floors::new(subjects, transactions, key, values);
-    let gaps = Gaps::new(subjects, transactions, key, &floors);
-    ends::check_end_offsets(findings, subjects, key, values, &floors);
-    gaps::check_gaps(findings, subjects, &gaps, values);
-    polls::check_polls(findings, subjects, &gaps, values);
-    order::check_send_order(findings, subjects, key, values, &floors);
-    replicas::check_replicas(findings, subjects, &gaps, values);
-    codes::check_partition_errors(findings, subjects, key, &floors);
-    groups::check_groups(findings, subjects, transactions, key);
-    for fetch in subjects.successful_fetches(key) {
-        dependencies.take(transactions, values, &fetch);
+    let bounds = OffsetBounds::new(indexed, transactions, partition, values);
+    let gaps = GapContext::new(indexed, transactions, partition, &bounds);
+    end_offsets::check_end_offsets(findings, indexed, partition, values, &bounds);
+    gaps::check_gaps(findings, indexed, &gaps, values);
+    polls::check_polls(findings, indexed, &gaps, values);
+    order::check_send_order(findings, indexed, partition, values, &bounds);
+    replicas::check_replicas(findings, indexed, &gaps, values);
+    codes::check_partition_errors(findings, indexed, partition, &bounds);
+    groups::check_groups(findings, indexed, transactions, partition);
+    for fetch in indexed.successful_fetches(partition) {
+        dependencies.add_fetch(transactions, values, &fetch);
     }
 }
 
-fn statistics(history: &History, subjects: &Subjects<'_>) -> Statistics {
+fn collect_statistics(history: &History, indexed: &IndexedHistory<'_>) -> Statistics {
     let mut statistics = Statistics {
         events: history.events.len() as u64,
-        partitions: subjects.partitions.len() as u64,
-        has_final_phase: subjects.final_phase_ns.is_some(),
+        partitions: indexed.partitions.len() as u64,
+        has_final_phase: indexed.final_phase_ns.is_some(),
         ..Statistics::default()
     };
     for event in &history.events {
         match &event.operation {
-            Operation::Send(call) => match fate(event, &call.args) {
-                Fate::Acknowledged => statistics.sends_acknowledged += 1,
-                Fate::Failed => statistics.sends_failed += 1,
-                Fate::Provisional | Fate::Unknown => statistics.sends_unknown += 1,
+            Operation::Send(call) => match send_outcome(event, &call.args) {
+                SendOutcome::Acknowledged => statistics.sends_acknowledged += 1,
+                SendOutcome::Failed => statistics.sends_failed += 1,
+                SendOutcome::Provisional | SendOutcome::Unknown => statistics.sends_unknown += 1,
             },
             Operation::Fetch(call) if event.is_ok() => {
                 statistics.fetches_succeeded += 1;
@@ -100,7 +100,7 @@ fn statistics(history: &History, subjects: &Subjects<'_>) -> Statistics {
                     call.result.as_ref().map_or(0, |result| result.records.len() as u64);
             }
             Operation::Fetch(_) => statistics.fetches_failed += 1,
-            Operation::List(_) if event.is_ok() => statistics.ends_listed += 1,
+            Operation::List(_) if event.is_ok() => statistics.list_offsets_succeeded += 1,
             Operation::Fault(_) => statistics.faults += 1,
             _ => {}
         }

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use super::bounds::OffsetBounds;
 use super::findings::{Explanation, Findings};
-use super::floors::Floors;
-use super::subjects::{EventId, KeyEvents, Subjects};
+use super::indexed_history::{EventId, IndexedHistory, PartitionEvents};
 use super::values::{Value, Values};
 use crate::operation::{Call, Operation};
 use crate::report::Rule;
@@ -18,30 +18,31 @@ const SEQUENCE_SPAN_MAX: i32 = 1 << 30;
 /// Judges the order of one partition's records.
 pub(super) fn check_send_order(
     findings: &mut Findings<'_, '_>,
-    subjects: &Subjects<'_>,
-    key: &KeyEvents,
+    history: &IndexedHistory<'_>,
+    partition: &PartitionEvents,
     values: &Values<'_>,
-    floors: &Floors,
+    bounds: &OffsetBounds,
 ) {
-    check_real_time_order(findings, key, values, floors);
-    check_batch_contiguity(findings, subjects, key, values);
-    check_producer_order(findings, subjects, key, values);
+    check_real_time_order(findings, partition, values, bounds);
+    check_batch_contiguity(findings, history, partition, values);
+    check_producer_order(findings, history, partition, values);
 }
 
 fn check_real_time_order(
     findings: &mut Findings<'_, '_>,
-    key: &KeyEvents,
+    partition: &PartitionEvents,
     values: &Values<'_>,
-    floors: &Floors,
+    bounds: &OffsetBounds,
 ) {
-    for (offset, slot) in values.in_order.iter().filter(|(_, slot)| !slot.contested) {
+    for (offset, slot) in values.in_order.iter().filter(|(_, slot)| !slot.has_conflict) {
         let value = values.get(slot.value);
-        let Some(proof) = floors.acknowledged.before(value.born_ns).filter(|proof| proof.number > *offset)
+        let Some(proof) =
+            bounds.acknowledged.before(value.first_sent_ns).filter(|proof| proof.number > *offset)
         else {
             continue;
         };
         let (text, number) = (value.text, proof.number);
-        findings.accuse(Rule::NonmonotonicSend, &key.key, &[proof.event, value.send, slot.by], || Explanation {
+        findings.report(Rule::NonmonotonicSend, &partition.key, &[proof.event, value.send, slot.reported_by], || Explanation {
             what: format!(
                 "{text:?} is stored at offset {offset}, although all offsets below {number} were acknowledged before it \
                  was sent"
@@ -52,22 +53,23 @@ fn check_real_time_order(
 }
 
 /// The value, if one place is known for it and it is to have one only.
-fn settled<'v, 'a>(values: &'v Values<'a>, text: &str) -> Option<&'v Value<'a>> {
+fn value_with_unique_offset<'v, 'a>(values: &'v Values<'a>, text: &str) -> Option<&'v Value<'a>> {
     let value = values.get(values.find(text)?);
-    let is_contested = values.at(value.offset).is_none_or(|slot| slot.contested);
-    (value.offset >= 0 && !value.repeatable && !value.duplicated && !is_contested).then_some(value)
+    let has_conflict = values.slot_at(value.offset).is_none_or(|slot| slot.has_conflict);
+    (value.offset >= 0 && !value.may_repeat && !value.duplicated && !has_conflict).then_some(value)
 }
 
 fn check_batch_contiguity(
     findings: &mut Findings<'_, '_>,
-    subjects: &Subjects<'_>,
-    key: &KeyEvents,
+    history: &IndexedHistory<'_>,
+    partition: &PartitionEvents,
     values: &Values<'_>,
 ) {
-    for &id in &key.sends {
-        let Operation::Send(Call { args, .. }) = &subjects.event(id).operation else { continue };
+    for &id in &partition.sends {
+        let Operation::Send(Call { args, .. }) = &history.event(id).operation else { continue };
         let base = |text: &str| {
-            settled(values, text).map(|value| (value, value.offset - i64::from(value.index_in_batch)))
+            value_with_unique_offset(values, text)
+                .map(|value| (value, value.offset - i64::from(value.index_in_batch)))
         };
         let mut known = args.values.iter().filter_map(|text| base(text));
         let Some((first, first_base)) = known.next() else { continue };
@@ -76,76 +78,82 @@ fn check_batch_contiguity(
             // A later attempt: told once, with the first.
             continue;
         }
-        findings.accuse(Rule::NonmonotonicSend, &key.key, &[id, first.offset_by, other.offset_by], || {
-            Explanation {
+        findings.report(
+            Rule::NonmonotonicSend,
+            &partition.key,
+            &[id, first.offset_reported_by, other.offset_reported_by],
+            || Explanation {
                 what: format!(
                     "{:?} and {:?} were sent in one batch but are stored at offsets {} and {}",
                     first.text, other.text, first.offset, other.offset
                 ),
                 expected: "the records of a batch at consecutive offsets, in order".to_owned(),
-            }
-        });
+            },
+        );
     }
 }
 
 /// One placed value of a producer: its order of sending, its offset.
-struct Sent<'v, 'a> {
+struct SentValue<'v, 'a> {
     sequence: Option<i32>,
-    sent: (u64, u64),
+    time_and_number: (u64, u64),
     value: &'v Value<'a>,
 }
 
 fn check_producer_order(
     findings: &mut Findings<'_, '_>,
-    subjects: &Subjects<'_>,
-    key: &KeyEvents,
+    history: &IndexedHistory<'_>,
+    partition: &PartitionEvents,
     values: &Values<'_>,
 ) {
-    let mut producers: BTreeMap<(i64, i16), Vec<Sent<'_, '_>>> = BTreeMap::new();
-    for &id in &key.sends {
-        let event = subjects.event(id);
+    let mut producers: BTreeMap<(i64, i16), Vec<SentValue<'_, '_>>> = BTreeMap::new();
+    for &id in &partition.sends {
+        let event = history.event(id);
         let Operation::Send(Call { args, .. }) = &event.operation else { continue };
         let Some(producer) = args.producer else { continue };
         for text in &args.values {
-            let Some(value) = settled(values, text).filter(|value| value.send == id) else { continue };
+            let Some(value) = value_with_unique_offset(values, text).filter(|value| value.send == id) else {
+                continue;
+            };
             let index = value.index_in_batch as i32;
             let sequence = producer.sequence.map(|sequence| sequence.wrapping_add(index));
-            let sent = Sent { sequence, sent: (event.invoked_ns, event.number), value };
+            let sent = SentValue { sequence, time_and_number: (event.invoked_ns, event.number), value };
             producers.entry((producer.id, producer.epoch)).or_default().push(sent);
         }
     }
     for ((producer, _), mut sent) in producers {
-        sort_by_sending(&mut sent);
+        sort_by_send_order(&mut sent);
         for pair in sent.windows(2) {
             let [earlier, later] = pair else { continue };
             if earlier.value.offset > later.value.offset {
-                accuse_order(findings, key, producer, earlier.value, later.value);
+                report_reordering(findings, partition, producer, earlier.value, later.value);
             }
         }
     }
 }
 
-fn sort_by_sending(sent: &mut [Sent<'_, '_>]) {
+fn sort_by_send_order(sent: &mut [SentValue<'_, '_>]) {
     let sequences: Option<Vec<i32>> = sent.iter().map(|sent| sent.sequence).collect();
     let span = sequences.and_then(|all| Some(all.iter().max()?.wrapping_sub(*all.iter().min()?)));
     if span.is_some_and(|span| (0..SEQUENCE_SPAN_MAX).contains(&span)) {
         sent.sort_by_key(|sent| sent.sequence);
     } else {
-        sent.sort_by_key(|sent| (sent.sent, sent.value.index_in_batch));
+        sent.sort_by_key(|sent| (sent.time_and_number, sent.value.index_in_batch));
     }
 }
 
-fn accuse_order(
+fn report_reordering(
     findings: &mut Findings<'_, '_>,
-    key: &KeyEvents,
+    partition: &PartitionEvents,
     producer: i64,
     earlier: &Value<'_>,
     later: &Value<'_>,
 ) {
-    let mut events: Vec<EventId> = vec![earlier.send, later.send, earlier.offset_by, later.offset_by];
+    let mut events: Vec<EventId> =
+        vec![earlier.send, later.send, earlier.offset_reported_by, later.offset_reported_by];
     events.sort_unstable();
     events.dedup();
-    findings.accuse(Rule::NonmonotonicSend, &key.key, &events, || Explanation {
+    findings.report(Rule::NonmonotonicSend, &partition.key, &events, || Explanation {
         what: format!(
             "Producer {producer} sent {:?} before {:?}, but they are stored at offsets {} and {}",
             earlier.text, later.text, earlier.offset, later.offset

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::findings::{Explanation, Findings};
-use super::gaps::Gaps;
-use super::subjects::{EventId, Subjects, SuccessfulFetch};
+use super::gaps::GapContext;
+use super::indexed_history::{EventId, IndexedHistory, SuccessfulFetch};
 use super::values::Values;
 use crate::operation::Operation;
 use crate::report::Rule;
@@ -13,36 +13,36 @@ use crate::report::Rule;
 /// Judges the order in which one partition's records reach their readers.
 pub(super) fn check_polls(
     findings: &mut Findings<'_, '_>,
-    subjects: &Subjects<'_>,
-    gaps: &Gaps<'_>,
+    history: &IndexedHistory<'_>,
+    gaps: &GapContext<'_>,
     values: &Values<'_>,
 ) {
-    for fetch in subjects.successful_fetches(gaps.key) {
+    for fetch in history.successful_fetches(gaps.partition) {
         check_offsets_ascend(findings, gaps, &fetch);
     }
-    check_consumer_positions(findings, subjects, gaps, values);
+    check_consumer_positions(findings, history, gaps, values);
 }
 
-fn check_offsets_ascend(findings: &mut Findings<'_, '_>, gaps: &Gaps<'_>, fetch: &SuccessfulFetch<'_>) {
-    let mut least = fetch.args.offset;
+fn check_offsets_ascend(findings: &mut Findings<'_, '_>, gaps: &GapContext<'_>, fetch: &SuccessfulFetch<'_>) {
+    let mut min_offset = fetch.args.offset;
     for record in &fetch.result.records {
-        if record.offset < least {
-            findings.accuse(Rule::NonmonotonicPoll, &gaps.key.key, &[fetch.id], || Explanation {
+        if record.offset < min_offset {
+            findings.report(Rule::NonmonotonicPoll, &gaps.partition.key, &[fetch.id], || Explanation {
                 what: format!(
-                    "A response contains offset {}, but the next offset must be at least {least}",
+                    "A response contains offset {}, but the next offset must be at least {min_offset}",
                     record.offset
                 ),
                 expected: "ascending offsets, starting at the requested offset".to_owned(),
             });
             return;
         }
-        least = record.offset.saturating_add(1);
+        min_offset = record.offset.saturating_add(1);
     }
 }
 
 /// Where an assigned reader stands.
 #[derive(Debug, Clone, Copy)]
-struct Position {
+struct ConsumerPosition {
     offset: i64,
     /// The assignment or answer that brought it there, and when that was over.
     by: EventId,
@@ -51,29 +51,29 @@ struct Position {
 
 fn check_consumer_positions(
     findings: &mut Findings<'_, '_>,
-    subjects: &Subjects<'_>,
-    gaps: &Gaps<'_>,
+    history: &IndexedHistory<'_>,
+    gaps: &GapContext<'_>,
     values: &Values<'_>,
 ) {
-    if gaps.key.assigns.is_empty() {
+    if gaps.partition.assigns.is_empty() {
         return;
     }
-    let mut steps: Vec<EventId> = gaps.key.assigns.iter().chain(&gaps.key.fetches).copied().collect();
-    steps.sort_by_key(|id| (subjects.event(*id).invoked_ns, subjects.event(*id).number));
-    let mut positions: BTreeMap<(&str, &str), Position> = BTreeMap::new();
+    let mut steps: Vec<EventId> =
+        gaps.partition.assigns.iter().chain(&gaps.partition.fetches).copied().collect();
+    steps.sort_by_key(|id| (history.event(*id).invoked_ns, history.event(*id).number));
+    let mut positions: BTreeMap<(&str, &str), ConsumerPosition> = BTreeMap::new();
     for id in steps {
-        let event = subjects.event(id);
+        let event = history.event(id);
         let reader = (event.process.as_str(), event.client.as_str());
         if let Operation::Assign(call) = &event.operation {
             let since_ns = event.returned_ns.unwrap_or(event.invoked_ns);
             match call.args.position {
-                Some(offset) => drop(positions.insert(reader, Position { offset, by: id, since_ns })),
+                Some(offset) => drop(positions.insert(reader, ConsumerPosition { offset, by: id, since_ns })),
                 None => drop(positions.remove(&reader)),
             }
             continue;
         }
-        let (Some(fetch), Some(position)) = (subjects.successful_fetch(id), positions.get_mut(&reader))
-        else {
+        let (Some(fetch), Some(position)) = (history.successful_fetch(id), positions.get_mut(&reader)) else {
             continue;
         };
         if fetch.is_redirect() {
@@ -85,28 +85,30 @@ fn check_consumer_positions(
             continue;
         }
         check_fetch_offset(findings, gaps, values, *position, &fetch);
-        *position = Position { offset: fetch.next_offset(), by: id, since_ns: fetch.returned_ns };
+        *position = ConsumerPosition { offset: fetch.next_offset(), by: id, since_ns: fetch.returned_ns };
     }
 }
 
 fn check_fetch_offset(
     findings: &mut Findings<'_, '_>,
-    gaps: &Gaps<'_>,
+    gaps: &GapContext<'_>,
     values: &Values<'_>,
-    position: Position,
+    position: ConsumerPosition,
     fetch: &SuccessfulFetch<'_>,
 ) {
     let (expected, requested) = (position.offset, fetch.args.offset);
     if requested < expected {
-        findings.accuse(Rule::NonmonotonicPoll, &gaps.key.key, &[position.by, fetch.id], || Explanation {
-            what: format!("A consumer at position {expected} moved back to {requested}"),
-            expected: format!("a fetch from {expected}, or a new assignment"),
+        findings.report(Rule::NonmonotonicPoll, &gaps.partition.key, &[position.by, fetch.id], || {
+            Explanation {
+                what: format!("A consumer at position {expected} moved back to {requested}"),
+                expected: format!("a fetch from {expected}, or a new assignment"),
+            }
         });
     } else if let Some((offset, id)) =
-        gaps.visible_from_start(values, fetch.args.isolation, expected, requested).next()
+        gaps.required_records_after_log_start(values, fetch.args.isolation, expected, requested).next()
     {
         let text = values.get(id).text;
-        findings.accuse(Rule::PollSkip, &gaps.key.key, &[position.by, fetch.id], || Explanation {
+        findings.report(Rule::PollSkip, &gaps.partition.key, &[position.by, fetch.id], || Explanation {
             what: format!(
                 "A consumer at position {expected} continued at {requested} and skipped {text:?} at offset {offset}"
             ),

@@ -3,7 +3,7 @@
 //! An end of a log is a max-register: a read returns at least the largest end that anyone had proved before the read
 //! began. Both registers are staircases that are built by one sort and asked by binary search.
 
-use super::subjects::EventId;
+use super::indexed_history::EventId;
 
 /// A number, when it was proved, and by which event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,12 +54,12 @@ impl MaxRegister {
 
 /// Smallest number that will still be proved.
 #[derive(Debug, Default)]
-pub(super) struct MinAfter {
+pub(super) struct MinAfterRegister {
     /// Ascending in time and number.
     steps: Vec<Proof>,
 }
 
-impl MinAfter {
+impl MinAfterRegister {
     pub(super) fn new(mut proofs: Vec<Proof>) -> Self {
         proofs.sort_unstable_by(|left, right| {
             right.at_ns.cmp(&left.at_ns).then(left.number.cmp(&right.number))
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn test_max_register_counts_only_what_was_proved_strictly_before() {
+    fn test_max_register_uses_only_strictly_earlier_proofs() {
         let register = MaxRegister::new(vec![proof(30, 5), proof(10, 7), proof(20, 9), proof(20, 8)]);
         assert_eq!(register.before(10), None);
         assert_eq!(register.before(11).map(|proof| proof.number), Some(7));
@@ -99,8 +99,8 @@ mod tests {
     }
 
     #[test]
-    fn test_min_after_counts_only_what_is_proved_strictly_after() {
-        let register = MinAfter::new(vec![proof(30, 5), proof(10, 1), proof(20, 9), proof(20, 3)]);
+    fn test_min_after_register_uses_only_strictly_later_proofs() {
+        let register = MinAfterRegister::new(vec![proof(30, 5), proof(10, 1), proof(20, 9), proof(20, 3)]);
         assert_eq!(register.after(9).map(|proof| proof.number), Some(1));
         assert_eq!(register.after(10).map(|proof| proof.number), Some(3));
         assert_eq!(register.after(20).map(|proof| proof.number), Some(5));

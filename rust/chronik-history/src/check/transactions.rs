@@ -5,8 +5,8 @@
 //! transactional id was.
 
 use super::findings::{Explanation, Findings};
-use super::hash::QuickMap;
-use super::subjects::{EventId, KeyEvents, Subjects, SuccessfulFetch};
+use super::hash::FastMap;
+use super::indexed_history::{EventId, IndexedHistory, PartitionEvents, SuccessfulFetch};
 use super::values::Value;
 use crate::event::Status;
 use crate::operation::{Isolation, Operation, Record};
@@ -15,7 +15,7 @@ use crate::text::Text;
 
 /// Error codes after which an EndTxn may still take effect: a coordinator that is replaced while the markers are under
 /// way says no more than that, and its successor carries the decision out.
-const OPEN_OUTCOME: [i16; 7] = [-1, 7, 13, 14, 15, 16, 51];
+const UNKNOWN_OUTCOME_ERRORS: [i16; 7] = [-1, 7, 13, 14, 15, 16, 51];
 
 /// Place of a transaction in [`Transactions`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -27,53 +27,54 @@ pub(super) struct Transaction {
     pub(super) name: Text,
     begin: Option<EventId>,
     /// First attempt to commit that may have succeeded.
-    pub(super) commit: Option<EventId>,
+    pub(super) commit_attempt: Option<EventId>,
     /// A commit that was acknowledged.
-    pub(super) committed: Option<EventId>,
+    pub(super) commit_ack: Option<EventId>,
     /// First attempt to abort, or a commit that failed for sure.
-    abort: Option<EventId>,
+    abort_attempt: Option<EventId>,
     /// An abort that was acknowledged.
-    aborted: Option<EventId>,
+    abort_ack: Option<EventId>,
     /// When it was certainly over.
     pub(super) closed_ns: u64,
     /// The event that ended it.
     pub(super) closed_by: Option<EventId>,
     /// A `read_committed` answer that showed one of its records.
-    pub(super) shown: Option<EventId>,
+    pub(super) first_read: Option<EventId>,
 }
 
 impl Transaction {
     /// True if its records belong to the committed log for sure.
     pub(super) fn is_visible(&self) -> bool {
-        self.committed.is_some() || self.shown.is_some()
+        self.commit_ack.is_some() || self.first_read.is_some()
     }
 }
 
 /// All transactions of a history.
 #[derive(Debug, Default)]
 pub(super) struct Transactions {
-    by_name: QuickMap<Text, TransactionId>,
+    by_name: FastMap<Text, TransactionId>,
     all: Vec<Transaction>,
 }
 
 impl Transactions {
-    pub(super) fn new(subjects: &Subjects<'_>) -> Self {
+    pub(super) fn new(history: &IndexedHistory<'_>) -> Self {
         let mut transactions = Self::default();
-        let mut of_transactional_id: QuickMap<&str, Vec<TransactionId>> = QuickMap::default();
-        for &id in &subjects.in_order {
-            let event = subjects.event(id);
+        let mut by_transactional_id: FastMap<&str, Vec<TransactionId>> = FastMap::default();
+        for &id in &history.in_order {
+            let event = history.event(id);
             match &event.operation {
                 Operation::Begin(call) => {
                     let transaction = transactions.intern(&call.args.transaction);
                     transactions.get_mut(transaction).begin = Some(id);
                     if !call.args.transactional_id.is_empty() {
-                        of_transactional_id.entry(&call.args.transactional_id).or_default().push(transaction);
+                        by_transactional_id.entry(&call.args.transactional_id).or_default().push(transaction);
                     }
                 }
                 Operation::End(call) => {
                     let transaction = transactions.intern(&call.args.transaction);
-                    let is_open = event.status == Status::Fail && OPEN_OUTCOME.contains(&event.error);
-                    let status = if is_open { Status::Info } else { event.status };
+                    let is_outcome_unknown =
+                        event.status == Status::Fail && UNKNOWN_OUTCOME_ERRORS.contains(&event.error);
+                    let status = if is_outcome_unknown { Status::Info } else { event.status };
                     transactions.get_mut(transaction).on_end(
                         id,
                         call.args.commit,
@@ -84,20 +85,22 @@ impl Transactions {
                 Operation::Init(call) if event.is_ok() => {
                     let Some(name) = &call.args.transactional_id else { continue };
                     // What began before this call is over when it returns; what begins later finds an empty list.
-                    for transaction in of_transactional_id.remove(name.as_str()).unwrap_or_default() {
+                    for transaction in by_transactional_id.remove(name.as_str()).unwrap_or_default() {
                         transactions.get_mut(transaction).close(id, event.settled_ns());
                     }
                 }
-                Operation::Send(call) => transactions.note(call.args.transaction.as_ref()),
-                Operation::Fetch(call) => transactions.note(call.args.transaction.as_ref()),
-                Operation::TxnOffsetCommit(call) => transactions.note(Some(&call.args.transaction)),
+                Operation::Send(call) => transactions.intern_if_present(call.args.transaction.as_ref()),
+                Operation::Fetch(call) => transactions.intern_if_present(call.args.transaction.as_ref()),
+                Operation::TxnOffsetCommit(call) => {
+                    transactions.intern_if_present(Some(&call.args.transaction))
+                }
                 _ => {}
             }
         }
         transactions
     }
 
-    fn note(&mut self, name: Option<&Text>) {
+    fn intern_if_present(&mut self, name: Option<&Text>) {
         if let Some(name) = name {
             self.intern(name);
         }
@@ -112,13 +115,13 @@ impl Transactions {
         self.all.push(Transaction {
             name: name.clone(),
             begin: None,
-            commit: None,
-            committed: None,
-            abort: None,
-            aborted: None,
+            commit_attempt: None,
+            commit_ack: None,
+            abort_attempt: None,
+            abort_ack: None,
             closed_ns: u64::MAX,
             closed_by: None,
-            shown: None,
+            first_read: None,
         });
         id
     }
@@ -144,11 +147,11 @@ impl Transactions {
     }
 
     /// A `read_committed` answer shows a record of a transaction: was it allowed to?
-    pub(super) fn on_shown(
+    pub(super) fn check_read_committed_record(
         &mut self,
         findings: &mut Findings<'_, '_>,
-        subjects: &Subjects<'_>,
-        key: &KeyEvents,
+        history: &IndexedHistory<'_>,
+        partition: &PartitionEvents,
         fetch: &SuccessfulFetch<'_>,
         record: &Record,
         value: &Value<'_>,
@@ -160,8 +163,8 @@ impl Transactions {
         let transaction = self.get_mut(id);
         if transaction.is_aborted() {
             let events: Vec<EventId> =
-                [Some(value.send), transaction.abort, Some(fetch.id)].into_iter().flatten().collect();
-            findings.accuse(Rule::G1a, &key.key, &events, || Explanation {
+                [Some(value.send), transaction.abort_attempt, Some(fetch.id)].into_iter().flatten().collect();
+            findings.report(Rule::G1a, &partition.key, &events, || Explanation {
                 what: format!(
                     "A read_committed fetch returned {:?} at offset {}, though transaction {:?} was aborted",
                     record.value, record.offset, transaction.name
@@ -170,11 +173,13 @@ impl Transactions {
             });
             return;
         }
-        let commit_invoked_ns = transaction.commit.map(|commit| subjects.event(commit).invoked_ns);
+        let commit_invoked_ns = transaction.commit_attempt.map(|commit| history.event(commit).invoked_ns);
         if commit_invoked_ns.is_none_or(|commit_invoked_ns| commit_invoked_ns > fetch.returned_ns) {
-            let events: Vec<EventId> =
-                [Some(value.send), Some(fetch.id), transaction.commit].into_iter().flatten().collect();
-            findings.accuse(Rule::Precommitted, &key.key, &events, || Explanation {
+            let events: Vec<EventId> = [Some(value.send), Some(fetch.id), transaction.commit_attempt]
+                .into_iter()
+                .flatten()
+                .collect();
+            findings.report(Rule::Precommitted, &partition.key, &events, || Explanation {
                 what: format!(
                     "A read_committed fetch returned {:?} at offset {} while transaction {:?} was still open",
                     record.value, record.offset, transaction.name
@@ -183,7 +188,7 @@ impl Transactions {
             });
             return;
         }
-        transaction.shown.get_or_insert(fetch.id);
+        transaction.first_read.get_or_insert(fetch.id);
     }
 }
 
@@ -191,20 +196,20 @@ impl Transaction {
     fn on_end(&mut self, id: EventId, commit: bool, status: Status, settled_ns: u64) {
         match (commit, status) {
             (true, Status::Fail) => {
-                self.abort.get_or_insert(id);
+                self.abort_attempt.get_or_insert(id);
                 return;
             }
             (false, Status::Fail) => return,
             (true, _) => {
-                self.commit.get_or_insert(id);
+                self.commit_attempt.get_or_insert(id);
                 if status == Status::Ok {
-                    self.committed.get_or_insert(id);
+                    self.commit_ack.get_or_insert(id);
                 }
             }
             (false, _) => {
-                self.abort.get_or_insert(id);
+                self.abort_attempt.get_or_insert(id);
                 if status == Status::Ok {
-                    self.aborted.get_or_insert(id);
+                    self.abort_ack.get_or_insert(id);
                 }
             }
         }
@@ -222,6 +227,7 @@ impl Transaction {
 
     /// True if it certainly never committed and somebody ended it.
     pub(super) fn is_aborted(&self) -> bool {
-        self.committed.is_none() && (self.aborted.is_some() || self.commit.is_none() && self.abort.is_some())
+        self.commit_ack.is_none()
+            && (self.abort_ack.is_some() || self.commit_attempt.is_none() && self.abort_attempt.is_some())
     }
 }

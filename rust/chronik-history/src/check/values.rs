@@ -5,8 +5,8 @@
 //! had failed, records read before they were sent, and what `read_committed` must hide.
 
 use super::findings::{Explanation, Findings};
-use super::hash::QuickMap;
-use super::subjects::{EventId, KeyEvents, Subjects, SuccessfulFetch};
+use super::hash::FastMap;
+use super::indexed_history::{EventId, IndexedHistory, PartitionEvents, SuccessfulFetch};
 use super::transactions::{TransactionId, Transactions};
 use crate::event::{Event, Status};
 use crate::operation::{ACKS_ALL, Call, Isolation, Operation, Producer, Record, SendArgs};
@@ -18,14 +18,14 @@ use crate::text::Text;
 pub(super) struct ValueId(u32);
 
 /// Error codes after which a Produce certainly stored nothing.
-const NOTHING_APPENDED: [i16; 31] = [
+const NOTHING_APPENDED_ERRORS: [i16; 31] = [
     2, 3, 5, 6, 10, 17, 18, 19, 21, 29, 32, 35, 42, 43, 45, 47, 48, 49, 51, 53, 56, 59, 67, 74, 75, 76, 87,
     90, 100, 103, 120,
 ];
 
 /// What a send promises.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum SendOutcome {
     /// Acknowledged with `acks=all`.
     Acknowledged,
     /// Acknowledged by the leader alone: another record may take the offset.
@@ -37,13 +37,15 @@ pub(super) enum Fate {
 }
 
 /// What became of a send. A failure counts only with a code that leaves nothing open.
-pub(super) fn fate(event: &Event, args: &SendArgs) -> Fate {
+pub(super) fn send_outcome(event: &Event, args: &SendArgs) -> SendOutcome {
     match event.status {
-        Status::Ok if event.error != 0 => Fate::Unknown,
-        Status::Ok if args.acks == ACKS_ALL => Fate::Acknowledged,
-        Status::Ok => Fate::Provisional,
-        Status::Fail if event.error == 0 || NOTHING_APPENDED.contains(&event.error) => Fate::Failed,
-        Status::Fail | Status::Info => Fate::Unknown,
+        Status::Ok if event.error != 0 => SendOutcome::Unknown,
+        Status::Ok if args.acks == ACKS_ALL => SendOutcome::Acknowledged,
+        Status::Ok => SendOutcome::Provisional,
+        Status::Fail if event.error == 0 || NOTHING_APPENDED_ERRORS.contains(&event.error) => {
+            SendOutcome::Failed
+        }
+        Status::Fail | Status::Info => SendOutcome::Unknown,
     }
 }
 
@@ -54,7 +56,7 @@ pub(super) struct Value<'a> {
     /// First attempt to send it.
     pub(super) send: EventId,
     /// When that attempt was invoked: nobody can have seen the value before.
-    pub(super) born_ns: u64,
+    pub(super) first_sent_ns: u64,
     /// Its place in its batch.
     pub(super) index_in_batch: u32,
     /// The first attempt that was acknowledged with `acks=all`.
@@ -62,21 +64,21 @@ pub(super) struct Value<'a> {
     /// Every attempt failed for sure.
     failed: bool,
     /// It may rightly sit at several offsets.
-    pub(super) repeatable: bool,
+    pub(super) may_repeat: bool,
     producer: Option<Producer>,
     pub(super) transaction: Option<TransactionId>,
     /// Attempts belong to different transactions: nobody can say which of them a reader sees.
-    pub(super) of_several_transactions: bool,
+    pub(super) in_multiple_transactions: bool,
     /// Where it sits, as the first one said who knew; -1 if nobody did.
     pub(super) offset: i64,
     /// Who said so.
-    pub(super) offset_by: EventId,
+    pub(super) offset_reported_by: EventId,
     /// The first fetch that showed it.
-    pub(super) read: Option<EventId>,
+    pub(super) first_read: Option<EventId>,
     /// It was seen at two offsets.
     pub(super) duplicated: bool,
     /// It was accused of being lost already.
-    pub(super) lost: bool,
+    pub(super) is_reported_lost: bool,
 }
 
 /// What sits at one offset.
@@ -84,41 +86,41 @@ pub(super) struct Value<'a> {
 pub(super) struct Slot {
     pub(super) value: ValueId,
     /// Who said so first.
-    pub(super) by: EventId,
+    pub(super) reported_by: EventId,
     /// Somebody else said something else.
-    pub(super) contested: bool,
+    pub(super) has_conflict: bool,
 }
 
 /// All values of one partition.
 #[derive(Debug, Default)]
 pub(super) struct Values<'a> {
-    by_text: QuickMap<&'a str, ValueId>,
+    by_text: FastMap<&'a str, ValueId>,
     all: Vec<Value<'a>>,
-    slots: QuickMap<i64, Slot>,
+    slots: FastMap<i64, Slot>,
     /// The slots in order of their offsets.
     pub(super) in_order: Vec<(i64, Slot)>,
     /// Largest offset that a fetch showed, -1 if none.
-    pub(super) largest_read: i64,
+    pub(super) max_offset_read: i64,
 }
 
 impl<'a> Values<'a> {
     /// Takes in all sends and fetches of a partition.
     pub(super) fn new(
         findings: &mut Findings<'_, 'a>,
-        subjects: &Subjects<'a>,
+        history: &IndexedHistory<'a>,
         transactions: &mut Transactions,
-        key: &KeyEvents,
+        partition: &PartitionEvents,
     ) -> Self {
-        let mut values = Self { largest_read: -1, ..Self::default() };
-        for &id in &key.sends {
-            values.take_send(subjects, transactions, id);
+        let mut values = Self { max_offset_read: -1, ..Self::default() };
+        for &id in &partition.sends {
+            values.add_send(history, transactions, id);
         }
-        for &id in &key.sends {
-            values.take_acknowledgement(findings, subjects, key, id);
+        for &id in &partition.sends {
+            values.add_acknowledgement(findings, history, partition, id);
         }
-        for fetch in subjects.successful_fetches(key) {
+        for fetch in history.successful_fetches(partition) {
             for record in &fetch.result.records {
-                values.take_record(findings, subjects, transactions, key, &fetch, record);
+                values.add_fetched_record(findings, history, transactions, partition, &fetch, record);
             }
         }
         values.in_order = values.slots.iter().map(|(offset, slot)| (*offset, *slot)).collect();
@@ -128,7 +130,7 @@ impl<'a> Values<'a> {
 
     /// The value of this id.
     pub(super) fn get(&self, id: ValueId) -> &Value<'a> {
-        // Ids come from `take_send` and from nowhere else.
+        // Ids come from `add_send` and from nowhere else.
         &self.all[id.0 as usize]
     }
 
@@ -148,22 +150,22 @@ impl<'a> Values<'a> {
     }
 
     /// What sits at this offset.
-    pub(super) fn at(&self, offset: i64) -> Option<Slot> {
+    pub(super) fn slot_at(&self, offset: i64) -> Option<Slot> {
         self.slots.get(&offset).copied()
     }
 
     /// The known slots from one offset up to and without another.
-    pub(super) fn between(&self, from: i64, to: i64) -> &[(i64, Slot)] {
+    pub(super) fn slots_between(&self, from: i64, to: i64) -> &[(i64, Slot)] {
         let begin = self.in_order.partition_point(|(offset, _)| *offset < from);
         let count =
             self.in_order.get(begin..).map_or(0, |rest| rest.partition_point(|(offset, _)| *offset < to));
         self.in_order.get(begin..begin + count).unwrap_or(&[])
     }
 
-    fn take_send(&mut self, subjects: &Subjects<'a>, transactions: &Transactions, id: EventId) {
-        let event = subjects.event(id);
+    fn add_send(&mut self, history: &IndexedHistory<'a>, transactions: &Transactions, id: EventId) {
+        let event = history.event(id);
         let Operation::Send(Call { args, .. }) = &event.operation else { return };
-        let fate = fate(event, args);
+        let outcome = send_outcome(event, args);
         let transaction = args.transaction.as_ref().and_then(|name| transactions.find(name));
         for (index, text) in args.values.iter().enumerate() {
             let new = ValueId(self.all.len() as u32);
@@ -172,51 +174,51 @@ impl<'a> Values<'a> {
                 self.all.push(Value {
                     text,
                     send: id,
-                    born_ns: event.invoked_ns,
+                    first_sent_ns: event.invoked_ns,
                     index_in_batch: index as u32,
                     acknowledged: None,
-                    failed: fate == Fate::Failed,
-                    repeatable: args.may_repeat,
+                    failed: outcome == SendOutcome::Failed,
+                    may_repeat: args.may_repeat,
                     producer: args.producer,
                     transaction,
-                    of_several_transactions: false,
+                    in_multiple_transactions: false,
                     offset: -1,
-                    offset_by: id,
-                    read: None,
+                    offset_reported_by: id,
+                    first_read: None,
                     duplicated: false,
-                    lost: false,
+                    is_reported_lost: false,
                 });
             }
             let value = self.get_mut(known);
             if known != new {
                 // Another attempt. Only the same numbers of the same producer keep it from being stored again.
                 let same_batch = args.producer.is_some() && args.producer == value.producer;
-                value.repeatable |= args.may_repeat || !same_batch;
-                value.of_several_transactions |= value.transaction != transaction;
-                value.failed &= fate == Fate::Failed;
+                value.may_repeat |= args.may_repeat || !same_batch;
+                value.in_multiple_transactions |= value.transaction != transaction;
+                value.failed &= outcome == SendOutcome::Failed;
             }
-            if fate == Fate::Acknowledged {
+            if outcome == SendOutcome::Acknowledged {
                 value.acknowledged.get_or_insert(id);
             }
         }
     }
 
-    fn take_acknowledgement(
+    fn add_acknowledgement(
         &mut self,
         findings: &mut Findings<'_, 'a>,
-        subjects: &Subjects<'a>,
-        key: &KeyEvents,
+        history: &IndexedHistory<'a>,
+        partition: &PartitionEvents,
         id: EventId,
     ) {
-        let event = subjects.event(id);
+        let event = history.event(id);
         let Operation::Send(Call { args, result: Some(result) }) = &event.operation else { return };
         let Some(base) = result.offset.filter(|offset| *offset >= 0) else { return };
-        if fate(event, args) != Fate::Acknowledged {
+        if send_outcome(event, args) != SendOutcome::Acknowledged {
             return;
         }
         for (index, text) in args.values.iter().enumerate() {
             if let Some(value) = self.find(text) {
-                self.record_offset(findings, key, value, base.saturating_add(index as i64), id);
+                self.record_offset(findings, partition, value, base.saturating_add(index as i64), id);
             }
         }
     }
@@ -225,74 +227,96 @@ impl<'a> Values<'a> {
     fn record_offset(
         &mut self,
         findings: &mut Findings<'_, 'a>,
-        key: &KeyEvents,
+        partition: &PartitionEvents,
         id: ValueId,
         offset: i64,
-        by: EventId,
+        reported_by: EventId,
     ) {
-        let slot = self.slots.entry(offset).or_insert(Slot { value: id, by, contested: false });
-        if slot.value != id && !slot.contested {
-            slot.contested = true;
+        let slot = self.slots.entry(offset).or_insert(Slot { value: id, reported_by, has_conflict: false });
+        if slot.value != id && !slot.has_conflict {
+            slot.has_conflict = true;
             let slot = *slot;
             let (first, second) = (self.get(slot.value).text, self.get(id).text);
-            findings.accuse(Rule::InconsistentOffset, &key.key, &[slot.by, by], || Explanation {
-                what: format!("Offset {offset} held {first:?} in one operation and {second:?} in another"),
-                expected: "one value per offset, permanently and on every replica".to_owned(),
-            });
+            findings.report(
+                Rule::InconsistentOffset,
+                &partition.key,
+                &[slot.reported_by, reported_by],
+                || Explanation {
+                    what: format!(
+                        "Offset {offset} held {first:?} in one operation and {second:?} in another"
+                    ),
+                    expected: "one value per offset, permanently and on every replica".to_owned(),
+                },
+            );
         }
         let value = self.get_mut(id);
         if value.offset == -1 {
             value.offset = offset;
-            value.offset_by = by;
-        } else if value.offset != offset && !value.repeatable && !value.duplicated {
+            value.offset_reported_by = reported_by;
+        } else if value.offset != offset && !value.may_repeat && !value.duplicated {
             value.duplicated = true;
-            let (text, first, send, first_by) = (value.text, value.offset, value.send, value.offset_by);
-            findings.accuse(Rule::Duplicate, &key.key, &[send, first_by, by], || Explanation {
-                what: format!(
-                    "{text:?} was sent once but is stored at offset {first} and at offset {offset}"
-                ),
-                expected: "stored once, however often it was retried".to_owned(),
+            let (text, first, send, first_by) =
+                (value.text, value.offset, value.send, value.offset_reported_by);
+            findings.report(Rule::Duplicate, &partition.key, &[send, first_by, reported_by], || {
+                Explanation {
+                    what: format!(
+                        "{text:?} was sent once but is stored at offset {first} and at offset {offset}"
+                    ),
+                    expected: "stored once, however often it was retried".to_owned(),
+                }
             });
         }
     }
 
-    fn take_record(
+    fn add_fetched_record(
         &mut self,
         findings: &mut Findings<'_, 'a>,
-        subjects: &Subjects<'a>,
+        history: &IndexedHistory<'a>,
         transactions: &mut Transactions,
-        key: &KeyEvents,
+        partition: &PartitionEvents,
         fetch: &SuccessfulFetch<'a>,
         record: &Record,
     ) {
-        self.largest_read = self.largest_read.max(record.offset);
+        self.max_offset_read = self.max_offset_read.max(record.offset);
         let Some(id) = self.find(&record.value) else {
-            accuse_garbage(findings, key, fetch.id, record);
+            report_garbage(findings, partition, fetch.id, record);
             return;
         };
-        self.record_offset(findings, key, id, record.offset, fetch.id);
+        self.record_offset(findings, partition, id, record.offset, fetch.id);
         let value = self.get_mut(id);
-        let is_first_reading = value.read.is_none();
-        value.read.get_or_insert(fetch.id);
-        if value.born_ns > fetch.returned_ns {
+        let is_first_read = value.first_read.is_none();
+        value.first_read.get_or_insert(fetch.id);
+        if value.first_sent_ns > fetch.returned_ns {
             let send = value.send;
-            findings.accuse(Rule::Phantom, &key.key, &[fetch.id, send], || Explanation {
+            findings.report(Rule::Phantom, &partition.key, &[fetch.id, send], || Explanation {
                 what: format!("{:?} was read at offset {} before it was sent", record.value, record.offset),
                 expected: "only records that a client had already sent".to_owned(),
             });
-        } else if value.failed && is_first_reading {
-            accuse_wrong_failure(findings, subjects, key, value, fetch, record);
+        } else if value.failed && is_first_read {
+            report_failed_send_was_stored(findings, history, partition, value, fetch, record);
         }
-        let is_decided = value.transaction.is_some() && !value.of_several_transactions;
-        if is_decided && fetch.args.isolation == Isolation::ReadCommitted {
-            transactions.on_shown(findings, subjects, key, fetch, record, self.get(id));
+        let has_single_transaction = value.transaction.is_some() && !value.in_multiple_transactions;
+        if has_single_transaction && fetch.args.isolation == Isolation::ReadCommitted {
+            transactions.check_read_committed_record(
+                findings,
+                history,
+                partition,
+                fetch,
+                record,
+                self.get(id),
+            );
         }
     }
 }
 
 /// A value that nobody sent.
-pub(super) fn accuse_garbage(findings: &mut Findings<'_, '_>, key: &KeyEvents, by: EventId, record: &Record) {
-    findings.accuse(Rule::Garbage, &key.key, &[by], || Explanation {
+pub(super) fn report_garbage(
+    findings: &mut Findings<'_, '_>,
+    partition: &PartitionEvents,
+    by: EventId,
+    record: &Record,
+) {
+    findings.report(Rule::Garbage, &partition.key, &[by], || Explanation {
         what: format!(
             "Offset {} holds {:?}, which no client sent to this partition",
             record.offset, record.value
@@ -302,20 +326,20 @@ pub(super) fn accuse_garbage(findings: &mut Findings<'_, '_>, key: &KeyEvents, b
 }
 
 /// A send that had failed for sure, and its record is there.
-fn accuse_wrong_failure(
+fn report_failed_send_was_stored(
     findings: &mut Findings<'_, '_>,
-    subjects: &Subjects<'_>,
-    key: &KeyEvents,
+    history: &IndexedHistory<'_>,
+    partition: &PartitionEvents,
     value: &Value<'_>,
     fetch: &SuccessfulFetch<'_>,
     record: &Record,
 ) {
-    let error = subjects.event(value.send).error;
+    let error = history.event(value.send).error;
     if error == 0 {
-        accuse_garbage(findings, key, fetch.id, record);
+        report_garbage(findings, partition, fetch.id, record);
         return;
     }
-    findings.accuse(Rule::WrongCode, &key.key, &[value.send, fetch.id], || Explanation {
+    findings.report(Rule::WrongCode, &partition.key, &[value.send, fetch.id], || Explanation {
         what: format!(
             "The send of {:?} returned error {error}, which means that nothing was stored, but the record is stored \
              at offset {}",

@@ -8,9 +8,9 @@
 use std::collections::BTreeMap;
 
 use super::findings::{Explanation, Findings};
-use super::hash::QuickMap;
-use super::subjects::{EventId, Subjects};
-use super::values::{Fate, fate};
+use super::hash::FastMap;
+use super::indexed_history::{EventId, IndexedHistory};
+use super::values::{SendOutcome, send_outcome};
 use crate::event::Event;
 use crate::operation::{Call, Operation};
 use crate::report::Rule;
@@ -18,7 +18,7 @@ use crate::text::Text;
 
 /// A producer: an InitProducerId that succeeded.
 #[derive(Debug, Clone, Copy)]
-struct Producer {
+struct ProducerInstance {
     init: EventId,
     invoked_ns: u64,
     returned_ns: u64,
@@ -26,22 +26,23 @@ struct Producer {
 
 /// The producers of one transactional id.
 #[derive(Debug, Default)]
-struct Producers {
+struct ProducerInstances {
     /// Ascending in time of invocation.
-    all: Vec<Producer>,
+    all: Vec<ProducerInstance>,
     /// For each, which of it and of those after it was answered first.
-    earliest_returned: Vec<Producer>,
+    earliest_returned: Vec<ProducerInstance>,
 }
 
-impl Producers {
-    fn index(&mut self) {
+impl ProducerInstances {
+    fn build_index(&mut self) {
         let mut first = None;
         self.earliest_returned = self
             .all
             .iter()
             .rev()
             .map(|producer| {
-                let earliest = first.filter(|first: &Producer| first.returned_ns <= producer.returned_ns);
+                let earliest =
+                    first.filter(|first: &ProducerInstance| first.returned_ns <= producer.returned_ns);
                 *first.insert(earliest.unwrap_or(*producer))
             })
             .collect();
@@ -49,72 +50,78 @@ impl Producers {
     }
 
     /// The producer that was the first to replace this one for sure.
-    fn replaced_by(&self, producer: &Producer) -> Option<&Producer> {
+    fn replaced_by(&self, producer: &ProducerInstance) -> Option<&ProducerInstance> {
         let later = self.all.partition_point(|other| other.invoked_ns <= producer.returned_ns);
         self.earliest_returned.get(later)
     }
 }
 
 /// Judges the producers of all transactional ids.
-pub(super) fn check_zombies(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>) {
-    check_epochs_are_unique(findings, subjects);
-    let producers = producers(subjects);
+pub(super) fn check_zombies(findings: &mut Findings<'_, '_>, history: &IndexedHistory<'_>) {
+    check_epochs_are_unique(findings, history);
+    let producers = collect_producers(history);
     if producers.is_empty() {
         return;
     }
-    let mut present: BTreeMap<(&str, &str, &str), Producer> = BTreeMap::new();
-    let mut owners: QuickMap<&Text, (&str, Producer)> = QuickMap::default();
-    for &id in &subjects.in_order {
-        let event = subjects.event(id);
+    let mut current: BTreeMap<(&str, &str, &str), ProducerInstance> = BTreeMap::new();
+    let mut owners: FastMap<&Text, (&str, ProducerInstance)> = FastMap::default();
+    for &id in &history.in_order {
+        let event = history.event(id);
         match &event.operation {
             Operation::Init(call) => {
-                let (Some(name), Some(producer)) = (&call.args.transactional_id, producer(event, id)) else {
+                let (Some(name), Some(producer)) =
+                    (&call.args.transactional_id, producer_instance(event, id))
+                else {
                     continue;
                 };
-                present.insert((&event.process, &event.client, name), producer);
+                current.insert((&event.process, &event.client, name), producer);
             }
             Operation::Begin(call) => {
                 let name: &str = &call.args.transactional_id;
-                let Some(own) = present.get(&(&*event.process, &*event.client, name)) else { continue };
-                if own.returned_ns <= event.invoked_ns {
-                    owners.insert(&call.args.transaction, (name, *own));
+                let Some(owner) = current.get(&(&*event.process, &*event.client, name)) else { continue };
+                if owner.returned_ns <= event.invoked_ns {
+                    owners.insert(&call.args.transaction, (name, *owner));
                 }
             }
             _ => {
-                let Some((name, own)) = succeeded_in(event).and_then(|name| owners.get(name)) else {
+                let Some((name, owner)) =
+                    transaction_of_successful_request(event).and_then(|name| owners.get(name))
+                else {
                     continue;
                 };
-                let Some(newer) = producers.get(name).and_then(|all| all.replaced_by(own)) else { continue };
+                let Some(newer) = producers.get(name).and_then(|all| all.replaced_by(owner)) else {
+                    continue;
+                };
                 if newer.returned_ns < event.invoked_ns {
-                    accuse(findings, event, &[own.init, newer.init, id], name);
+                    report_zombie(findings, event, &[owner.init, newer.init, id], name);
                 }
             }
         }
     }
 }
 
-fn producers<'a>(subjects: &Subjects<'a>) -> BTreeMap<&'a str, Producers> {
-    let mut producers: BTreeMap<&str, Producers> = BTreeMap::new();
-    for &id in &subjects.in_order {
-        let event = subjects.event(id);
+fn collect_producers<'a>(history: &IndexedHistory<'a>) -> BTreeMap<&'a str, ProducerInstances> {
+    let mut producers: BTreeMap<&str, ProducerInstances> = BTreeMap::new();
+    for &id in &history.in_order {
+        let event = history.event(id);
         let Operation::Init(call) = &event.operation else { continue };
-        if let (Some(name), Some(producer)) = (&call.args.transactional_id, producer(event, id)) {
+        if let (Some(name), Some(producer)) = (&call.args.transactional_id, producer_instance(event, id)) {
             producers.entry(name).or_default().all.push(producer);
         }
     }
-    producers.values_mut().for_each(Producers::index);
+    producers.values_mut().for_each(ProducerInstances::build_index);
     producers
 }
 
-fn producer(event: &Event, init: EventId) -> Option<Producer> {
+fn producer_instance(event: &Event, init: EventId) -> Option<ProducerInstance> {
     let returned_ns = event.returned_ns.filter(|_| event.is_ok())?;
-    Some(Producer { init, invoked_ns: event.invoked_ns, returned_ns })
+    Some(ProducerInstance { init, invoked_ns: event.invoked_ns, returned_ns })
 }
 
 /// The transaction of an event that a fenced producer could not have brought about.
-fn succeeded_in(event: &Event) -> Option<&Text> {
+fn transaction_of_successful_request(event: &Event) -> Option<&Text> {
     match &event.operation {
-        Operation::Send(Call { args, .. }) if fate(event, args) == Fate::Acknowledged => {
+        Operation::Send(Call { args, .. }) if send_outcome(event, args) == SendOutcome::Acknowledged => {
             args.transaction.as_ref()
         }
         Operation::End(Call { args, .. }) if event.is_ok() => Some(&args.transaction),
@@ -123,8 +130,8 @@ fn succeeded_in(event: &Event) -> Option<&Text> {
     }
 }
 
-fn accuse(findings: &mut Findings<'_, '_>, event: &Event, events: &[EventId], transactional_id: &str) {
-    findings.accuse(Rule::Zombie, &event.key, events, || Explanation {
+fn report_zombie(findings: &mut Findings<'_, '_>, event: &Event, events: &[EventId], transactional_id: &str) {
+    findings.report(Rule::Zombie, &event.key, events, || Explanation {
         what: format!(
             "A {} request with transactional id {transactional_id:?} succeeded after its producer was replaced",
             event.operation.name()
@@ -134,16 +141,16 @@ fn accuse(findings: &mut Findings<'_, '_>, event: &Event, events: &[EventId], tr
 }
 
 /// Two producers that both were told that they are the present one.
-fn check_epochs_are_unique(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>) {
-    let mut given: BTreeMap<(i64, i16), EventId> = BTreeMap::new();
-    for &id in &subjects.in_order {
-        let event = subjects.event(id);
+fn check_epochs_are_unique(findings: &mut Findings<'_, '_>, history: &IndexedHistory<'_>) {
+    let mut assigned: BTreeMap<(i64, i16), EventId> = BTreeMap::new();
+    for &id in &history.in_order {
+        let event = history.event(id);
         let Operation::Init(Call { result: Some(result), .. }) = &event.operation else { continue };
         if !event.is_ok() {
             continue;
         }
-        let Some(before) = given.insert((result.id, result.epoch), id) else { continue };
-        findings.accuse(Rule::Zombie, &Text::default(), &[before, id], || Explanation {
+        let Some(before) = assigned.insert((result.id, result.epoch), id) else { continue };
+        findings.report(Rule::Zombie, &Text::default(), &[before, id], || Explanation {
             what: format!(
                 "Producer id {} with epoch {} was assigned to two producers",
                 result.id, result.epoch

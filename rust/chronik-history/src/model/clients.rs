@@ -14,21 +14,21 @@ const RECORDS_MAX: usize = 8;
 
 /// What a client does.
 #[derive(Debug)]
-enum Kind {
+enum ClientKind {
     /// Sends with `acks=all`, without idempotence and without retries.
-    Plain,
+    PlainProducer,
     /// Sends with sequences.
-    Idempotent { id: i64, sequences: Vec<i32> },
+    IdempotentProducer { id: i64, sequences: Vec<i32> },
     /// Sends in transactions; the open one, if any. Takes a producer id first, and another one now and then.
-    Transactional { id: Option<i64>, sequences: Vec<i32>, open: Option<usize> },
+    TransactionalProducer { id: Option<i64>, sequences: Vec<i32>, open: Option<usize> },
     /// Reads one partition on and on.
-    Follows { partition_index: usize, isolation: Isolation, position: Option<i64> },
+    SequentialReader { partition_index: usize, isolation: Isolation, position: Option<i64> },
     /// Asks for anything anywhere.
     RandomReader,
     /// Commits offsets of a group and asks for them; the last commit that took effect, by partition.
-    Commits { committed: Vec<i64> },
+    OffsetCommitter { committed: Vec<i64> },
     /// Moves log starts, marks faults.
-    Operates,
+    Operator,
 }
 
 /// One client.
@@ -36,76 +36,79 @@ enum Kind {
 pub(super) struct Client {
     pub(super) name: Text,
     /// When its last operation was over.
-    pub(super) free_ns: u64,
-    kind: Kind,
+    pub(super) busy_until_ns: u64,
+    kind: ClientKind,
 }
 
 impl Client {
-    fn new(name: impl Into<Text>, kind: Kind) -> Self {
-        Self { name: name.into(), free_ns: 600_000, kind }
+    fn new(name: impl Into<Text>, kind: ClientKind) -> Self {
+        Self { name: name.into(), busy_until_ns: 600_000, kind }
     }
 
-    pub(super) fn all(options: &Options) -> Vec<Self> {
+    pub(super) fn create_all(options: &Options) -> Vec<Self> {
         let partitions = options.partitions.max(1);
         let mut clients = vec![
-            Self::new("plain", Kind::Plain),
-            Self::new("asks-1", Kind::RandomReader),
-            Self::new("asks-2", Kind::RandomReader),
-            Self::new("asks-3", Kind::RandomReader),
-            Self::new("member", Kind::Commits { committed: vec![-1; partitions] }),
-            Self::new("operator", Kind::Operates),
+            Self::new("plain", ClientKind::PlainProducer),
+            Self::new("asks-1", ClientKind::RandomReader),
+            Self::new("asks-2", ClientKind::RandomReader),
+            Self::new("asks-3", ClientKind::RandomReader),
+            Self::new("member", ClientKind::OffsetCommitter { committed: vec![-1; partitions] }),
+            Self::new("operator", ClientKind::Operator),
         ];
         for id in 0..2 {
-            let kind = Kind::Idempotent { id, sequences: vec![0; partitions] };
+            let kind = ClientKind::IdempotentProducer { id, sequences: vec![0; partitions] };
             clients.push(Self::new(format!("idempotent-{id}"), kind));
         }
         for number in 0..if options.transactions { 2 } else { 0 } {
-            let kind = Kind::Transactional { id: None, sequences: vec![0; partitions], open: None };
+            let kind =
+                ClientKind::TransactionalProducer { id: None, sequences: vec![0; partitions], open: None };
             clients.push(Self::new(format!("transactional-{number}"), kind));
         }
         for partition_index in 0..partitions {
             for isolation in [Isolation::ReadUncommitted, Isolation::ReadCommitted] {
-                let kind = Kind::Follows { partition_index, isolation, position: None };
+                let kind = ClientKind::SequentialReader { partition_index, isolation, position: None };
                 clients.push(Self::new(format!("reader-{partition_index}-{isolation:?}"), kind));
             }
         }
         clients
     }
 
-    pub(super) fn last_reader(free_ns: u64) -> Self {
-        Self { name: "last-reader".into(), free_ns, kind: Kind::Operates }
+    pub(super) fn final_reader(busy_until_ns: u64) -> Self {
+        Self { name: "last-reader".into(), busy_until_ns, kind: ClientKind::Operator }
     }
 
     /// Does one thing, if the last one is over.
-    pub(super) fn act(&mut self, world: &mut World) {
-        if self.free_ns >= world.now_ns {
+    pub(super) fn step(&mut self, world: &mut World) {
+        if self.busy_until_ns >= world.now_ns {
             return;
         }
-        let mut kind = std::mem::replace(&mut self.kind, Kind::Operates);
+        let mut kind = std::mem::replace(&mut self.kind, ClientKind::Operator);
         match &mut kind {
-            Kind::Plain => {
+            ClientKind::PlainProducer => {
                 self.send(world, None, None);
             }
-            Kind::Idempotent { id, sequences } => {
+            ClientKind::IdempotentProducer { id, sequences } => {
                 self.send(world, Some((*id, sequences)), None);
             }
-            Kind::Transactional { id, sequences, open } => self.transact(world, id, sequences, open),
-            Kind::Follows { partition_index, isolation, position } => {
-                self.follow(world, *partition_index, *isolation, position)
+            ClientKind::TransactionalProducer { id, sequences, open } => {
+                self.step_transaction(world, id, sequences, open)
             }
-            Kind::RandomReader => self.send_random_read(world),
-            Kind::Commits { committed } => self.commit(world, committed),
-            Kind::Operates => self.operate(world),
+            ClientKind::SequentialReader { partition_index, isolation, position } => {
+                self.read_sequentially(world, *partition_index, *isolation, position)
+            }
+            ClientKind::RandomReader => self.send_random_read(world),
+            ClientKind::OffsetCommitter { committed } => self.commit_or_fetch_offset(world, committed),
+            ClientKind::Operator => self.inject_fault_or_delete_records(world),
         }
         self.kind = kind;
     }
 
     /// Ends what is open, so that the final phase finds everything decided.
-    pub(super) fn finish(&mut self, world: &mut World) {
-        if let Kind::Transactional { open, .. } = &mut self.kind
+    pub(super) fn commit_open_transaction(&mut self, world: &mut World) {
+        if let ClientKind::TransactionalProducer { open, .. } = &mut self.kind
             && let Some(transaction) = open.take()
         {
-            world.now_ns = world.now_ns.max(self.free_ns) + 1_000;
+            world.now_ns = world.now_ns.max(self.busy_until_ns) + 1_000;
             self.end_transaction(world, transaction, true, Status::Ok);
         }
     }
@@ -116,13 +119,13 @@ impl Client {
         producer: Option<(i64, &mut Vec<i32>)>,
         transaction: Option<usize>,
     ) {
-        let partition_index = world.any_partition();
+        let partition_index = world.random_partition();
         let values = world.new_values();
         let (id, mut sequence) = match producer {
             Some((id, sequences)) => (Some(id), sequences.get_mut(partition_index)),
             None => (None, None),
         };
-        let numbers = id.map(|id| Producer { id, epoch: 0, sequence: sequence.as_deref().copied() });
+        let producer_state = id.map(|id| Producer { id, epoch: 0, sequence: sequence.as_deref().copied() });
         let (status, error) = match world.random.below(20) {
             0 => (Status::Fail, 6),
             1 => (Status::Fail, 19),
@@ -138,21 +141,26 @@ impl Client {
             }
         }
         let name = transaction.and_then(|transaction| world.transactions.get(transaction).cloned());
-        let args =
-            SendArgs { values, acks: ACKS_ALL, producer: numbers, transaction: name, ..SendArgs::default() };
+        let args = SendArgs {
+            values,
+            acks: ACKS_ALL,
+            producer: producer_state,
+            transaction: name,
+            ..SendArgs::default()
+        };
         let result = (status == Status::Ok).then_some(SendResult { offset });
         let key = world.partition(partition_index).key.clone();
         world.record(self, &key, Operation::Send(Call { args, result }), status, error);
     }
 
-    fn transact(
+    fn step_transaction(
         &mut self,
         world: &mut World,
         id: &mut Option<i64>,
         sequences: &mut Vec<i32>,
         open: &mut Option<usize>,
     ) {
-        let Some(present) = id.filter(|_| open.is_some() || world.random.chance(90)) else {
+        let Some(producer_id) = id.filter(|_| open.is_some() || world.random.chance(90)) else {
             *id = Some(self.init_producer(world));
             sequences.fill(0);
             return;
@@ -172,14 +180,14 @@ impl Client {
                 self.end_transaction(world, transaction, commit, status);
                 *open = None;
             }
-            Some(transaction) => self.send(world, Some((present, sequences)), Some(transaction)),
+            Some(transaction) => self.send(world, Some((producer_id, sequences)), Some(transaction)),
         }
     }
 
     /// Begins as a new producer, under an id of its own.
     fn init_producer(&mut self, world: &mut World) -> i64 {
-        world.producer_ids += 1;
-        let id = world.producer_ids;
+        world.last_producer_id += 1;
+        let id = world.last_producer_id;
         let args = InitArgs { transactional_id: Some(self.name.clone()), bound_ms: None };
         let init = Operation::Init(Call { args, result: Some(InitResult { id, epoch: 0 }) });
         world.record(self, &Text::default(), init, Status::Ok, 0);
@@ -193,7 +201,7 @@ impl Client {
         world.record(self, &Text::default(), Operation::End(Call::new(args)), status, 0);
     }
 
-    fn follow(
+    fn read_sequentially(
         &mut self,
         world: &mut World,
         partition_index: usize,
@@ -209,9 +217,9 @@ impl Client {
             return;
         };
         match self.fetch(world, partition_index, from, isolation) {
-            Fetched::Next(next) => *position = Some(next),
-            Fetched::Retry => {}
-            Fetched::OutOfRange => *position = None,
+            FetchOutcome::Next(next) => *position = Some(next),
+            FetchOutcome::Retry => {}
+            FetchOutcome::OutOfRange => *position = None,
         }
     }
 
@@ -221,37 +229,42 @@ impl Client {
         partition_index: usize,
         offset: i64,
         isolation: Isolation,
-    ) -> Fetched {
+    ) -> FetchOutcome {
         let key = world.partition(partition_index).key.clone();
         let args = FetchArgs { offset, isolation, bound_ms: Some(500), ..FetchArgs::default() };
-        let minus_one =
+        let no_watermarks =
             FetchResult { hw: Some(-1), lso: Some(-1), log_start: Some(-1), ..FetchResult::default() };
-        let (status, error, result, fetched) = match world.random.below(20) {
-            0 => (Status::Fail, 78, Some(minus_one), Fetched::Retry),
-            1 => (Status::Fail, 6, Some(minus_one), Fetched::Retry),
-            2 => (Status::Info, 0, None, Fetched::Retry),
-            3 => (Status::Ok, 0, Some(FetchResult { preferred: Some(2), ..minus_one }), Fetched::Retry),
+        let (status, error, result, outcome) = match world.random.below(20) {
+            0 => (Status::Fail, 78, Some(no_watermarks), FetchOutcome::Retry),
+            1 => (Status::Fail, 6, Some(no_watermarks), FetchOutcome::Retry),
+            2 => (Status::Info, 0, None, FetchOutcome::Retry),
+            3 => (
+                Status::Ok,
+                0,
+                Some(FetchResult { preferred: Some(2), ..no_watermarks }),
+                FetchOutcome::Retry,
+            ),
             _ => match world.partition(partition_index).read(offset, isolation, RECORDS_MAX) {
-                None => (Status::Fail, 1, Some(minus_one), Fetched::OutOfRange),
-                Some(shown) => {
+                None => (Status::Fail, 1, Some(no_watermarks), FetchOutcome::OutOfRange),
+                Some(snapshot) => {
                     let result = FetchResult {
-                        hw: Some(shown.hw),
-                        lso: Some(shown.lso),
-                        log_start: Some(shown.log_start),
-                        records: shown.records,
-                        next: Some(shown.next),
+                        hw: Some(snapshot.hw),
+                        lso: Some(snapshot.lso),
+                        log_start: Some(snapshot.log_start),
+                        records: snapshot.records,
+                        next: Some(snapshot.next),
                         ..FetchResult::default()
                     };
-                    (Status::Ok, 0, Some(result), Fetched::Next(shown.next))
+                    (Status::Ok, 0, Some(result), FetchOutcome::Next(snapshot.next))
                 }
             },
         };
         world.record(self, &key, Operation::Fetch(Call { args, result }), status, error);
-        fetched
+        outcome
     }
 
     fn send_random_read(&mut self, world: &mut World) {
-        let partition_index = world.any_partition();
+        let partition_index = world.random_partition();
         let isolation =
             if world.random.chance(50) { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
         if world.random.chance(60) {
@@ -279,8 +292,8 @@ impl Client {
         world.record(self, &key, list, Status::Ok, 0);
     }
 
-    fn commit(&mut self, world: &mut World, committed: &mut [i64]) {
-        let partition_index = world.any_partition();
+    fn commit_or_fetch_offset(&mut self, world: &mut World, committed: &mut [i64]) {
+        let partition_index = world.random_partition();
         let Some(last) = committed.get_mut(partition_index) else { return };
         let key = world.partition(partition_index).key.clone();
         if world.random.chance(50) {
@@ -291,7 +304,7 @@ impl Client {
             return;
         }
         // Back as well as forth: a consumer may seek.
-        let offset = world.random.below(world.values + 1) as i64;
+        let offset = world.random.below(world.value_count + 1) as i64;
         let status = if world.random.chance(20) { Status::Info } else { Status::Ok };
         if status == Status::Ok || world.random.chance(50) {
             *last = offset;
@@ -300,37 +313,37 @@ impl Client {
         world.record(self, &key, Operation::Commit(Call::new(args)), status, 0);
     }
 
-    fn operate(&mut self, world: &mut World) {
+    fn inject_fault_or_delete_records(&mut self, world: &mut World) {
         if world.random.chance(50) {
-            world.fault(self);
+            world.record_fault(self);
             return;
         }
-        let partition_index = world.any_partition();
+        let partition_index = world.random_partition();
         let partition = world.partition(partition_index);
         let kept = 100;
-        partition.retain_from(partition.hw() - kept);
+        partition.advance_log_start(partition.hw() - kept);
     }
 
     /// Reads a partition from its start to its end.
-    pub(super) fn read_whole(&mut self, world: &mut World, partition_index: usize, isolation: Isolation) {
+    pub(super) fn read_to_end(&mut self, world: &mut World, partition_index: usize, isolation: Isolation) {
         let mut position = world.partition(partition_index).log_start();
         let end = match isolation {
             Isolation::ReadUncommitted => world.partition(partition_index).hw(),
             Isolation::ReadCommitted => world.partition(partition_index).lso(),
         };
         while position < end {
-            world.now_ns = world.now_ns.max(self.free_ns) + 1_000;
+            world.now_ns = world.now_ns.max(self.busy_until_ns) + 1_000;
             match self.fetch(world, partition_index, position, isolation) {
-                Fetched::Next(next) => position = next,
-                Fetched::Retry => {}
-                Fetched::OutOfRange => return,
+                FetchOutcome::Next(next) => position = next,
+                FetchOutcome::Retry => {}
+                FetchOutcome::OutOfRange => return,
             }
         }
     }
 }
 
 /// How a fetch ended.
-enum Fetched {
+enum FetchOutcome {
     Next(i64),
     Retry,
     OutOfRange,

@@ -8,7 +8,7 @@ mod partition;
 
 use crate::event::{Event, History, Role, Status};
 use crate::operation::{
-    Call, CreateArgs, CreateResult, DumpResult, FINAL_PHASE, FaultArgs, Isolation, Nothing, Operation,
+    Call, CreateArgs, CreateResult, DumpResult, FINAL_PHASE, FaultArgs, Isolation, NoFields, Operation,
     PhaseArgs, StateResult,
 };
 use crate::text::Text;
@@ -39,21 +39,21 @@ impl Default for Options {
 const NODES: u64 = 3;
 
 /// Largest distance of an operation's invocation or return from the instant of its effect.
-const REACH_NS: u64 = 200_000;
+const JITTER_NS_MAX: u64 = 200_000;
 
 /// Generates a history that breaks no promise.
 pub fn generate(options: &Options) -> History {
     let mut world = World::new(options);
-    let mut clients = Client::all(options);
+    let mut clients = Client::create_all(options);
     while world.history.events.len() < options.events {
         world.now_ns += world.random.below(50_000) + 1;
         let index = world.random.below(clients.len() as u64) as usize;
         if let Some(client) = clients.get_mut(index) {
-            client.act(&mut world);
+            client.step(&mut world);
         }
     }
-    clients.iter_mut().for_each(|client| client.finish(&mut world));
-    world.final_phase();
+    clients.iter_mut().for_each(|client| client.commit_open_transaction(&mut world));
+    world.run_final_phase();
     world.history
 }
 
@@ -77,9 +77,9 @@ struct World {
     now_ns: u64,
     random: Random,
     partitions: Vec<Partition>,
-    values: u64,
+    value_count: u64,
     /// The last producer id given out; those below belong to producers without transactions.
-    producer_ids: i64,
+    last_producer_id: i64,
     /// Names of the transactions so far.
     transactions: Vec<Text>,
     history: History,
@@ -91,8 +91,8 @@ impl World {
             now_ns: 1_000_000,
             random: Random(SplitMix::new(options.seed)),
             partitions: Vec::new(),
-            values: 0,
-            producer_ids: 9,
+            value_count: 0,
+            last_producer_id: 9,
             transactions: Vec::new(),
             history: History::default(),
         };
@@ -114,12 +114,12 @@ impl World {
     }
 
     /// A partition, by chance.
-    fn any_partition(&mut self) -> usize {
+    fn random_partition(&mut self) -> usize {
         self.random.below(self.partitions.len() as u64) as usize
     }
 
     fn partition(&mut self, index: usize) -> &mut Partition {
-        // Places come from `any_partition`.
+        // Places come from `random_partition`.
         &mut self.partitions[index]
     }
 
@@ -128,16 +128,17 @@ impl World {
         let count = self.random.below(3) + 1;
         (0..count)
             .map(|_| {
-                self.values += 1;
-                Text::from(format!("v{}", self.values))
+                self.value_count += 1;
+                Text::from(format!("v{}", self.value_count))
             })
             .collect()
     }
 
     /// Writes an event whose effect is now, at any node.
     fn record(&mut self, client: &mut Client, key: &Text, operation: Operation, status: Status, error: i16) {
-        let invoked_ns = self.now_ns.saturating_sub(self.random.below(REACH_NS)).max(client.free_ns + 1);
-        let returned_ns = (self.now_ns + self.random.below(REACH_NS)).max(invoked_ns);
+        let invoked_ns =
+            self.now_ns.saturating_sub(self.random.below(JITTER_NS_MAX)).max(client.busy_until_ns + 1);
+        let returned_ns = (self.now_ns + self.random.below(JITTER_NS_MAX)).max(invoked_ns);
         let has_returned = status != Status::Info || self.random.chance(50);
         let mut event = Event::invoked(invoked_ns, client.name.clone(), key.clone(), operation);
         event.node = Some(self.random.below(NODES) as i32 + 1);
@@ -145,42 +146,44 @@ impl World {
         event.returned_ns = has_returned.then_some(returned_ns);
         event.error = error;
         event.status = status;
-        client.free_ns = returned_ns;
+        client.busy_until_ns = returned_ns;
         self.history.push(event);
     }
 
     /// Marks a fault.
-    fn fault(&mut self, client: &mut Client) {
+    fn record_fault(&mut self, client: &mut Client) {
         let args = FaultArgs { text: "isolate the leader".into(), ..FaultArgs::default() };
         self.record(client, &Text::default(), Operation::Fault(Call::new(args)), Status::Ok, 0);
     }
 
     /// Heals, reads every partition to its end, dumps every replica.
-    fn final_phase(&mut self) {
-        self.now_ns += 10 * REACH_NS;
-        let mut client = Client::last_reader(self.now_ns - 2 * REACH_NS);
+    fn run_final_phase(&mut self) {
+        self.now_ns += 10 * JITTER_NS_MAX;
+        let mut client = Client::final_reader(self.now_ns - 2 * JITTER_NS_MAX);
         let phase = Operation::Phase(Call::new(PhaseArgs { name: FINAL_PHASE.into() }));
         self.record(&mut client, &Text::default(), phase, Status::Ok, 0);
         for index in 0..self.partitions.len() {
             for isolation in [Isolation::ReadUncommitted, Isolation::ReadCommitted] {
-                client.read_whole(self, index, isolation);
+                client.read_to_end(self, index, isolation);
             }
             for _ in 0..NODES {
-                self.now_ns += 2 * REACH_NS;
-                self.dump(&mut client, index);
+                self.now_ns += 2 * JITTER_NS_MAX;
+                self.record_dump(&mut client, index);
             }
         }
     }
 
-    fn dump(&mut self, client: &mut Client, index: usize) {
+    fn record_dump(&mut self, client: &mut Client, index: usize) {
         let partition = self.partition(index);
         let (key, log_start) = (partition.key.clone(), partition.log_start());
-        let Some(whole) = partition.read(log_start, Isolation::ReadUncommitted, usize::MAX) else { return };
-        let result = DumpResult { log_start: whole.log_start, hw: whole.hw, records: whole.records };
-        let dump = Operation::Dump(Call { args: Nothing {}, result: Some(result) });
+        let Some(snapshot) = partition.read(log_start, Isolation::ReadUncommitted, usize::MAX) else {
+            return;
+        };
+        let result = DumpResult { log_start: snapshot.log_start, hw: snapshot.hw, records: snapshot.records };
+        let dump = Operation::Dump(Call { args: NoFields {}, result: Some(result) });
         self.record(client, &key, dump, Status::Ok, 0);
-        let state = StateResult { applied: whole.hw as u64, hash: whole.hw as u64 ^ 0x5EED };
-        let state = Operation::State(Call { args: Nothing {}, result: Some(state) });
+        let state = StateResult { applied: snapshot.hw as u64, hash: snapshot.hw as u64 ^ 0x5EED };
+        let state = Operation::State(Call { args: NoFields {}, result: Some(state) });
         self.record(client, &key, state, Status::Ok, 0);
     }
 }

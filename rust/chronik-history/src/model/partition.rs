@@ -79,7 +79,7 @@ impl Partition {
     }
 
     /// Deletes the older part of what is decided.
-    pub(super) fn retain_from(&mut self, offset: i64) {
+    pub(super) fn advance_log_start(&mut self, offset: i64) {
         self.log_start = self.log_start.max(offset.min(self.lso()).max(0) as usize);
     }
 

@@ -5,7 +5,7 @@
 //! `tests/web/test_timeline_page.py`.
 
 mod error_names;
-mod of_history;
+mod history_events;
 mod requests;
 
 use std::collections::BTreeSet;
@@ -38,13 +38,13 @@ const SCRIPTS: &[&str] = &[
 pub fn render_page(events: &str, histories: &[(&History, i64)]) -> String {
     let mut lines = format!("{events}\n");
     if !histories.is_empty() {
-        let kinds = kinds(events);
+        let kinds = event_kinds(events);
         let operations_max = TIMELINE_OPERATIONS_MAX / histories.len();
         for &(history, began_ns) in histories {
-            of_history::write(&mut lines, history, began_ns, &kinds, operations_max);
+            history_events::append_history_events(&mut lines, history, began_ns, &kinds, operations_max);
         }
     }
-    let script: String = SCRIPTS.iter().map(|script| without_imports(script)).collect();
+    let script: String = SCRIPTS.iter().map(|script| strip_imports(script)).collect();
     // The events go in last and without a `<`: no name in them is taken for a placeholder or ends their element.
     TEMPLATE
         .replacen("<!-- style -->", &format!("<style>\n{STYLE}</style>"), 1)
@@ -58,7 +58,7 @@ fn data_element(lines: &str) -> String {
 }
 
 /// The kinds of events that occur.
-fn kinds(events: &str) -> BTreeSet<&str> {
+fn event_kinds(events: &str) -> BTreeSet<&str> {
     #[derive(Deserialize)]
     struct Line<'a> {
         kind: &'a str,
@@ -68,7 +68,7 @@ fn kinds(events: &str) -> BTreeSet<&str> {
     kinds
 }
 
-fn without_imports(script: &str) -> String {
+fn strip_imports(script: &str) -> String {
     let mut in_import = false;
     let is_kept = |line: &&str| {
         let is_import = in_import || line.starts_with("import ");

@@ -39,12 +39,12 @@ pub(super) struct Partition<'a> {
 
 /// Turns the times and topic ids of one history into the times and names of the timeline.
 #[derive(Debug)]
-pub(super) struct Converter<'a> {
+pub(super) struct TimelineConverter<'a> {
     began_ns: i64,
     topic_names: BTreeMap<&'a str, &'a str>,
 }
 
-impl<'a> Converter<'a> {
+impl<'a> TimelineConverter<'a> {
     pub(super) fn new(history: &'a History, began_ns: i64) -> Self {
         let mut topic_names = BTreeMap::new();
         for event in &history.events {
@@ -58,7 +58,7 @@ impl<'a> Converter<'a> {
     }
 
     /// Negative for a time before the timeline began.
-    pub(super) fn us(&self, time_ns: u64) -> i64 {
+    pub(super) fn to_timeline_us(&self, time_ns: u64) -> i64 {
         i64::try_from(time_ns).unwrap_or(i64::MAX).saturating_sub(self.began_ns) / 1_000
     }
 
@@ -80,14 +80,14 @@ impl<'a> Converter<'a> {
         };
         Request {
             number: event.number,
-            at_us: self.us(event.invoked_ns),
-            end_us: event.returned_ns.map(|time_ns| self.us(time_ns)),
+            at_us: self.to_timeline_us(event.invoked_ns),
+            end_us: event.returned_ns.map(|time_ns| self.to_timeline_us(time_ns)),
             node: event.node,
             client: &event.client,
-            api: api(&event.operation).unwrap_or(event.operation.name()),
+            api: api_name(&event.operation).unwrap_or(event.operation.name()),
             asked: describe_request(&event.operation),
             answered: describe_response(&event.operation),
-            group: group(&event.operation),
+            group: group_id(&event.operation),
             error: (event.error != 0).then(|| error_name(event.error)),
             closed,
             partitions: if event.key.is_empty() { Vec::new() } else { vec![self.partition(event)] },
@@ -96,7 +96,7 @@ impl<'a> Converter<'a> {
 }
 
 /// The API of Kafka that carries the operation; `None` if nothing is sent.
-pub(super) fn api(operation: &Operation) -> Option<&'static str> {
+pub(super) fn api_name(operation: &Operation) -> Option<&'static str> {
     Some(match operation {
         Operation::Send(_) => "Produce",
         Operation::Fetch(_) => "Fetch",
@@ -120,7 +120,7 @@ pub(super) fn api(operation: &Operation) -> Option<&'static str> {
     })
 }
 
-fn group(operation: &Operation) -> Option<&str> {
+fn group_id(operation: &Operation) -> Option<&str> {
     match operation {
         Operation::TxnOffsetCommit(call) => Some(&call.args.group),
         Operation::Join(call) => Some(&call.args.group),

@@ -21,7 +21,7 @@ const GATE_CAP_MS: u64 = 5_000;
 const GATED_MS: u64 = GATE_CAP_MS + 500;
 
 /// What a successful fetch brought.
-pub(super) struct Fetched {
+pub(super) struct FetchOutcome {
     pub(super) records: Vec<Record>,
     pub(super) next: i64,
     pub(super) high_watermark: i64,
@@ -38,7 +38,7 @@ impl Client {
         offset: i64,
         wait_ms: u64,
         rack: &str,
-    ) -> Result<Fetched, ErrorCode> {
+    ) -> Result<FetchOutcome, ErrorCode> {
         let isolation =
             if self.random.chance(300) { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
         self.fetch_as(partition, node, offset, wait_ms, rack, isolation).await
@@ -53,7 +53,7 @@ impl Client {
         wait_ms: u64,
         rack: &str,
         isolation: Isolation,
-    ) -> Result<Fetched, ErrorCode> {
+    ) -> Result<FetchOutcome, ErrorCode> {
         let args = FetchArgs { offset, max_wait_ms: wait_ms, isolation, ..FetchArgs::default() };
         let pending = self.invoked(node, &partition.key, Operation::Fetch(Call::new(args)));
         let mut request = fetch(partition, offset, wait_ms as i32, rack);
@@ -86,7 +86,7 @@ impl Client {
             return Err(error);
         }
         self.crowd.observations.prove_end(partition, data.high_watermark);
-        Ok(Fetched {
+        Ok(FetchOutcome {
             next: next.unwrap_or(offset).max(offset),
             records,
             high_watermark: data.high_watermark,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::hash::QuickMap;
+use super::hash::FastMap;
 use crate::event::{Event, History};
 use crate::operation::{Call, FINAL_PHASE, FetchArgs, FetchResult, Operation};
 use crate::text::Text;
@@ -13,7 +13,7 @@ pub(super) struct EventId(pub(super) u32);
 
 /// The events of one partition, each list ascending in time of invocation.
 #[derive(Debug, Default)]
-pub(super) struct KeyEvents {
+pub(super) struct PartitionEvents {
     /// `topic_id/partition`.
     pub(super) key: Text,
     pub(super) sends: Vec<EventId>,
@@ -28,7 +28,7 @@ pub(super) struct KeyEvents {
     pub(super) group_calls: Vec<EventId>,
 }
 
-impl KeyEvents {
+impl PartitionEvents {
     /// The topic's id: the key up to its last slash.
     pub(super) fn topic_id(&self) -> &str {
         topic_id(&self.key)
@@ -42,12 +42,12 @@ pub(super) fn topic_id(key: &str) -> &str {
 
 /// All events, sorted and parted.
 #[derive(Debug)]
-pub(super) struct Subjects<'a> {
+pub(super) struct IndexedHistory<'a> {
     events: &'a [Event],
     /// All events ascending in time of invocation.
     pub(super) in_order: Vec<EventId>,
     /// In the order in which the keys appear.
-    pub(super) partitions: Vec<KeyEvents>,
+    pub(super) partitions: Vec<PartitionEvents>,
     /// Topics that were created compacted, by id.
     pub(super) compacted: BTreeMap<&'a str, EventId>,
     /// Deletions that may have happened, by topic id; the earliest invoked of each.
@@ -56,13 +56,13 @@ pub(super) struct Subjects<'a> {
     pub(super) final_phase_ns: Option<u64>,
 }
 
-impl<'a> Subjects<'a> {
+impl<'a> IndexedHistory<'a> {
     pub(super) fn new(history: &'a History) -> Self {
         let events = &history.events[..];
         assert!(u32::try_from(events.len()).is_ok(), "a history has fewer than 2^32 events");
         let mut in_order: Vec<EventId> = (0..events.len() as u32).map(EventId).collect();
         in_order.sort_by_key(|id| events.get(id.0 as usize).map(|event| (event.invoked_ns, event.number)));
-        let mut subjects = Self {
+        let mut indexed = Self {
             events,
             in_order: Vec::new(),
             partitions: Vec::new(),
@@ -70,15 +70,15 @@ impl<'a> Subjects<'a> {
             deleted: BTreeMap::new(),
             final_phase_ns: None,
         };
-        let mut known: QuickMap<&str, usize> = QuickMap::default();
+        let mut partition_indexes: FastMap<&str, usize> = FastMap::default();
         for &id in &in_order {
-            subjects.note(&mut known, id);
+            indexed.index_event(&mut partition_indexes, id);
         }
-        subjects.in_order = in_order;
-        subjects
+        indexed.in_order = in_order;
+        indexed
     }
 
-    fn note(&mut self, known: &mut QuickMap<&'a str, usize>, id: EventId) {
+    fn index_event(&mut self, partition_indexes: &mut FastMap<&'a str, usize>, id: EventId) {
         let event = self.event(id);
         match &event.operation {
             Operation::Create(Call { args, result: Some(result) }) if args.compacted => {
@@ -95,23 +95,23 @@ impl<'a> Subjects<'a> {
         if event.key.is_empty() {
             return;
         }
-        let index = *known.entry(event.key.as_str()).or_insert_with(|| {
-            self.partitions.push(KeyEvents { key: event.key.clone(), ..KeyEvents::default() });
+        let index = *partition_indexes.entry(event.key.as_str()).or_insert_with(|| {
+            self.partitions.push(PartitionEvents { key: event.key.clone(), ..PartitionEvents::default() });
             self.partitions.len() - 1
         });
-        let Some(key) = self.partitions.get_mut(index) else { return };
+        let Some(partition) = self.partitions.get_mut(index) else { return };
         match &event.operation {
-            Operation::Send(_) => key.sends.push(id),
-            Operation::Fetch(_) => key.fetches.push(id),
-            Operation::List(_) => key.lists.push(id),
-            Operation::EpochEnd(_) => key.epoch_ends.push(id),
-            Operation::Assign(_) => key.assigns.push(id),
-            Operation::Dump(_) => key.dumps.push(id),
-            Operation::State(_) => key.states.push(id),
+            Operation::Send(_) => partition.sends.push(id),
+            Operation::Fetch(_) => partition.fetches.push(id),
+            Operation::List(_) => partition.lists.push(id),
+            Operation::EpochEnd(_) => partition.epoch_ends.push(id),
+            Operation::Assign(_) => partition.assigns.push(id),
+            Operation::Dump(_) => partition.dumps.push(id),
+            Operation::State(_) => partition.states.push(id),
             Operation::Join(_)
             | Operation::Commit(_)
             | Operation::TxnOffsetCommit(_)
-            | Operation::OffsetFetch(_) => key.group_calls.push(id),
+            | Operation::OffsetFetch(_) => partition.group_calls.push(id),
             _ => {}
         }
     }
@@ -130,9 +130,9 @@ impl<'a> Subjects<'a> {
     /// The answers of a key's fetches that succeeded, ascending in time of invocation.
     pub(super) fn successful_fetches<'b>(
         &'b self,
-        key: &'b KeyEvents,
+        partition: &'b PartitionEvents,
     ) -> impl Iterator<Item = SuccessfulFetch<'a>> + 'b {
-        key.fetches.iter().filter_map(|id| self.successful_fetch(*id))
+        partition.fetches.iter().filter_map(|id| self.successful_fetch(*id))
     }
 
     /// The answer of a fetch that succeeded and has content.
@@ -147,8 +147,8 @@ impl<'a> Subjects<'a> {
     }
 
     /// True if records of the key may vanish from its middle.
-    pub(super) fn is_compacted(&self, key: &KeyEvents) -> bool {
-        self.compacted.contains_key(key.topic_id())
+    pub(super) fn is_compacted(&self, partition: &PartitionEvents) -> bool {
+        self.compacted.contains_key(partition.topic_id())
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::requests::{Converter, Request, api};
+use super::requests::{Request, TimelineConverter, api_name};
 use crate::check::check;
 use crate::event::{Event, History};
 use crate::limits::{TIMELINE_AROUND_ANOMALY_NS, TIMELINE_CHANGES_MAX};
@@ -23,37 +23,37 @@ enum Line<'a> {
 }
 
 /// Appends the lines of one history to those of events of these kinds; there is room for so many operations.
-pub(super) fn write(
+pub(super) fn append_history_events(
     out: &mut String,
     history: &History,
     began_ns: i64,
     kinds: &BTreeSet<&str>,
     operations_max: usize,
 ) {
-    let converter = Converter::new(history, began_ns);
-    let is_shown = |event: &&Event| converter.us(event.invoked_ns) >= 0;
+    let converter = TimelineConverter::new(history, began_ns);
+    let is_shown = |event: &&Event| converter.to_timeline_us(event.invoked_ns) >= 0;
     let shown: Vec<&Event> = history.events.iter().filter(is_shown).collect();
     if shown.is_empty() {
         return;
     }
-    let fills_lanes = !kinds.contains("request");
-    let mut lines = notes(&converter, &shown, fills_lanes && !kinds.contains("fault"));
-    if fills_lanes && !kinds.contains("leader") {
-        lines.extend(leaders(&converter, &shown));
+    let shows_operations = !kinds.contains("request");
+    let mut lines = phase_and_fault_lines(&converter, &shown, shows_operations && !kinds.contains("fault"));
+    if shows_operations && !kinds.contains("leader") {
+        lines.extend(leader_lines(&converter, &shown));
     }
     let changes_left_out = lines.len().saturating_sub(TIMELINE_CHANGES_MAX);
     lines.truncate(TIMELINE_CHANGES_MAX);
 
     let report = check(history);
-    let cited = cited(history, &report.anomalies);
-    lines.extend(report.anomalies.iter().map(|found| anomaly(&converter, found, &cited)));
+    let cited = cited_events(history, &report.anomalies);
+    lines.extend(report.anomalies.iter().map(|found| anomaly_line(&converter, found, &cited)));
     let anomalies_left_out = report.total() - report.anomalies.len() as u64;
 
     let mut operations_left_out = 0;
-    if fills_lanes {
+    if shows_operations {
         let mut others = shown;
-        others.retain(|event| api(&event.operation).is_some() && !cited.contains_key(&event.number));
-        let kept = sample(&others, &cited, operations_max);
+        others.retain(|event| api_name(&event.operation).is_some() && !cited.contains_key(&event.number));
+        let kept = sample_events(&others, &cited, operations_max);
         operations_left_out = others.len() - kept.len();
         lines.extend(kept.iter().map(|event| Line::Request(converter.request(event))));
     }
@@ -65,23 +65,27 @@ pub(super) fn write(
 }
 
 /// Phases, and faults if they are wanted.
-fn notes<'a>(converter: &Converter<'a>, events: &[&'a Event], with_faults: bool) -> Vec<Line<'a>> {
-    let note = |event: &&'a Event| {
-        let at_us = converter.us(event.invoked_ns);
+fn phase_and_fault_lines<'a>(
+    converter: &TimelineConverter<'a>,
+    events: &[&'a Event],
+    with_faults: bool,
+) -> Vec<Line<'a>> {
+    let to_line = |event: &&'a Event| {
+        let at_us = converter.to_timeline_us(event.invoked_ns);
         match &event.operation {
             Operation::Phase(call) => Some(Line::Mark { at_us, text: format!("{} phase", call.args.name) }),
             Operation::Fault(call) if with_faults => {
-                let end_us = event.returned_ns.map(|time_ns| converter.us(time_ns));
+                let end_us = event.returned_ns.map(|time_ns| converter.to_timeline_us(time_ns));
                 Some(Line::Fault { at_us, end_us, text: &call.args.text, nodes: &call.args.paused })
             }
             _ => None,
         }
     };
-    events.iter().filter_map(note).collect()
+    events.iter().filter_map(to_line).collect()
 }
 
 /// A node that acknowledges a write leads. Invocations give the order: the answer of an old leader may come late.
-fn leaders<'a>(converter: &Converter<'a>, events: &[&'a Event]) -> Vec<Line<'a>> {
+fn leader_lines<'a>(converter: &TimelineConverter<'a>, events: &[&'a Event]) -> Vec<Line<'a>> {
     let mut writes = BTreeMap::new();
     for &event in events {
         if let (Operation::Send(call), Some(node)) = (&event.operation, event.node)
@@ -93,20 +97,26 @@ fn leaders<'a>(converter: &Converter<'a>, events: &[&'a Event]) -> Vec<Line<'a>>
     }
     let writes: Vec<(i32, &Event)> = writes.into_values().collect();
     let mut lines = Vec::new();
-    for run in writes.chunk_by(|one, next| one.0 == next.0 && one.1.key == next.1.key) {
+    for run in writes.chunk_by(|previous, next| previous.0 == next.0 && previous.1.key == next.1.key) {
         let (node, first) = run[0];
-        let of = converter.partition(first);
+        let partition = converter.partition(first);
         let last_ns = run.iter().filter_map(|(_, event)| event.returned_ns).max().unwrap_or(first.invoked_ns);
         for (time_ns, leads) in [(first.invoked_ns, true), (last_ns, false)] {
-            let at_us = converter.us(time_ns);
-            lines.push(Line::Leader { at_us, node, topic: of.topic, partition: of.partition, leads });
+            let at_us = converter.to_timeline_us(time_ns);
+            lines.push(Line::Leader {
+                at_us,
+                node,
+                topic: partition.topic,
+                partition: partition.partition,
+                leads,
+            });
         }
     }
     lines
 }
 
 /// The events that prove some anomaly, by their numbers.
-fn cited<'a>(history: &'a History, anomalies: &[Anomaly]) -> BTreeMap<u64, &'a Event> {
+fn cited_events<'a>(history: &'a History, anomalies: &[Anomaly]) -> BTreeMap<u64, &'a Event> {
     let mut numbers = BTreeSet::<u64>::new();
     numbers.extend(anomalies.iter().flat_map(|anomaly| &anomaly.events));
     let mut cited = BTreeMap::new();
@@ -117,16 +127,20 @@ fn cited<'a>(history: &'a History, anomalies: &[Anomaly]) -> BTreeMap<u64, &'a E
 }
 
 /// An anomaly stands where its proof is complete; a wrong error code, which may be disproved much later, where it came.
-fn anomaly<'a>(converter: &Converter<'a>, found: &Anomaly, cited: &BTreeMap<u64, &'a Event>) -> Line<'a> {
+fn anomaly_line<'a>(
+    converter: &TimelineConverter<'a>,
+    found: &Anomaly,
+    cited: &BTreeMap<u64, &'a Event>,
+) -> Line<'a> {
     let proof = || found.events.iter().filter_map(|number| cited.get(number));
     let error_response = proof().find(|event| found.rule == Rule::WrongCode && event.error != 0);
-    let end_us = |event: &&Event| converter.us(event.returned_ns.unwrap_or(event.invoked_ns));
+    let end_us = |event: &&Event| converter.to_timeline_us(event.returned_ns.unwrap_or(event.invoked_ns));
     // The indented lines are the proof again, with times of another clock.
     let sentences: Vec<&str> = found.explanation.lines().filter(|line| !line.starts_with("  #")).collect();
     Line::Anomaly {
         at_us: error_response.map(end_us).or(proof().map(end_us).max()).unwrap_or(0),
         rule: found.rule.name(),
-        meaning: found.rule.meaning(),
+        meaning: found.rule.description(),
         text: sentences.join("\n"),
         proof: proof().map(|event| converter.request(event)).collect(),
     }
@@ -134,25 +148,29 @@ fn anomaly<'a>(converter: &Converter<'a>, found: &Anomaly, cited: &BTreeMap<u64,
 
 /// At most `operations_max` events. Those around an anomaly, those that failed and the rest each have a third of it, and what
 /// the others do not need; within each part they are thinned out evenly, so that a gap on the page is one of the run.
-fn sample<'a>(events: &[&'a Event], cited: &BTreeMap<u64, &Event>, operations_max: usize) -> Vec<&'a Event> {
-    let mut spots = BTreeSet::new();
-    spots.extend(cited.values().map(|event| event.invoked_ns));
-    let mut parts = [Vec::new(), Vec::new(), Vec::new()];
-    let [around, failed, rest] = &mut parts;
+fn sample_events<'a>(
+    events: &[&'a Event],
+    cited: &BTreeMap<u64, &Event>,
+    operations_max: usize,
+) -> Vec<&'a Event> {
+    let mut cited_times = BTreeSet::new();
+    cited_times.extend(cited.values().map(|event| event.invoked_ns));
+    let mut classes = [Vec::new(), Vec::new(), Vec::new()];
+    let [near_anomaly, failed, rest] = &mut classes;
     for &event in events {
         let from = event.invoked_ns.saturating_sub(TIMELINE_AROUND_ANOMALY_NS);
         let to = event.invoked_ns.saturating_add(TIMELINE_AROUND_ANOMALY_NS);
-        match spots.range(from..=to).next() {
-            Some(_) => around.push(event),
+        match cited_times.range(from..=to).next() {
+            Some(_) => near_anomaly.push(event),
             None if event.is_ok() => rest.push(event),
             None => failed.push(event),
         }
     }
-    parts.sort_unstable_by_key(Vec::len);
+    classes.sort_unstable_by_key(Vec::len);
     let mut kept = Vec::new();
-    for (done, part) in parts.iter().enumerate() {
-        let count = part.len().min((operations_max - kept.len()) / (parts.len() - done));
-        kept.extend((0..count).map(|index| part[index * part.len() / count]));
+    for (done, class) in classes.iter().enumerate() {
+        let count = class.len().min((operations_max - kept.len()) / (classes.len() - done));
+        kept.extend((0..count).map(|index| class[index * class.len() / count]));
     }
     kept
 }

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeMap;
 
+use super::bounds::{OffsetBounds, list_offsets_result};
 use super::findings::{Explanation, Findings};
-use super::floors::{Floors, listed};
-use super::registers::{MinAfter, Proof};
-use super::subjects::{EventId, KeyEvents, Subjects, SuccessfulFetch};
+use super::indexed_history::{EventId, IndexedHistory, PartitionEvents, SuccessfulFetch};
+use super::registers::{MinAfterRegister, Proof};
 use super::values::Values;
 use crate::operation::{Call, Consistency, EARLIEST, Isolation, LATEST, Operation};
 use crate::report::Rule;
@@ -17,127 +17,133 @@ use crate::report::Rule;
 /// Judges all claims about one partition's ends.
 pub(super) fn check_end_offsets(
     findings: &mut Findings<'_, '_>,
-    subjects: &Subjects<'_>,
-    key: &KeyEvents,
+    history: &IndexedHistory<'_>,
+    partition: &PartitionEvents,
     values: &Values<'_>,
-    floors: &Floors,
+    bounds: &OffsetBounds,
 ) {
-    let births = births(values);
-    for fetch in subjects.successful_fetches(key) {
-        let checker = ResponseChecker { findings, key, floors, births: &births, id: fetch.id };
+    let send_times = index_send_times(values);
+    for fetch in history.successful_fetches(partition) {
+        let checker = ResponseChecker { findings, partition, bounds, send_times: &send_times, id: fetch.id };
         check_fetch(checker, &fetch);
     }
-    for &id in &key.lists {
-        let checker = ResponseChecker { findings, key, floors, births: &births, id };
-        check_list_offsets(checker, subjects);
+    for &id in &partition.lists {
+        let checker = ResponseChecker { findings, partition, bounds, send_times: &send_times, id };
+        check_list_offsets(checker, history);
     }
-    check_epoch_end_offsets(findings, subjects, key);
+    check_epoch_end_offsets(findings, history, partition);
 }
 
 /// When the value at each offset was sent: no end above the offset can be claimed before. Offsets with two values prove
 /// nothing.
-fn births(values: &Values<'_>) -> MinAfter {
-    let proofs = values.in_order.iter().filter(|(_, slot)| !slot.contested).map(|(offset, slot)| {
+fn index_send_times(values: &Values<'_>) -> MinAfterRegister {
+    let proofs = values.in_order.iter().filter(|(_, slot)| !slot.has_conflict).map(|(offset, slot)| {
         let value = values.get(slot.value);
-        Proof { at_ns: value.born_ns, number: *offset, event: value.send }
+        Proof { at_ns: value.first_sent_ns, number: *offset, event: value.send }
     });
-    MinAfter::new(proofs.collect())
+    MinAfterRegister::new(proofs.collect())
 }
 
 /// One claim under judgement.
 struct ResponseChecker<'j, 's, 'a> {
     findings: &'j mut Findings<'s, 'a>,
-    key: &'j KeyEvents,
-    floors: &'j Floors,
-    births: &'j MinAfter,
+    partition: &'j PartitionEvents,
+    bounds: &'j OffsetBounds,
+    send_times: &'j MinAfterRegister,
     id: EventId,
 }
 
 fn check_fetch(mut checker: ResponseChecker<'_, '_, '_>, fetch: &SuccessfulFetch<'_>) {
     let result = fetch.result;
-    let given = |watermark: Option<i64>| watermark.filter(|offset| *offset >= 0);
-    let (hw, lso, log_start) = (given(result.hw), given(result.lso), given(result.log_start));
-    checker.not_beyond_itself(fetch, hw, lso, log_start);
+    let if_present = |watermark: Option<i64>| watermark.filter(|offset| *offset >= 0);
+    let (hw, lso, log_start) = (if_present(result.hw), if_present(result.lso), if_present(result.log_start));
+    checker.check_watermarks_are_consistent(fetch, hw, lso, log_start);
     if let Some(hw) = hw {
-        checker.not_beyond_births(hw, fetch.returned_ns);
+        checker.check_end_excludes_unsent_records(hw, fetch.returned_ns);
     }
     let invoked_ns = fetch.event.invoked_ns;
     if fetch.args.consistency == Consistency::Linearizable {
         if let Some(hw) = hw {
-            checker.end(Isolation::ReadUncommitted, hw, invoked_ns);
+            checker.check_end_offset(Isolation::ReadUncommitted, hw, invoked_ns);
         }
         if let Some(lso) = lso {
-            checker.end(Isolation::ReadCommitted, lso, invoked_ns);
+            checker.check_end_offset(Isolation::ReadCommitted, lso, invoked_ns);
         }
         if let Some(log_start) = log_start {
-            checker.log_start(log_start, invoked_ns);
+            checker.check_log_start(log_start, invoked_ns);
         }
     }
     if fetch.args.consistency != Consistency::Local && fetch.reports_end_of_log() {
-        checker.empty(fetch);
+        checker.check_empty_fetch(fetch);
     }
 }
 
-fn check_list_offsets(mut checker: ResponseChecker<'_, '_, '_>, subjects: &Subjects<'_>) {
-    let Some((args, offset)) = listed(subjects, checker.id) else { return };
-    checker.not_beyond_births(offset, subjects.returned_ns(checker.id));
+fn check_list_offsets(mut checker: ResponseChecker<'_, '_, '_>, history: &IndexedHistory<'_>) {
+    let Some((args, offset)) = list_offsets_result(history, checker.id) else { return };
+    checker.check_end_excludes_unsent_records(offset, history.returned_ns(checker.id));
     if args.consistency == Consistency::Local {
         return;
     }
-    let invoked_ns = subjects.event(checker.id).invoked_ns;
+    let invoked_ns = history.event(checker.id).invoked_ns;
     match args.timestamp {
-        LATEST => checker.end(args.isolation, offset, invoked_ns),
-        EARLIEST => checker.log_start(offset, invoked_ns),
+        LATEST => checker.check_end_offset(args.isolation, offset, invoked_ns),
+        EARLIEST => checker.check_log_start(offset, invoked_ns),
         _ => {}
     }
 }
 
 impl ResponseChecker<'_, '_, '_> {
     /// The end for this isolation is at least what had been proved.
-    fn end(&mut self, isolation: Isolation, end: i64, invoked_ns: u64) {
+    fn check_end_offset(&mut self, isolation: Isolation, end: i64, invoked_ns: u64) {
         let (name, acknowledged, seen) = match isolation {
-            Isolation::ReadUncommitted => ("HW", &self.floors.acknowledged, &self.floors.seen_hw),
-            Isolation::ReadCommitted => ("LSO", &self.floors.acknowledged_lso, &self.floors.seen_lso),
+            Isolation::ReadUncommitted => ("HW", &self.bounds.acknowledged, &self.bounds.seen_hw),
+            Isolation::ReadCommitted => ("LSO", &self.bounds.acknowledged_lso, &self.bounds.seen_lso),
         };
         if let Some(proof) = acknowledged.before(invoked_ns).filter(|proof| proof.number > end) {
             let number = proof.number;
-            self.findings.accuse(Rule::StaleRead, &self.key.key, &[proof.event, self.id], || Explanation {
-                what: format!(
-                    "The {name} was reported as {end}, but {number} was confirmed before the request"
-                ),
-                expected: format!("{name} {number} or more, or a retriable error"),
+            self.findings.report(Rule::StaleRead, &self.partition.key, &[proof.event, self.id], || {
+                Explanation {
+                    what: format!(
+                        "The {name} was reported as {end}, but {number} was confirmed before the request"
+                    ),
+                    expected: format!("{name} {number} or more, or a retriable error"),
+                }
             });
         } else if let Some(proof) = seen.before(invoked_ns).filter(|proof| proof.number > end) {
-            self.went_back(name, end, proof);
+            self.report_regression(name, end, proof);
         }
     }
 
     /// The log start is at least what had been seen.
-    fn log_start(&mut self, log_start: i64, invoked_ns: u64) {
-        let seen = self.floors.seen_log_start.before(invoked_ns);
+    fn check_log_start(&mut self, log_start: i64, invoked_ns: u64) {
+        let seen = self.bounds.seen_log_start.before(invoked_ns);
         if let Some(proof) = seen.filter(|proof| proof.number > log_start) {
-            self.went_back("log start", log_start, proof);
+            self.report_regression("log start", log_start, proof);
         }
     }
 
-    fn went_back(&mut self, name: &str, end: i64, proof: Proof) {
+    fn report_regression(&mut self, name: &str, end: i64, proof: Proof) {
         let number = proof.number;
-        self.findings.accuse(Rule::EndWentBack, &self.key.key, &[proof.event, self.id], || Explanation {
-            what: format!("The {name} was reported as {end}, but a client saw {number} before the request"),
-            expected: format!("{name} {number} or more, or a retriable error"),
+        self.findings.report(Rule::EndWentBack, &self.partition.key, &[proof.event, self.id], || {
+            Explanation {
+                what: format!(
+                    "The {name} was reported as {end}, but a client saw {number} before the request"
+                ),
+                expected: format!("{name} {number} or more, or a retriable error"),
+            }
         });
     }
 
     /// "Nothing there" is true only if nothing had been proved to be there.
-    fn empty(&mut self, fetch: &SuccessfulFetch<'_>) {
+    fn check_empty_fetch(&mut self, fetch: &SuccessfulFetch<'_>) {
         let (from, isolation) = (fetch.args.offset, fetch.args.isolation);
-        let Some(proof) = self.floors.end_before(isolation, fetch.event.invoked_ns) else { return };
+        let Some(proof) = self.bounds.end_before(isolation, fetch.event.invoked_ns) else { return };
         // With everything deleted up to the end there is indeed nothing to see.
         let all_deleted = fetch.result.log_start.is_some_and(|log_start| log_start >= proof.number);
         if proof.number <= from || all_deleted {
             return;
         }
-        self.findings.accuse(Rule::FalseEmpty, &self.key.key, &[proof.event, self.id], || Explanation {
+        self.findings.report(Rule::FalseEmpty, &self.partition.key, &[proof.event, self.id], || Explanation {
             what: format!(
                 "A fetch from {from} succeeded with no records, but end offset {} was confirmed before it was sent",
                 proof.number
@@ -147,19 +153,28 @@ impl ResponseChecker<'_, '_, '_> {
     }
 
     /// No end above an offset whose record was sent only later.
-    fn not_beyond_births(&mut self, end: i64, returned_ns: u64) {
-        let Some(birth) = self.births.after(returned_ns).filter(|birth| birth.number < end) else { return };
-        self.findings.accuse(Rule::Phantom, &self.key.key, &[self.id, birth.event], || Explanation {
-            what: format!(
-                "The end offset was reported as {end}, but the record at offset {} was sent only later",
-                birth.number
-            ),
-            expected: format!("an end offset of {} or less: only committed records count", birth.number),
+    fn check_end_excludes_unsent_records(&mut self, end: i64, returned_ns: u64) {
+        let Some(later_send) =
+            self.send_times.after(returned_ns).filter(|later_send| later_send.number < end)
+        else {
+            return;
+        };
+        self.findings.report(Rule::Phantom, &self.partition.key, &[self.id, later_send.event], || {
+            Explanation {
+                what: format!(
+                    "The end offset was reported as {end}, but the record at offset {} was sent only later",
+                    later_send.number
+                ),
+                expected: format!(
+                    "an end offset of {} or less: only committed records count",
+                    later_send.number
+                ),
+            }
         });
     }
 
     /// An answer does not show more than its own watermarks allow.
-    fn not_beyond_itself(
+    fn check_watermarks_are_consistent(
         &mut self,
         fetch: &SuccessfulFetch<'_>,
         hw: Option<i64>,
@@ -184,30 +199,35 @@ impl ResponseChecker<'_, '_, '_> {
             return;
         };
         let expected = expected.to_owned();
-        self.findings.accuse(Rule::Phantom, &self.key.key, &[self.id], || Explanation { what, expected });
+        self.findings
+            .report(Rule::Phantom, &self.partition.key, &[self.id], || Explanation { what, expected });
     }
 }
 
 /// Ends of epochs grow while the epoch lasts and stand still afterwards; no epoch ends above a later one.
-fn check_epoch_end_offsets(findings: &mut Findings<'_, '_>, subjects: &Subjects<'_>, key: &KeyEvents) {
-    let successful_response = |id: &EventId| match &subjects.event(*id).operation {
-        Operation::EpochEnd(Call { args, result: Some(result) }) if subjects.event(*id).is_ok() => (result
+fn check_epoch_end_offsets(
+    findings: &mut Findings<'_, '_>,
+    history: &IndexedHistory<'_>,
+    partition: &PartitionEvents,
+) {
+    let successful_response = |id: &EventId| match &history.event(*id).operation {
+        Operation::EpochEnd(Call { args, result: Some(result) }) if history.event(*id).is_ok() => (result
             .epoch
             >= 0
             && result.offset >= 0)
             .then_some((*id, args.consistency, result.epoch, result.offset)),
         _ => None,
     };
-    let responses: Vec<_> = key.epoch_ends.iter().filter_map(successful_response).collect();
+    let responses: Vec<_> = partition.epoch_ends.iter().filter_map(successful_response).collect();
     let mut returned = responses.clone();
-    returned.sort_by_key(|(id, ..)| subjects.returned_ns(*id));
+    returned.sort_by_key(|(id, ..)| history.returned_ns(*id));
     let mut returned = returned.into_iter().peekable();
     // By epoch, the largest end seen; ascending in both.
     let mut seen: BTreeMap<i32, (i64, EventId)> = BTreeMap::new();
     for (id, consistency, epoch, offset) in responses {
-        let invoked_ns = subjects.event(id).invoked_ns;
+        let invoked_ns = history.event(id).invoked_ns;
         while let Some((earlier, _, epoch, offset)) =
-            returned.next_if(|(id, ..)| subjects.returned_ns(*id) < invoked_ns)
+            returned.next_if(|(id, ..)| history.returned_ns(*id) < invoked_ns)
         {
             let known = seen.range(..=epoch).next_back().map_or(-1, |(_, (known, _))| *known);
             if known < offset {
@@ -221,7 +241,7 @@ fn check_epoch_end_offsets(findings: &mut Findings<'_, '_>, subjects: &Subjects<
         }
         let Some((known_epoch, (known, by))) = seen.range(..=epoch).next_back() else { continue };
         if *known > offset {
-            findings.accuse(Rule::EndWentBack, &key.key, &[*by, id], || Explanation {
+            findings.report(Rule::EndWentBack, &partition.key, &[*by, id], || Explanation {
                 what: format!(
                     "Epoch {epoch} was reported to end at {offset}, but epoch {known_epoch} had already reached {known}"
                 ),
