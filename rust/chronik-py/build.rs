@@ -3,7 +3,7 @@
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     // The interpreter provides Python's symbols when it loads the module.
-    if std::env::var("CARGO_CFG_TARGET_OS").is_ok_and(|system| system == "macos") {
+    if std::env::var("CARGO_CFG_TARGET_OS").is_ok_and(|target_os| target_os == "macos") {
         println!("cargo::rustc-cdylib-link-arg=-Wl,-undefined,dynamic_lookup");
     }
 }

@@ -7,12 +7,12 @@ use chronik_wire::batch::{
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList};
 
-use crate::error::Failure;
+use crate::error::BindingError;
 
 /// A record: offset, key, value, timestamp, headers, leader epoch, and whether it is a marker of a transaction.
 ///
 /// This is a tuple because Python unpacks one per record, which is faster than reading seven attributes.
-type PlainRecord = (i64, Option<Bytes>, Option<Bytes>, i64, Vec<(String, Option<Bytes>)>, i32, bool);
+type DecodedRecord = (i64, Option<Bytes>, Option<Bytes>, i64, Vec<(String, Option<Bytes>)>, i32, bool);
 
 /// A record to be written: timestamp, key, value, headers.
 type NewRecord = (i64, Option<Bytes>, Option<Bytes>, Vec<(String, Option<Bytes>)>);
@@ -23,13 +23,13 @@ pub(crate) fn encode_records(
     records: Vec<NewRecord>,
     producer: (i64, i16, i32),
     compression: &str,
-) -> Result<Bytes, Failure> {
+) -> Result<Bytes, BindingError> {
     let codec = match compression {
         "none" => Some(Compression::None),
         name => Compression::ALL.into_iter().find(|codec| codec.name() == name),
     };
     let codec = codec.ok_or_else(|| {
-        Failure::Request(format!(
+        BindingError::Request(format!(
             "unknown compression {compression:?}; expected none, gzip, snappy, lz4 or zstd"
         ))
     })?;
@@ -51,7 +51,7 @@ pub(crate) fn encode_columns(
     values: &Bound<'_, PyList>,
     producer: (i64, i16, i32),
     timestamp_ms: i64,
-) -> Result<Bytes, Failure> {
+) -> Result<Bytes, BindingError> {
     let (id, epoch, base_sequence) = producer;
     let mut batch = BatchBuilder::new().producer(id, epoch, base_sequence);
     for (key, value) in keys.iter().zip(values.iter()) {
@@ -74,7 +74,7 @@ pub(crate) fn encode_batch(
     key: Option<Bytes>,
     producer: (i64, i16, i32),
     timestamp_ms: i64,
-) -> Result<Bytes, Failure> {
+) -> Result<Bytes, BindingError> {
     let (id, epoch, base_sequence) = producer;
     let mut batch = BatchBuilder::new().producer(id, epoch, base_sequence);
     for value in &values {
@@ -85,10 +85,10 @@ pub(crate) fn encode_batch(
 
 /// The records of all whole batches; a part of a batch at the end is left out, as Kafka clients do.
 #[pyfunction]
-pub(crate) fn decode_records(data: Bytes) -> Result<Vec<PlainRecord>, Failure> {
+pub(crate) fn decode_records(data: Bytes) -> Result<Vec<DecodedRecord>, BindingError> {
     let mut records = Vec::new();
-    for batch in whole_batches(data) {
-        read(&batch?, &mut records)?;
+    for batch in complete_batches(data) {
+        decode_batch_into(&batch?, &mut records)?;
     }
     Ok(records)
 }
@@ -97,7 +97,7 @@ pub(crate) fn decode_records(data: Bytes) -> Result<Vec<PlainRecord>, Failure> {
 #[pyfunction]
 pub(crate) fn end_of_markers(data: Bytes) -> Option<i64> {
     let mut end = None;
-    for batch in whole_batches(data) {
+    for batch in complete_batches(data) {
         let header = *batch.ok()?.header();
         if !header.attributes.is_control() {
             return None;
@@ -107,11 +107,11 @@ pub(crate) fn end_of_markers(data: Bytes) -> Option<i64> {
     end
 }
 
-fn whole_batches(data: Bytes) -> impl Iterator<Item = Result<BatchView, BatchError>> {
+fn complete_batches(data: Bytes) -> impl Iterator<Item = Result<BatchView, BatchError>> {
     split_batches(data).take_while(|batch| !matches!(batch, Err(BatchError::Truncated { .. })))
 }
 
-fn read(batch: &BatchView, records: &mut Vec<PlainRecord>) -> Result<(), BatchError> {
+fn decode_batch_into(batch: &BatchView, records: &mut Vec<DecodedRecord>) -> Result<(), BatchError> {
     batch.verify_checksum()?;
     let (epoch, is_control) =
         (batch.header().partition_leader_epoch.0, batch.header().attributes.is_control());

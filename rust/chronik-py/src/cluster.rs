@@ -13,9 +13,9 @@ use chronik_node::{
 };
 use pyo3::prelude::*;
 
-use crate::crossing::Owner;
 use crate::engine::Engine;
-use crate::error::{self, Failure};
+use crate::error::{self, BindingError};
+use crate::gil::OwnerProcess;
 use crate::in_process::PendingResponse;
 use crate::interception::{InterceptOptions, Interception};
 use crate::logs::LogRecord;
@@ -42,11 +42,11 @@ pub(crate) struct PartitionLeader {
 }
 
 impl From<chronik_node::PartitionLeader> for PartitionLeader {
-    fn from(known: chronik_node::PartitionLeader) -> PartitionLeader {
+    fn from(info: chronik_node::PartitionLeader) -> PartitionLeader {
         PartitionLeader {
-            topic: known.topic,
-            partition: known.partition.0,
-            leader: known.leader.map(|node| node.0),
+            topic: info.topic,
+            partition: info.partition.0,
+            leader: info.leader.map(|node| node.0),
         }
     }
 }
@@ -59,13 +59,13 @@ pub(crate) struct CertifiedKey {
 }
 
 /// Type of resource, its name, whether that is a prefix, user, host, operation, whether it denies.
-type PlainAcl = (i8, String, bool, String, String, i8, bool);
+type AclTuple = (i8, String, bool, String, String, i8, bool);
 
-fn acl_entry((resource_type, resource_name, is_prefix, user, host, operation, denies): PlainAcl) -> AclEntry {
+fn acl_entry((resource_type, resource_name, is_prefix, user, host, operation, denies): AclTuple) -> AclEntry {
     AclEntry { resource_type, resource_name, is_prefix, user, host, operation, denies }
 }
 
-fn flaw(kind: &str) -> CertificateFlaw {
+fn parse_certificate_flaw(kind: &str) -> CertificateFlaw {
     match kind {
         "expired" => CertificateFlaw::Expired,
         "wrong-host" => CertificateFlaw::WrongHost,
@@ -77,16 +77,16 @@ fn flaw(kind: &str) -> CertificateFlaw {
 /// A running cluster. Every call is bounded in time and lets other Python threads run while it waits.
 #[pyclass(frozen, module = "chronik._chronik")]
 pub(crate) struct Cluster {
-    owner: Owner,
+    owner: OwnerProcess,
     /// Taken out only when the cluster is dropped, which in the child of a fork must not reach it.
     engine: Option<Arc<Engine>>,
 }
 
 impl Cluster {
     fn engine(&self, py: Python<'_>) -> PyResult<&Arc<Engine>> {
-        self.owner.check().map_err(|failure| error::raise(py, failure))?;
-        let gone = || error::raise(py, Failure::Panicked("the cluster is gone".to_owned()));
-        self.engine.as_ref().ok_or_else(gone)
+        self.owner.check().map_err(|failure| error::to_py_err(py, failure))?;
+        let dropped_error = || error::to_py_err(py, BindingError::Panicked("the cluster is gone".to_owned()));
+        self.engine.as_ref().ok_or_else(dropped_error)
     }
 
     /// A call that may wait.
@@ -108,12 +108,12 @@ impl Cluster {
     }
 
     /// A call that waits for nothing.
-    fn glance<T: Send>(
+    fn call_inline<T: Send>(
         &self,
         py: Python<'_>,
         work: impl FnOnce(&chronik_node::Cluster) -> Result<T, ClusterError> + Send,
     ) -> PyResult<T> {
-        self.engine(py)?.glance(py, work)
+        self.engine(py)?.call_inline(py, work)
     }
 }
 
@@ -162,7 +162,7 @@ impl Cluster {
         read_gate: bool,
         security: Option<&str>,
         users: BTreeMap<String, String>,
-        acls: Option<Vec<PlainAcl>>,
+        acls: Option<Vec<AclTuple>>,
         timeline: bool,
         http: Option<u16>,
         snapshot: Option<&Snapshot>,
@@ -197,7 +197,7 @@ impl Cluster {
             ..ClusterOptions::default()
         };
         let engine = Engine::start(py, options)?;
-        Ok(Cluster { owner: Owner::current(), engine: Some(engine) })
+        Ok(Cluster { owner: OwnerProcess::current(), engine: Some(engine) })
     }
 
     /// Stops all nodes; twice is fine.
@@ -213,22 +213,22 @@ impl Cluster {
 
     /// The cluster's name.
     fn name(&self, py: Python<'_>) -> PyResult<String> {
-        self.glance(py, |cluster| Ok(cluster.name().to_owned()))
+        self.call_inline(py, |cluster| Ok(cluster.name().to_owned()))
     }
 
     /// What was accepted at the start and has no effect.
     fn warnings(&self, py: Python<'_>) -> PyResult<Vec<String>> {
-        self.glance(py, |cluster| Ok(cluster.warnings().to_vec()))
+        self.call_inline(py, |cluster| Ok(cluster.warnings().to_vec()))
     }
 
     /// The addresses of all nodes, comma-separated.
     fn bootstrap_servers(&self, py: Python<'_>) -> PyResult<String> {
-        self.glance(py, |cluster| Ok(cluster.bootstrap_servers()))
+        self.call_inline(py, |cluster| Ok(cluster.bootstrap_servers()))
     }
 
     /// Where the web UI is.
     fn http_url(&self, py: Python<'_>) -> PyResult<Option<String>> {
-        self.glance(py, |cluster| Ok(cluster.http_url()))
+        self.call_inline(py, |cluster| Ok(cluster.http_url()))
     }
 
     /// The ids of all nodes.
@@ -276,32 +276,32 @@ impl Cluster {
 
     /// The node that is most likely to answer for the whole cluster; does not wait.
     fn preferred_node(&self, py: Python<'_>) -> PyResult<i32> {
-        self.glance(py, chronik_node::Cluster::preferred_node).map(|node| node.0)
+        self.call_inline(py, chronik_node::Cluster::preferred_node).map(|node| node.0)
     }
 
     /// The leader of each partition of a topic, if all are known; does not wait.
     fn known_leaders(&self, py: Python<'_>, topic: &str) -> PyResult<Option<Vec<i32>>> {
-        let leaders = self.glance(py, |cluster| Ok(cluster.known_leaders(topic)))?;
+        let leaders = self.call_inline(py, |cluster| Ok(cluster.known_leaders(topic)))?;
         Ok(leaders.map(|leaders| leaders.into_iter().map(|node| node.0).collect()))
     }
 
     /// The broker clock, in milliseconds since the Unix epoch.
     fn broker_time_ms(&self, py: Python<'_>) -> PyResult<i64> {
-        self.glance(py, |cluster| Ok(cluster.broker_time_ms()))
+        self.call_inline(py, |cluster| Ok(cluster.broker_time_ms()))
     }
 
     /// Starts to execute a request frame, without its length prefix, at a node.
     fn send_request(&self, py: Python<'_>, node: i32, frame: &[u8]) -> PyResult<PendingResponse> {
         // Copied, because the log keeps parts of the frame, and a shard must not own Python objects.
         let frame = Bytes::copy_from_slice(frame);
-        let pending = self.glance(py, |cluster| Ok(cluster.send_request(NodeId(node), frame)))?;
+        let pending = self.call_inline(py, |cluster| Ok(cluster.send_request(NodeId(node), frame)))?;
         Ok(PendingResponse::new(self.owner, pending))
     }
 
     /// Starts a wait that ends when a node knows the topic, or after `limit_ms`.
     fn watch_for_topic(&self, py: Python<'_>, topic: String, limit_ms: u64) -> PyResult<PendingResponse> {
         let limit = Duration::from_millis(limit_ms);
-        let pending = self.glance(py, |cluster| Ok(cluster.watch_for_topic(topic, limit)))?;
+        let pending = self.call_inline(py, |cluster| Ok(cluster.watch_for_topic(topic, limit)))?;
         Ok(PendingResponse::new(self.owner, pending))
     }
 
@@ -331,42 +331,43 @@ impl Cluster {
     }
 
     /// Adds access control entries.
-    fn add_acls(&self, py: Python<'_>, entries: Vec<PlainAcl>) -> PyResult<()> {
+    fn add_acls(&self, py: Python<'_>, entries: Vec<AclTuple>) -> PyResult<()> {
         let entries: Vec<AclEntry> = entries.into_iter().map(acl_entry).collect();
         self.call(py, move |cluster| cluster.add_acls(&entries))
     }
 
     /// Removes access control entries.
-    fn remove_acls(&self, py: Python<'_>, entries: Vec<PlainAcl>) -> PyResult<()> {
+    fn remove_acls(&self, py: Python<'_>, entries: Vec<AclTuple>) -> PyResult<()> {
         let entries: Vec<AclEntry> = entries.into_iter().map(acl_entry).collect();
         self.call(py, move |cluster| cluster.remove_acls(&entries))
     }
 
     /// What the nodes show to clients from now on.
     fn use_certificate(&self, py: Python<'_>, kind: &str) -> PyResult<()> {
-        let flaw = flaw(kind);
+        let flaw = parse_certificate_flaw(kind);
         self.call(py, move |cluster| cluster.replace_node_certificate(flaw))
     }
 
     /// The authority's certificate, in PEM.
     fn trusted_certificate(&self, py: Python<'_>) -> PyResult<String> {
-        self.glance(py, chronik_node::Cluster::ca_certificate)
+        self.call_inline(py, chronik_node::Cluster::ca_certificate)
     }
 
     /// The authority's revocation list, in PEM.
     fn revocation_list(&self, py: Python<'_>) -> PyResult<String> {
-        self.glance(py, chronik_node::Cluster::revocation_list)
+        self.call_inline(py, chronik_node::Cluster::revocation_list)
     }
 
     /// A certificate for a client, and its key, in PEM.
     fn client_certificate(&self, py: Python<'_>, user: &str, kind: &str) -> PyResult<CertifiedKey> {
-        let certified = self.glance(py, |cluster| cluster.client_certificate(user, flaw(kind)))?;
+        let certified =
+            self.call_inline(py, |cluster| cluster.client_certificate(user, parse_certificate_flaw(kind)))?;
         Ok(CertifiedKey { certificate: certified.certificate, key: certified.key })
     }
 
     /// A token by which a client is `user`.
     fn token(&self, py: Python<'_>, user: &str, lifetime_ms: i64) -> PyResult<String> {
-        self.glance(py, |cluster| cluster.token(user, lifetime_ms))
+        self.call_inline(py, |cluster| cluster.token(user, lifetime_ms))
     }
 
     /// Lets the timeline begin now. Holds the interpreter, so that the caller's clock can be read at the same moment.
@@ -439,12 +440,12 @@ impl Cluster {
 
     /// Intercepts requests of clients from now on.
     fn intercept(&self, py: Python<'_>, options: InterceptOptions) -> PyResult<Interception> {
-        self.glance(py, |cluster| cluster.intercept(&options.into())).map(Interception)
+        self.call_inline(py, |cluster| cluster.intercept(&options.into())).map(Interception)
     }
 
     /// Closes a connection whenever this client, or any client, sends a request on it.
     fn block_client(&self, py: Python<'_>, client_id: Option<String>) -> PyResult<Interception> {
-        self.glance(py, |cluster| cluster.block_client(client_id)).map(Interception)
+        self.call_inline(py, |cluster| cluster.block_client(client_id)).map(Interception)
     }
 
     /// Closes the connections of one client or of all, and returns their number.
@@ -454,7 +455,7 @@ impl Cluster {
 
     /// The ids of the clients that have connected.
     fn client_ids(&self, py: Python<'_>) -> PyResult<Vec<String>> {
-        self.glance(py, |cluster| Ok(cluster.client_ids()))
+        self.call_inline(py, |cluster| Ok(cluster.client_ids()))
     }
 
     /// Moves leadership and waits until it is confirmed.
@@ -550,12 +551,12 @@ impl Cluster {
 
     /// The node's counters.
     fn node_stats(&self, py: Python<'_>, node: i32) -> PyResult<BTreeMap<String, u64>> {
-        self.glance(py, |cluster| cluster.node_stats(NodeId(node)))
+        self.call_inline(py, |cluster| cluster.node_stats(NodeId(node)))
     }
 
     /// Returns the node's most recent log lines, oldest first.
     fn node_logs(&self, py: Python<'_>, node: i32) -> PyResult<Vec<LogRecord>> {
-        let lines = self.glance(py, |cluster| cluster.node_logs(NodeId(node)))?;
+        let lines = self.call_inline(py, |cluster| cluster.node_logs(NodeId(node)))?;
         Ok(lines.into_iter().map(LogRecord::from).collect())
     }
 }

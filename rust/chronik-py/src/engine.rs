@@ -9,8 +9,8 @@ use std::time::Duration;
 use chronik_node::{Cluster, ClusterError, ClusterOptions};
 use pyo3::prelude::*;
 
-use crate::calls::{Calls, endings};
-use crate::crossing;
+use crate::calls::{CallTracker, lifecycle_calls};
+use crate::gil;
 
 /// How long a call lets older ones end first that nobody waits for any more. Most take milliseconds; one that hangs
 /// must not keep the call waiting that would help it.
@@ -22,61 +22,61 @@ const ABANDONED_LIFECYCLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A running cluster.
 pub(crate) struct Engine {
     cluster: Cluster,
-    calls: Arc<Calls>,
-    is_ending: AtomicBool,
+    calls: Arc<CallTracker>,
+    is_stopping: AtomicBool,
 }
 
 impl Engine {
     /// Starts a cluster. One whose start is interrupted ends as soon as it has started.
     pub(crate) fn start(py: Python<'_>, options: ClusterOptions) -> PyResult<Arc<Engine>> {
-        let call = endings().begin();
-        let number = call.id();
-        let started = crossing::leave(py, move || {
+        let call = lifecycle_calls().begin();
+        let call_id = call.id();
+        let started = gil::run_on_worker(py, move || {
             call.wait_for_abandoned(ABANDONED_LIFECYCLE_TIMEOUT);
             // Together: where nobody takes the cluster any more the call ends after it.
             Cluster::start(options).map(|cluster| (cluster, call))
         });
-        endings().abandon(number);
+        lifecycle_calls().abandon(call_id);
         let (cluster, _call) = started?;
-        Ok(Arc::new(Engine { cluster, calls: Arc::default(), is_ending: AtomicBool::new(false) }))
+        Ok(Arc::new(Engine { cluster, calls: Arc::default(), is_stopping: AtomicBool::new(false) }))
     }
 
     /// Stops the cluster; twice is fine.
     pub(crate) fn stop(self: &Arc<Self>, py: Python<'_>) -> PyResult<()> {
-        self.is_ending.store(true, Ordering::Relaxed);
+        self.is_stopping.store(true, Ordering::Relaxed);
         let engine = Arc::clone(self);
-        let call = endings().begin();
-        let number = call.id();
-        let stopped = crossing::leave(py, move || {
+        let call = lifecycle_calls().begin();
+        let call_id = call.id();
+        let stopped = gil::run_on_worker(py, move || {
             let _call = call;
-            engine.end()
+            engine.stop_blocking()
         });
-        endings().abandon(number);
+        lifecycle_calls().abandon(call_id);
         stopped
     }
 
     /// Stops the cluster on a thread that nobody waits for, unless it is stopped already.
     pub(crate) fn stop_in_background(self: &Arc<Self>) {
-        if self.is_ending.swap(true, Ordering::Relaxed) {
+        if self.is_stopping.swap(true, Ordering::Relaxed) {
             return;
         }
         let engine = Arc::clone(self);
-        let call = endings().begin();
-        endings().abandon(call.id());
-        let end = move || {
+        let call = lifecycle_calls().begin();
+        lifecycle_calls().abandon(call.id());
+        let stop = move || {
             let _call = call;
             // Nobody is left to hear of a failure; the nodes have logged it.
-            let _ = engine.end();
+            let _ = engine.stop_blocking();
         };
         // Without a thread the cluster ends where its last handle is dropped.
-        let _ = Builder::new().name("chronik-end".to_owned()).spawn(end);
+        let _ = Builder::new().name("chronik-end".to_owned()).spawn(stop);
     }
 
-    fn end(&self) -> Result<(), ClusterError> {
-        let ended = self.cluster.stop();
+    fn stop_blocking(&self) -> Result<(), ClusterError> {
+        let first_result = self.cluster.stop();
         // Calls under way fail now that the nodes are gone, but one of them may have bound a port again meanwhile.
-        self.calls.begin().wait_for_all(ABANDONED_CALL_TIMEOUT);
-        ended.and(self.cluster.stop())
+        self.calls.begin().wait_for_all_older(ABANDONED_CALL_TIMEOUT);
+        first_result.and(self.cluster.stop())
     }
 
     pub(crate) fn begin_timeline(&self) {
@@ -91,12 +91,12 @@ impl Engine {
     ) -> PyResult<T> {
         let engine = Arc::clone(self);
         let call = self.calls.begin();
-        let number = call.id();
-        let outcome = crossing::leave(py, move || {
+        let call_id = call.id();
+        let outcome = gil::run_on_worker(py, move || {
             call.wait_for_abandoned(ABANDONED_CALL_TIMEOUT);
             work(&engine.cluster)
         });
-        self.calls.abandon(number);
+        self.calls.abandon(call_id);
         outcome
     }
 
@@ -106,15 +106,15 @@ impl Engine {
         py: Python<'_>,
         work: impl FnOnce(&Cluster) -> Result<T, ClusterError> + Send + 'static,
     ) -> PyResult<T> {
-        if self.calls.are_over() { self.glance(py, work) } else { self.call(py, work) }
+        if self.calls.is_idle() { self.call_inline(py, work) } else { self.call(py, work) }
     }
 
     /// A call that waits for nothing.
-    pub(crate) fn glance<T: Send>(
+    pub(crate) fn call_inline<T: Send>(
         &self,
         py: Python<'_>,
         work: impl FnOnce(&Cluster) -> Result<T, ClusterError> + Send,
     ) -> PyResult<T> {
-        crossing::glance(py, || work(&self.cluster))
+        gil::run_inline(py, || work(&self.cluster))
     }
 }

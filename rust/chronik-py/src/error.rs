@@ -9,7 +9,7 @@ use pyo3::types::PyType;
 
 /// Why a call from Python failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
+pub(crate) enum BindingError {
     /// The cluster refused or could not.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
@@ -56,26 +56,27 @@ pub(crate) enum Failure {
     Panicked(String),
 }
 
-impl Failure {
+impl BindingError {
     /// The name of its class in `chronik.errors`.
-    fn class(&self) -> &'static str {
+    fn exception_class_name(&self) -> &'static str {
         match self {
-            Failure::Cluster(error) => cluster_class(error),
-            Failure::History(_) | Failure::Build(_) | Failure::Request(_) | Failure::Encode(_) => {
-                "InvalidValueError"
-            }
-            Failure::NoResponse(_) => "AddressError",
-            Failure::RequestType(_) => "InvalidTypeError",
-            Failure::Batch(_) | Failure::Decode(_) => "DecodeError",
-            Failure::Forked { .. } => "ForkError",
-            Failure::Python(_) | Failure::Panicked(_) => "InternalError",
+            BindingError::Cluster(error) => cluster_error_class_name(error),
+            BindingError::History(_)
+            | BindingError::Build(_)
+            | BindingError::Request(_)
+            | BindingError::Encode(_) => "InvalidValueError",
+            BindingError::NoResponse(_) => "AddressError",
+            BindingError::RequestType(_) => "InvalidTypeError",
+            BindingError::Batch(_) | BindingError::Decode(_) => "DecodeError",
+            BindingError::Forked { .. } => "ForkError",
+            BindingError::Python(_) | BindingError::Panicked(_) => "InternalError",
         }
     }
 }
 
-fn cluster_class(error: &ClusterError) -> &'static str {
+fn cluster_error_class_name(error: &ClusterError) -> &'static str {
     match error {
-        ClusterError::Node(error) => node_class(error),
+        ClusterError::Node(error) => node_error_class_name(error),
         ClusterError::InvalidOption(_) | ClusterError::NotAReplica { .. } => "InvalidValueError",
         ClusterError::PortInUse { .. } => "AddressError",
         ClusterError::Disk { .. } | ClusterError::SnapshotFile { .. } => "SystemRefusedError",
@@ -97,7 +98,7 @@ fn cluster_class(error: &ClusterError) -> &'static str {
     }
 }
 
-fn node_class(error: &NodeError) -> &'static str {
+fn node_error_class_name(error: &NodeError) -> &'static str {
     match error {
         NodeError::InvalidOption(_) | NodeError::InvalidConfig(_) => "InvalidValueError",
         NodeError::Bind { .. } => "AddressError",
@@ -111,27 +112,27 @@ fn node_class(error: &NodeError) -> &'static str {
     }
 }
 
-impl From<Failure> for PyErr {
-    fn from(failure: Failure) -> PyErr {
-        Python::attach(|py| raise(py, failure))
+impl From<BindingError> for PyErr {
+    fn from(failure: BindingError) -> PyErr {
+        Python::attach(|py| to_py_err(py, failure))
     }
 }
 
 /// The Python exception for a failure.
-pub(crate) fn raise(py: Python<'_>, failure: Failure) -> PyErr {
-    let class = match class(py, failure.class()) {
+pub(crate) fn to_py_err(py: Python<'_>, failure: BindingError) -> PyErr {
+    let class = match import_exception_class(py, failure.exception_class_name()) {
         Ok(class) => class,
         // The package is broken; its import error says more than ours would.
         Err(error) => return error,
     };
     let text = failure.to_string();
     match failure {
-        Failure::Cluster(ClusterError::Kafka { code, .. }) => PyErr::from_type(class, (text, code)),
-        Failure::Python(error) => error,
+        BindingError::Cluster(ClusterError::Kafka { code, .. }) => PyErr::from_type(class, (text, code)),
+        BindingError::Python(error) => error,
         _ => PyErr::from_type(class, text),
     }
 }
 
-fn class<'py>(py: Python<'py>, name: &str) -> PyResult<Bound<'py, PyType>> {
+fn import_exception_class<'py>(py: Python<'py>, name: &str) -> PyResult<Bound<'py, PyType>> {
     Ok(py.import("chronik.errors")?.getattr(name)?.cast_into::<PyType>()?)
 }

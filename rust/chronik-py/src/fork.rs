@@ -17,11 +17,11 @@ use pyo3::prelude::*;
 use rustix::net::sockopt::socket_type;
 use rustix::net::{SocketType, getsockname};
 
-use crate::calls::{CallsGuard, endings};
-use crate::logs::{self, FeedGuard};
+use crate::calls::{CallTrackerGuard, lifecycle_calls};
+use crate::logs::{self, LogReceiverGuard};
 
 thread_local! {
-    static HELD: RefCell<Option<(ForkGuard, FeedGuard, CallsGuard<'static>)>> = const { RefCell::new(None) };
+    static FORK_LOCKS: RefCell<Option<(ForkGuard, LogReceiverGuard, CallTrackerGuard<'static>)>> = const { RefCell::new(None) };
 }
 
 /// Prepares for forks; to be called before the first cluster starts.
@@ -31,25 +31,29 @@ pub(crate) fn expect_forks() {
     INSTALLED.call_once(|| {
         // SAFETY: the functions live as long as the process, and do no more than take and release locks.
         // It fails for want of memory only; then a child may have to wait for a lock that nobody releases.
-        let _ = unsafe { libc::pthread_atfork(Some(hold), Some(release), Some(release)) };
+        let _ = unsafe {
+            libc::pthread_atfork(Some(lock_before_fork), Some(unlock_after_fork), Some(unlock_after_fork))
+        };
     });
 }
 
-extern "C" fn hold() {
+extern "C" fn lock_before_fork() {
     // A thread about to end has no place for them any more, and forks all the same.
-    let _ = HELD.try_with(|held| held.replace(Some((lock_for_fork(), logs::hold_feed(), endings().hold()))));
+    let _ = FORK_LOCKS.try_with(|locks| {
+        locks.replace(Some((lock_for_fork(), logs::lock_receiver_for_fork(), lifecycle_calls().lock())))
+    });
 }
 
-extern "C" fn release() {
-    let _ = HELD.try_with(RefCell::take);
+extern "C" fn unlock_after_fork() {
+    let _ = FORK_LOCKS.try_with(RefCell::take);
 }
 
 /// For the child of a fork: closes what belongs to the clusters of its parent.
 #[pyfunction]
 pub(crate) fn forget_parent() {
-    endings().hold().forget();
+    lifecycle_calls().lock().clear();
     // As the other end of the queue (`take_claims`).
-    std::mem::forget(logs::hold_feed().take());
+    std::mem::forget(logs::lock_receiver_for_fork().take());
     let claims = take_claims();
     if !claims.is_empty() {
         close_claimed(&claims);
@@ -57,24 +61,24 @@ pub(crate) fn forget_parent() {
 }
 
 /// Where the system lists the descriptors of this process.
-const DESCRIPTORS: &str = if cfg!(target_os = "linux") { "/proc/self/fd" } else { "/dev/fd" };
+const FD_DIRECTORY: &str = if cfg!(target_os = "linux") { "/proc/self/fd" } else { "/dev/fd" };
 
 fn close_claimed(claims: &Claims) {
     // Without the list the child keeps what it has, as any program does that forks.
-    let Ok(listed) = std::fs::read_dir(DESCRIPTORS) else { return };
-    let numbers = listed.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<RawFd>().ok());
-    for number in numbers.collect::<Vec<_>>() {
-        if is_claimed(number, claims) {
+    let Ok(entries) = std::fs::read_dir(FD_DIRECTORY) else { return };
+    let fds = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<RawFd>().ok());
+    for fd in fds.collect::<Vec<_>>() {
+        if is_claimed(fd, claims) {
             // SAFETY: what owns it in the parent lives on threads that this process does not have, and the handles of
             // clusters are never dropped here (`Cluster`).
-            drop(unsafe { OwnedFd::from_raw_fd(number) });
+            drop(unsafe { OwnedFd::from_raw_fd(fd) });
         }
     }
 }
 
-fn is_claimed(number: RawFd, claims: &Claims) -> bool {
+fn is_claimed(fd: RawFd, claims: &Claims) -> bool {
     // SAFETY: it is used for questions only, which the system refuses if the list itself was the descriptor.
-    let descriptor = unsafe { BorrowedFd::borrow_raw(number) };
+    let descriptor = unsafe { BorrowedFd::borrow_raw(fd) };
     if let Ok(kind) = socket_type(descriptor) {
         let local = getsockname(descriptor).ok().and_then(|address| SocketAddr::try_from(address).ok());
         return kind == SocketType::STREAM && local.is_some_and(|address| claims.has_socket(address));
@@ -84,7 +88,7 @@ fn is_claimed(number: RawFd, claims: &Claims) -> bool {
 
 #[cfg(target_os = "linux")]
 fn path_of(descriptor: BorrowedFd<'_>) -> Option<PathBuf> {
-    std::fs::read_link(format!("{DESCRIPTORS}/{}", descriptor.as_raw_fd())).ok()
+    std::fs::read_link(format!("{FD_DIRECTORY}/{}", descriptor.as_raw_fd())).ok()
 }
 
 #[cfg(target_vendor = "apple")]

@@ -6,8 +6,8 @@ use chronik_history::{CheckReport, History, check, timeline};
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 
-use crate::crossing;
-use crate::error::Failure;
+use crate::error::BindingError;
+use crate::gil;
 
 /// The result of a consistency check.
 #[pyclass(frozen, get_all, module = "chronik._chronik")]
@@ -29,7 +29,7 @@ impl From<CheckReport> for CheckResult {
 /// Judges a history of JSON lines. Other Python threads run meanwhile.
 #[pyfunction]
 pub(crate) fn check_history(py: Python<'_>, lines: PyBackedBytes) -> PyResult<CheckResult> {
-    crossing::leave(py, move || Ok::<_, Failure>(CheckResult::from(check(&History::read(&*lines)?))))
+    gil::run_on_worker(py, move || Ok::<_, BindingError>(CheckResult::from(check(&History::read(&*lines)?))))
 }
 
 /// The page of a timeline, from its events and from histories, each with the time of its clock at which the timeline
@@ -40,11 +40,11 @@ pub(crate) fn timeline_page(
     events: String,
     histories: Vec<(PyBackedBytes, i64)>,
 ) -> PyResult<String> {
-    crossing::leave(py, move || {
-        let read =
+    gil::run_on_worker(py, move || {
+        let parsed =
             histories.iter().map(|(lines, _)| History::read(&**lines)).collect::<Result<Vec<_>, _>>()?;
         let with_start_times: Vec<_> =
-            read.iter().zip(histories.iter().map(|(_, began_ns)| *began_ns)).collect();
-        Ok::<_, Failure>(timeline::render_page(&events, &with_start_times))
+            parsed.iter().zip(histories.iter().map(|(_, began_ns)| *began_ns)).collect();
+        Ok::<_, BindingError>(timeline::render_page(&events, &with_start_times))
     })
 }

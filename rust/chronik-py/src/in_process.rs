@@ -5,19 +5,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use pyo3::prelude::*;
 
-use crate::crossing::Owner;
-use crate::error::Failure;
+use crate::error::BindingError;
+use crate::gil::OwnerProcess;
 
 /// A request in flight. Dropping it cancels the request.
 #[pyclass(frozen, module = "chronik._chronik")]
 pub(crate) struct PendingResponse {
-    owner: Owner,
+    owner: OwnerProcess,
     /// Taken only on drop.
     pending: Option<chronik_node::PendingResponse>,
 }
 
 impl PendingResponse {
-    pub(crate) fn new(owner: Owner, pending: chronik_node::PendingResponse) -> PendingResponse {
+    pub(crate) fn new(owner: OwnerProcess, pending: chronik_node::PendingResponse) -> PendingResponse {
         PendingResponse { owner, pending: Some(pending) }
     }
 }
@@ -39,7 +39,7 @@ pub(crate) fn first_response(
     py: Python<'_>,
     requests: Vec<Py<PendingResponse>>,
     limit_ms: u64,
-) -> Result<Option<Bytes>, Failure> {
+) -> Result<Option<Bytes>, BindingError> {
     let pending: Vec<_> = requests.iter().filter_map(|request| request.get().pending.as_ref()).collect();
     let limit = Duration::from_millis(limit_ms);
     Ok(py.detach(|| chronik_node::PendingResponse::wait_for_first(&pending, limit)).transpose()?)

@@ -8,10 +8,10 @@
 mod batch;
 mod calls;
 mod cluster;
-mod crossing;
 mod engine;
 mod error;
 mod fork;
+mod gil;
 mod history;
 mod in_process;
 mod interception;

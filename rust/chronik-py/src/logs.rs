@@ -39,14 +39,14 @@ impl From<LogLine> for LogRecord {
 }
 
 /// Not a `parking_lot` mutex: the child of a `fork` uses it (see `chronik_node::fork`).
-static FEED: Mutex<Option<Receiver<LogLine>>> = Mutex::new(None);
+static LOG_RECEIVER: Mutex<Option<Receiver<LogLine>>> = Mutex::new(None);
 
 /// From here on log lines of all nodes of the process queue for `next_log_lines`, within a bound.
 #[pyfunction]
 pub(crate) fn subscribe_logs(py: Python<'_>) {
     py.detach(|| {
         let receiver = chronik_node::subscribe_logs();
-        *slot() = Some(receiver);
+        *lock_receiver() = Some(receiver);
     });
 }
 
@@ -68,7 +68,7 @@ pub(crate) fn log_lines_dropped() -> u64 {
 #[pyfunction]
 pub(crate) fn next_log_lines(py: Python<'_>, timeout_ms: u64) -> Option<Vec<LogRecord>> {
     py.detach(|| {
-        let receiver = slot().take()?;
+        let receiver = lock_receiver().take()?;
         let lines = match receiver.recv_timeout(Duration::from_millis(timeout_ms)) {
             Ok(first) => {
                 let rest = receiver.try_iter().take(LINES_PER_CALL_MAX - 1);
@@ -77,19 +77,19 @@ pub(crate) fn next_log_lines(py: Python<'_>, timeout_ms: u64) -> Option<Vec<LogR
             Err(RecvTimeoutError::Timeout) => Vec::new(),
             Err(RecvTimeoutError::Disconnected) => return None,
         };
-        slot().get_or_insert(receiver);
+        lock_receiver().get_or_insert(receiver);
         Some(lines)
     })
 }
 
 /// Held over a fork.
-pub(crate) type FeedGuard = MutexGuard<'static, Option<Receiver<LogLine>>>;
+pub(crate) type LogReceiverGuard = MutexGuard<'static, Option<Receiver<LogLine>>>;
 
 /// Keeps every other thread from the queue.
-pub(crate) fn hold_feed() -> FeedGuard {
-    slot()
+pub(crate) fn lock_receiver_for_fork() -> LogReceiverGuard {
+    lock_receiver()
 }
 
-fn slot() -> FeedGuard {
-    FEED.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock_receiver() -> LogReceiverGuard {
+    LOG_RECEIVER.lock().unwrap_or_else(PoisonError::into_inner)
 }

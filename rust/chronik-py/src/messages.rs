@@ -16,20 +16,24 @@ use pyo3::exceptions::{PyTypeError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList};
 
-use crate::error::Failure;
+use crate::error::BindingError;
 
 type Value<'py> = Bound<'py, PyAny>;
 
 /// The key of a request, and what follows the client's id in its frame.
 #[pyfunction]
-pub(crate) fn encode_request(api: &str, version: i16, fields: &Value<'_>) -> Result<(i16, Bytes), Failure> {
-    let (api, layout) = find(api, version)?;
+pub(crate) fn encode_request(
+    api: &str,
+    version: i16,
+    fields: &Value<'_>,
+) -> Result<(i16, Bytes), BindingError> {
+    let (api, layout) = find_api(api, version)?;
     let mut writer = Writer::new();
     if api.request_header_version(version) >= 2 {
         writer.put_unsigned_varint(0);
     }
-    write(api.body_kinds().0, Some(fields), &mut writer, layout)?;
-    Ok((api as i16, joined(writer)))
+    write_value(api.body_kinds().0, Some(fields), &mut writer, layout)?;
+    Ok((api as i16, into_bytes(writer)))
 }
 
 /// The fields of an answer, from what follows the correlation id in its frame.
@@ -39,13 +43,13 @@ pub(crate) fn decode_response<'py>(
     api: &str,
     version: i16,
     body: Bytes,
-) -> Result<Value<'py>, Failure> {
-    let (api, layout) = find(api, version)?;
+) -> Result<Value<'py>, BindingError> {
+    let (api, layout) = find_api(api, version)?;
     let mut reader = Reader::new(body);
     if api.response_header_version(version) >= 1 {
         reader.read_tagged_fields(&mut |_, _| Ok(false))?;
     }
-    let response = read(py, api.body_kinds().1, &mut reader, layout)?;
+    let response = read_value(py, api.body_kinds().1, &mut reader, layout)?;
     reader.finish()?;
     Ok(response)
 }
@@ -68,16 +72,17 @@ pub(crate) struct Membership {
 /// What a consumer put into the opaque bytes of its classic group: the topics it wishes to read, and, from the
 /// assignment, the partitions it was given. Both are empty while the group has not agreed on a protocol.
 #[pyfunction]
-pub(crate) fn decode_membership(metadata: Bytes, assignment: Bytes) -> Result<Membership, Failure> {
-    let subscription: ConsumerProtocolSubscription = version_0(metadata)?;
-    let assignment: ConsumerProtocolAssignment = version_0(assignment)?;
-    let given = assignment.assigned_partitions.into_iter().map(|given| (given.topic, given.partitions));
-    Ok(Membership { subscription: subscription.topics, assignment: given.collect() })
+pub(crate) fn decode_membership(metadata: Bytes, assignment: Bytes) -> Result<Membership, BindingError> {
+    let subscription: ConsumerProtocolSubscription = decode_as_version_0(metadata)?;
+    let assignment: ConsumerProtocolAssignment = decode_as_version_0(assignment)?;
+    let assigned =
+        assignment.assigned_partitions.into_iter().map(|assigned| (assigned.topic, assigned.partitions));
+    Ok(Membership { subscription: subscription.topics, assignment: assigned.collect() })
 }
 
 /// Reads only the fields of version 0, which every later version begins with. Some clients, such as Faust, announce a
 /// later version and write nothing more.
-fn version_0<M: Message>(bytes: Bytes) -> Result<M, Failure> {
+fn decode_as_version_0<M: Message>(bytes: Bytes) -> Result<M, BindingError> {
     if bytes.is_empty() {
         return Ok(M::default());
     }
@@ -86,31 +91,40 @@ fn version_0<M: Message>(bytes: Bytes) -> Result<M, Failure> {
     Ok(M::decode(&mut reader, 0)?)
 }
 
-fn find(name: &str, version: i16) -> Result<(ApiKey, Layout), Failure> {
+fn find_api(name: &str, version: i16) -> Result<(ApiKey, Layout), BindingError> {
     let api = ApiKey::ALL.iter().find(|api| api.name() == name);
     let api = *api.ok_or_else(|| {
-        Failure::Request(format!("unknown API {name:?}; expected a Kafka API name, such as \"Metadata\""))
+        BindingError::Request(format!(
+            "unknown API {name:?}; expected a Kafka API name, such as \"Metadata\""
+        ))
     })?;
     let (first, last) = api.decodable_versions().into_inner();
     if !(first..=last).contains(&version) {
-        return Err(Failure::Request(format!("{name} has no version {version}; expected {first} to {last}")));
+        return Err(BindingError::Request(format!(
+            "{name} has no version {version}; expected {first} to {last}"
+        )));
     }
     Ok((api, Layout::new(version, api.flexible_from())))
 }
 
 /// Appends a value, the default if there is none.
-fn write(kind: Kind, value: Option<&Value<'_>>, writer: &mut Writer, layout: Layout) -> Result<(), Failure> {
+fn write_value(
+    kind: Kind,
+    value: Option<&Value<'_>>,
+    writer: &mut Writer,
+    layout: Layout,
+) -> Result<(), BindingError> {
     match kind {
-        Kind::Bool => write_plain::<bool>(value, writer, layout),
-        Kind::Int8 => write_plain::<i8>(value, writer, layout),
-        Kind::Int16 => write_plain::<i16>(value, writer, layout),
-        Kind::Uint16 => write_plain::<u16>(value, writer, layout),
-        Kind::Int32 => write_plain::<i32>(value, writer, layout),
-        Kind::Uint32 => write_plain::<u32>(value, writer, layout),
-        Kind::Int64 => write_plain::<i64>(value, writer, layout),
-        Kind::Float64 => write_plain::<f64>(value, writer, layout),
-        Kind::String => write_plain::<String>(value, writer, layout),
-        Kind::Bytes => write_plain::<Bytes>(value, writer, layout),
+        Kind::Bool => write_primitive::<bool>(value, writer, layout),
+        Kind::Int8 => write_primitive::<i8>(value, writer, layout),
+        Kind::Int16 => write_primitive::<i16>(value, writer, layout),
+        Kind::Uint16 => write_primitive::<u16>(value, writer, layout),
+        Kind::Int32 => write_primitive::<i32>(value, writer, layout),
+        Kind::Uint32 => write_primitive::<u32>(value, writer, layout),
+        Kind::Int64 => write_primitive::<i64>(value, writer, layout),
+        Kind::Float64 => write_primitive::<f64>(value, writer, layout),
+        Kind::String => write_primitive::<String>(value, writer, layout),
+        Kind::Bytes => write_primitive::<Bytes>(value, writer, layout),
         Kind::Uuid => {
             let text = value.map_or(Ok(TopicId::ZERO.to_base64()), |value| value.extract())?;
             let id = TopicId::from_base64(&text).ok_or_else(|| {
@@ -123,7 +137,7 @@ fn write(kind: Kind, value: Option<&Value<'_>>, writer: &mut Writer, layout: Lay
         Kind::Array(element) => {
             let values: Vec<Value<'_>> = value.map_or(Ok(Vec::new()), |values| values.extract())?;
             writer.put_length(values.len(), layout.flexible)?;
-            values.iter().try_for_each(|value| write(*element, Some(value), writer, layout))
+            values.iter().try_for_each(|value| write_value(*element, Some(value), writer, layout))
         }
         Kind::Struct(schema) => write_fields(schema, value, writer, layout),
         Kind::Nullable(kind) => {
@@ -132,18 +146,18 @@ fn write(kind: Kind, value: Option<&Value<'_>>, writer: &mut Writer, layout: Lay
                 Kind::Struct(_) => writer.put_i8(if value.is_none() { -1 } else { 1 }),
                 Kind::String if value.is_none() && layout.nullable => String::write_null(writer, layout),
                 _ if value.is_none() && layout.nullable => Bytes::write_null(writer, layout),
-                _ => return write(*kind, value, writer, layout),
+                _ => return write_value(*kind, value, writer, layout),
             }
-            value.map_or(Ok(()), |value| write(*kind, Some(value), writer, layout))
+            value.map_or(Ok(()), |value| write_value(*kind, Some(value), writer, layout))
         }
     }
 }
 
-fn write_plain<'py, T: Field + Default + FromPyObjectOwned<'py>>(
+fn write_primitive<'py, T: Field + Default + FromPyObjectOwned<'py>>(
     value: Option<&Value<'py>>,
     writer: &mut Writer,
     layout: Layout,
-) -> Result<(), Failure> {
+) -> Result<(), BindingError> {
     let value = value.map_or(Ok(T::default()), |value| value.extract().map_err(Into::into))?;
     Ok(value.write(writer, layout)?)
 }
@@ -153,20 +167,20 @@ fn write_fields(
     value: Option<&Value<'_>>,
     writer: &mut Writer,
     layout: Layout,
-) -> Result<(), Failure> {
+) -> Result<(), BindingError> {
     let values = value.map(|value| value.cast::<PyDict>()).transpose().map_err(PyErr::from)?;
     for name in values.iter().flat_map(|values| values.keys()) {
         let name = name.to_string();
-        if !fields(schema, layout).any(|field| field.name() == name) {
-            let known: Vec<_> = fields(schema, layout).map(FieldSchema::name).collect();
+        if !fields_in_version(schema, layout).any(|field| field.name() == name) {
+            let known: Vec<_> = fields_in_version(schema, layout).map(FieldSchema::name).collect();
             let (schema, version, known) = (schema.name, layout.version, known.join(", "));
             let text =
                 format!("{schema} has no field {name:?} in version {version}; expected one of {known}");
-            return Err(Failure::Request(text));
+            return Err(BindingError::Request(text));
         }
     }
     let mut tagged = Vec::new();
-    for field in fields(schema, layout) {
+    for field in fields_in_version(schema, layout) {
         let value = values.map(|values| values.get_item(field.name())).transpose()?.flatten();
         match (field.tag, value) {
             (None, value) => write_field(field, value.as_ref(), writer, layout)?,
@@ -174,7 +188,7 @@ fn write_fields(
             (Some(tag), value) => {
                 let mut content = Writer::new();
                 write_field(field, value.as_ref(), &mut content, layout)?;
-                tagged.push((tag, joined(content)));
+                tagged.push((tag, into_bytes(content)));
             }
         }
     }
@@ -195,52 +209,52 @@ fn write_field(
     value: Option<&Value<'_>>,
     writer: &mut Writer,
     layout: Layout,
-) -> Result<(), Failure> {
+) -> Result<(), BindingError> {
     if let (None, Some(default)) = (value, field.default) {
         return Ok(default(writer, layout)?);
     }
     let layout = layout.with_nullable(field.nullable.contains(&layout.version));
-    write(field.kind, value, writer, layout).map_err(|failure| match failure {
-        Failure::Python(error) => Python::attach(|py| {
+    write_value(field.kind, value, writer, layout).map_err(|failure| match failure {
+        BindingError::Python(error) => Python::attach(|py| {
             let text = format!("{}: {}", field.path, error.value(py));
-            let is_type = error.is_instance_of::<PyTypeError>(py);
-            if is_type { Failure::RequestType(text) } else { Failure::Request(text) }
+            let is_type_error = error.is_instance_of::<PyTypeError>(py);
+            if is_type_error { BindingError::RequestType(text) } else { BindingError::Request(text) }
         }),
-        named => named,
+        other => other,
     })
 }
 
 /// Reads a value. Null is None wherever it stands: the client shows what a node answered, right or wrong.
-fn read<'py>(
+fn read_value<'py>(
     py: Python<'py>,
     kind: Kind,
     reader: &mut Reader,
     layout: Layout,
-) -> Result<Value<'py>, Failure> {
+) -> Result<Value<'py>, BindingError> {
     match kind {
-        Kind::Bool => read_plain::<bool>(py, reader, layout),
-        Kind::Int8 => read_plain::<i8>(py, reader, layout),
-        Kind::Int16 => read_plain::<i16>(py, reader, layout),
-        Kind::Uint16 => read_plain::<u16>(py, reader, layout),
-        Kind::Int32 => read_plain::<i32>(py, reader, layout),
-        Kind::Uint32 => read_plain::<u32>(py, reader, layout),
-        Kind::Int64 => read_plain::<i64>(py, reader, layout),
-        Kind::Float64 => read_plain::<f64>(py, reader, layout),
-        Kind::String => read_plain::<Option<String>>(py, reader, layout),
-        Kind::Bytes => read_plain::<Option<Bytes>>(py, reader, layout),
+        Kind::Bool => read_primitive::<bool>(py, reader, layout),
+        Kind::Int8 => read_primitive::<i8>(py, reader, layout),
+        Kind::Int16 => read_primitive::<i16>(py, reader, layout),
+        Kind::Uint16 => read_primitive::<u16>(py, reader, layout),
+        Kind::Int32 => read_primitive::<i32>(py, reader, layout),
+        Kind::Uint32 => read_primitive::<u32>(py, reader, layout),
+        Kind::Int64 => read_primitive::<i64>(py, reader, layout),
+        Kind::Float64 => read_primitive::<f64>(py, reader, layout),
+        Kind::String => read_primitive::<Option<String>>(py, reader, layout),
+        Kind::Bytes => read_primitive::<Option<Bytes>>(py, reader, layout),
         Kind::Uuid => Ok(TopicId::read(reader, layout)?.to_base64().into_bound_py_any(py)?),
         Kind::Array(element) => read_array(py, *element, reader, layout),
         Kind::Struct(schema) => read_fields(py, schema, reader, layout),
         Kind::Nullable(Kind::Struct(_)) if reader.read_i8()? < 0 => Ok(py.None().into_bound(py)),
-        Kind::Nullable(kind) => read(py, *kind, reader, layout),
+        Kind::Nullable(kind) => read_value(py, *kind, reader, layout),
     }
 }
 
-fn read_plain<'py, T: Field + IntoPyObject<'py>>(
+fn read_primitive<'py, T: Field + IntoPyObject<'py>>(
     py: Python<'py>,
     reader: &mut Reader,
     layout: Layout,
-) -> Result<Value<'py>, Failure> {
+) -> Result<Value<'py>, BindingError> {
     Ok(T::read(reader, layout)?.into_bound_py_any(py)?)
 }
 
@@ -249,7 +263,7 @@ fn read_array<'py>(
     element: Kind,
     reader: &mut Reader,
     layout: Layout,
-) -> Result<Value<'py>, Failure> {
+) -> Result<Value<'py>, BindingError> {
     let Some(count) = reader.read_length(layout.flexible)? else {
         return Ok(py.None().into_bound(py));
     };
@@ -257,7 +271,7 @@ fn read_array<'py>(
     reader.allocate_array::<()>(count, 1)?;
     let values = PyList::empty(py);
     for _ in 0..count {
-        values.append(read(py, element, reader, layout)?)?;
+        values.append(read_value(py, element, reader, layout)?)?;
     }
     Ok(values.into_any())
 }
@@ -267,33 +281,33 @@ fn read_fields<'py>(
     schema: &Schema,
     reader: &mut Reader,
     layout: Layout,
-) -> Result<Value<'py>, Failure> {
+) -> Result<Value<'py>, BindingError> {
     let values = PyDict::new(py);
-    for field in fields(schema, layout).filter(|field| field.tag.is_none()) {
+    for field in fields_in_version(schema, layout).filter(|field| field.tag.is_none()) {
         reader.set_context(field.path);
-        values.set_item(field.name(), read(py, field.kind, reader, layout)?)?;
+        values.set_item(field.name(), read_value(py, field.kind, reader, layout)?)?;
     }
-    let mut sent = BTreeMap::new();
+    let mut tagged = BTreeMap::new();
     if layout.flexible {
         reader.read_tagged_fields(&mut |tag, content| {
-            sent.insert(Some(tag), content.take(content.remaining())?);
+            tagged.insert(Some(tag), content.take(content.remaining())?);
             Ok(true)
         })?;
     }
-    for field in fields(schema, layout).filter(|field| field.tag.is_some()) {
+    for field in fields_in_version(schema, layout).filter(|field| field.tag.is_some()) {
         let mut default = Writer::new();
         write_field(field, None, &mut default, layout)?;
-        let content = sent.remove(&field.tag).unwrap_or_else(|| joined(default));
-        values.set_item(field.name(), read(py, field.kind, &mut Reader::new(content), layout)?)?;
+        let content = tagged.remove(&field.tag).unwrap_or_else(|| into_bytes(default));
+        values.set_item(field.name(), read_value(py, field.kind, &mut Reader::new(content), layout)?)?;
     }
     Ok(values.into_any())
 }
 
 /// The fields that a version has.
-fn fields(schema: &Schema, layout: Layout) -> impl Iterator<Item = &'static FieldSchema> {
+fn fields_in_version(schema: &Schema, layout: Layout) -> impl Iterator<Item = &'static FieldSchema> {
     schema.fields.iter().filter(move |field| field.versions.contains(&layout.version))
 }
 
-fn joined(writer: Writer) -> Bytes {
+fn into_bytes(writer: Writer) -> Bytes {
     writer.finish().concat().into()
 }

@@ -5,12 +5,12 @@ use std::iter::once;
 
 use pyo3::prelude::*;
 
-use crate::crossing;
-use crate::error::Failure;
+use crate::error::BindingError;
+use crate::gil;
 
 /// Runs `chronik-server` with these arguments, the program's name left out, until it ends; the exit code.
 #[pyfunction]
 pub(crate) fn run_server(py: Python<'_>, args: Vec<String>) -> PyResult<i32> {
     let argv = once("chronik-server".to_owned()).chain(args).map(OsString::from);
-    crossing::glance(py, move || Ok::<_, Failure>(chronik_server::run(argv)))
+    gil::run_inline(py, move || Ok::<_, BindingError>(chronik_server::run(argv)))
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use pyo3::prelude::*;
 
-use crate::crossing;
+use crate::gil;
 
 /// The state of all nodes of a cluster at one instant, as returned by `Cluster.snapshot`.
 #[pyclass(frozen, module = "chronik._chronik")]
@@ -18,7 +18,7 @@ impl Snapshot {
     /// Raises `SystemRefusedError` if the file cannot be written.
     fn save(&self, py: Python<'_>, path: PathBuf) -> PyResult<()> {
         let snapshot = Arc::clone(&self.0);
-        crossing::leave(py, move || snapshot.save(&path))
+        gil::run_on_worker(py, move || snapshot.save(&path))
     }
 }
 
@@ -32,7 +32,7 @@ pub(crate) struct SnapshotFile {
 /// Reads a file that `Snapshot.save` wrote.
 #[pyfunction]
 pub(crate) fn read_snapshot(py: Python<'_>, path: PathBuf) -> PyResult<SnapshotFile> {
-    let snapshot = crossing::leave(py, move || chronik_node::Snapshot::read(&path))?;
+    let snapshot = gil::run_on_worker(py, move || chronik_node::Snapshot::read(&path))?;
     let node_count = snapshot.node_count();
     Ok(SnapshotFile { snapshot: Py::new(py, Snapshot(Arc::new(snapshot)))?, node_count })
 }

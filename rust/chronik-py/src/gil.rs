@@ -13,21 +13,21 @@ use std::time::Duration;
 use chronik_node::NodeError;
 use pyo3::prelude::*;
 
-use crate::error::{self, Failure};
+use crate::error::{self, BindingError};
 
 /// How soon a waiting call hears a signal. People notice a tenth of a second.
-const SIGNALS_EVERY: Duration = Duration::from_millis(20);
+const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The process that started something whose threads a fork does not copy.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Owner {
+pub(crate) struct OwnerProcess {
     process_id: u32,
 }
 
-impl Owner {
+impl OwnerProcess {
     /// The process that runs now.
-    pub(crate) fn current() -> Owner {
-        Owner { process_id: std::process::id() }
+    pub(crate) fn current() -> OwnerProcess {
+        OwnerProcess { process_id: std::process::id() }
     }
 
     /// True in the process that made it, false in a child made by `fork`.
@@ -36,70 +36,70 @@ impl Owner {
     }
 
     /// An error in a child made by `fork`.
-    pub(crate) fn check(self) -> Result<(), Failure> {
+    pub(crate) fn check(self) -> Result<(), BindingError> {
         if self.is_current() {
             return Ok(());
         }
-        Err(Failure::Forked { owner: self.process_id, child: std::process::id() })
+        Err(BindingError::Forked { owner: self.process_id, child: std::process::id() })
     }
 }
 
-/// Runs `work` without the interpreter. A panic inside becomes `Failure::Panicked`.
+/// Runs `work` without the interpreter. A panic inside becomes `BindingError::Panicked`.
 ///
 /// When a signal handler raises, as that of Ctrl-C does, its exception is returned at once. The work goes on to its end
 /// nevertheless, and what it returns is dropped there.
-pub(crate) fn leave<T: Send + 'static, E: Into<Failure>>(
+pub(crate) fn run_on_worker<T: Send + 'static, E: Into<BindingError>>(
     py: Python<'_>,
     work: impl FnOnce() -> Result<T, E> + Send + 'static,
 ) -> PyResult<T> {
-    let (done, outcome) = sync_channel(1);
+    let (sender, outcome) = sync_channel(1);
     // Nobody takes the outcome of an interrupted call.
-    let run = move || drop(done.send(guarded(work)));
+    let run = move || drop(sender.send(catch_panic(work)));
     let worker = Builder::new().name("chronik-call".to_owned()).spawn(run);
     let worker = worker.map_err(|source| {
-        error::raise(py, Failure::Cluster(NodeError::System { what: "a thread", source }.into()))
+        error::to_py_err(py, BindingError::Cluster(NodeError::System { what: "a thread", source }.into()))
     })?;
     let outcome = py.detach(move || {
-        let outcome = wait(&outcome)?;
+        let outcome = wait_for_result(&outcome)?;
         // Whoever counts threads after a call finds none of ours.
         let _ = worker.join();
         Ok::<_, PyErr>(outcome)
     })?;
-    outcome.map_err(|failure| error::raise(py, failure))
+    outcome.map_err(|failure| error::to_py_err(py, failure))
 }
 
 /// Runs `work`, which waits for nothing, on this thread and without the interpreter.
-pub(crate) fn glance<T: Send, E: Into<Failure>>(
+pub(crate) fn run_inline<T: Send, E: Into<BindingError>>(
     py: Python<'_>,
     work: impl FnOnce() -> Result<T, E> + Send,
 ) -> PyResult<T> {
-    py.detach(|| guarded(work)).map_err(|failure| error::raise(py, failure))
+    py.detach(|| catch_panic(work)).map_err(|failure| error::to_py_err(py, failure))
 }
 
-fn guarded<T, E: Into<Failure>>(work: impl FnOnce() -> Result<T, E>) -> Result<T, Failure> {
+fn catch_panic<T, E: Into<BindingError>>(work: impl FnOnce() -> Result<T, E>) -> Result<T, BindingError> {
     match catch_unwind(AssertUnwindSafe(work)) {
         Ok(result) => result.map_err(Into::into),
-        Err(payload) => Err(Failure::Panicked(panic_text(payload.as_ref()))),
+        Err(payload) => Err(BindingError::Panicked(panic_message(payload.as_ref()))),
     }
 }
 
 /// `Err` is what a signal handler raised meanwhile.
-fn wait<T>(outcome: &Receiver<Result<T, Failure>>) -> PyResult<Result<T, Failure>> {
+fn wait_for_result<T>(receiver: &Receiver<Result<T, BindingError>>) -> PyResult<Result<T, BindingError>> {
     loop {
-        match outcome.recv_timeout(SIGNALS_EVERY) {
-            Ok(outcome) => return Ok(outcome),
+        match receiver.recv_timeout(SIGNAL_POLL_INTERVAL) {
+            Ok(result) => return Ok(result),
             // An interpreter that is about to end has no handlers any more.
             Err(RecvTimeoutError::Timeout) => {
                 Python::try_attach(|py| py.check_signals()).unwrap_or(Ok(()))?;
             }
             Err(RecvTimeoutError::Disconnected) => {
-                return Ok(Err(Failure::Panicked("a call ended without a result".to_owned())));
+                return Ok(Err(BindingError::Panicked("a call ended without a result".to_owned())));
             }
         }
     }
 }
 
-fn panic_text(payload: &(dyn Any + Send)) -> String {
+fn panic_message(payload: &(dyn Any + Send)) -> String {
     if let Some(text) = payload.downcast_ref::<&str>() {
         return (*text).to_owned();
     }
