@@ -35,15 +35,15 @@ __all__ = [
     "prepare_metadata_for_build_wheel",
 ]
 
-_CHECK = Path(__file__).resolve().parent.parent / ".ci" / "check-tools"
+_CHECK_TOOLS_SCRIPT = Path(__file__).resolve().parent.parent / ".ci" / "check-tools"
 
 
 def get_requires_for_build_wheel(config_settings: Mapping[str, Any] | None = None) -> list[str]:
     """What else pip installs first; ends the build if a tool is missing. pip calls this before anything else."""
     # Where there is no Rust at all, maturin brings one for the time of the build.
-    brings_rust = not os.environ.get("MATURIN_NO_INSTALL_RUST") and shutil.which("cargo") is None
-    if not brings_rust and shutil.which("bash") is not None:
-        checked = subprocess.run(["bash", str(_CHECK), "build"], check=False)
+    installs_rust = not os.environ.get("MATURIN_NO_INSTALL_RUST") and shutil.which("cargo") is None
+    if not installs_rust and shutil.which("bash") is not None:
+        checked = subprocess.run(["bash", str(_CHECK_TOOLS_SCRIPT), "build"], check=False)
         if checked.returncode != 0:
             sys.exit(checked.returncode)
     return list(maturin.get_requires_for_build_wheel(config_settings))

@@ -146,7 +146,7 @@ _MODULES = {
 }
 
 
-def _load(name: str) -> object:
+def _import_attribute(name: str) -> object:
     if name in ("aio", "cluster", "errors", "node", "testcontainers", "testing"):
         return importlib.import_module(f".{name}", __name__)
     if name not in __all__:
@@ -164,7 +164,7 @@ def _load(name: str) -> object:
 
 # A type checker that saw a module-level __getattr__ would accept every name.
 if not TYPE_CHECKING:
-    __getattr__ = _load
+    __getattr__ = _import_attribute
 
 
 def __dir__() -> list[str]:

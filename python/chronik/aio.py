@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING
 
 from ._cluster.async_records import AsyncRecords
 from ._cluster.base import runtime_of
-from ._cluster.group_waits import GroupWait, committed_everything, has_members
+from ._cluster.group_waits import GroupWait, create_commit_wait, create_members_wait
 from ._cluster.interception import InterceptedRequest, Interception, waiting_for
 from ._cluster.option_types import ClusterOptions, OpenOptions
 from ._cluster.unknown_names import SuggestsAttributes
 from ._common.durations import Duration
-from ._waiting.asynchronous import Twin, as_coroutine, on_thread, sleep, to_its_end, wait_for
-from ._waiting.blocking import pauses
+from ._waiting.asynchronous import AsyncWrapper, as_coroutine, on_thread, run_to_completion, sleep, wait_for
+from ._waiting.blocking import poll_intervals
 from .cluster import Cluster
 from .node import Node
 
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from ._history import ClusterRecording, Verdict
 
 
-class AsyncNode(Twin[Node], SuggestsAttributes):
+class AsyncNode(AsyncWrapper[Node], SuggestsAttributes):
     """A node of an :class:`AsyncCluster`. It has the methods of :class:`chronik.Node` as coroutines.
 
     Example:
@@ -103,7 +103,7 @@ class AsyncNode(Twin[Node], SuggestsAttributes):
         return repr(self._blocking).replace("<chronik.Node", "<chronik.AsyncNode")
 
 
-def _plain(node: AsyncNode | int) -> Node | int:
+def _unwrap_node(node: AsyncNode | int) -> Node | int:
     return node._blocking if isinstance(node, AsyncNode) else node  # noqa: SLF001
 
 
@@ -134,12 +134,12 @@ class AsyncRecording:
         self, more: int, nodes: Iterable[AsyncNode | int] | None = None, timeout: Duration = 30.0
     ) -> None:
         """As :meth:`chronik.testing.Recording.wait_for_reads`."""
-        plain = None if nodes is None else [_plain(node) for node in nodes]
-        await wait_for(*self._conditions.reads(more, plain, timeout))
+        unwrapped = None if nodes is None else [_unwrap_node(node) for node in nodes]
+        await wait_for(*self._conditions.reads(more, unwrapped, timeout))
 
     async def wait_for_refusals(self, more: int, node: AsyncNode | int, timeout: Duration = 30.0) -> None:
         """As :meth:`chronik.testing.Recording.wait_for_refusals`."""
-        await wait_for(*self._conditions.refusals(more, _plain(node), timeout))
+        await wait_for(*self._conditions.refusals(more, _unwrap_node(node), timeout))
 
     async def heal(self) -> None:
         """As :meth:`chronik.Cluster.heal`."""
@@ -230,12 +230,12 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
 
     async def start(self) -> AsyncCluster:
         """As :meth:`chronik.Cluster.start`. If the caller is cancelled, the cluster is stopped again."""
-        await to_its_end(self._blocking.start, undo=self._blocking.stop)
+        await run_to_completion(self._blocking.start, undo=self._blocking.stop)
         return self
 
     async def stop(self) -> None:
         """As :meth:`chronik.Cluster.stop`. It runs to completion even if the caller is cancelled."""
-        await to_its_end(self._blocking.stop)
+        await run_to_completion(self._blocking.stop)
 
     async def __aenter__(self) -> AsyncCluster:
         return await self.start()
@@ -275,11 +275,11 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
 
     async def remove_node(self, node: AsyncNode | int) -> None:
         """As :meth:`chronik.Cluster.remove_node`."""
-        await on_thread(self._blocking.remove_node, _plain(node))
+        await on_thread(self._blocking.remove_node, _unwrap_node(node))
 
     async def cancel_removal(self, node: AsyncNode | int) -> None:
         """As :meth:`chronik.Cluster.cancel_removal`."""
-        await on_thread(self._blocking.cancel_removal, _plain(node))
+        await on_thread(self._blocking.cancel_removal, _unwrap_node(node))
 
     async def leader(self, topic: str, partition: int = 0) -> AsyncNode:
         """As :meth:`chronik.Cluster.leader`."""
@@ -302,7 +302,7 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
 
     async def transfer_leader(self, topic: str, partition: int, node: AsyncNode | int) -> None:
         """As :meth:`chronik.Cluster.transfer_leader`."""
-        await on_thread(self._blocking.transfer_leader, topic, partition, _plain(node))
+        await on_thread(self._blocking.transfer_leader, topic, partition, _unwrap_node(node))
 
     async def intercept(
         self,
@@ -331,7 +331,7 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
             group=group,
             transactional_id=transactional_id,
             client_id=client_id,
-            node=None if node is None else _plain(node),
+            node=None if node is None else _unwrap_node(node),
             error=error,
             after=after,
             drop_response=drop_response,
@@ -345,14 +345,14 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
 
     async def unreachable(self, client_id: str | None = None) -> AsyncInterception:
         """As :meth:`chronik.Cluster.unreachable`: ``async with await cluster.unreachable(): ...``."""
-        begun: list[Interception] = []
+        interceptions: list[Interception] = []
 
         def undo() -> None:
             # A cancelled caller never gets the handle with which to end the outage.
-            begun[0].remove()
+            interceptions[0].remove()
 
-        await to_its_end(lambda: begun.append(self._blocking.unreachable(client_id)), undo=undo)
-        return AsyncInterception(begun[0])
+        await run_to_completion(lambda: interceptions.append(self._blocking.unreachable(client_id)), undo=undo)
+        return AsyncInterception(interceptions[0])
 
     disconnect = as_coroutine(Cluster.disconnect)
 
@@ -376,19 +376,19 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
 
     async def cut(self, a: AsyncNode | int, b: AsyncNode | int, one_way: bool = False) -> None:
         """As :meth:`chronik.Cluster.cut`."""
-        await on_thread(self._blocking.cut, _plain(a), _plain(b), one_way)
+        await on_thread(self._blocking.cut, _unwrap_node(a), _unwrap_node(b), one_way)
 
     async def isolate(self, node: AsyncNode | int) -> None:
         """As :meth:`chronik.Cluster.isolate`."""
-        await on_thread(self._blocking.isolate, _plain(node))
+        await on_thread(self._blocking.isolate, _unwrap_node(node))
 
     async def delay(self, a: AsyncNode | int, b: AsyncNode | int, ms: int | timedelta) -> None:
         """As :meth:`chronik.Cluster.delay`."""
-        await on_thread(self._blocking.delay, _plain(a), _plain(b), ms)
+        await on_thread(self._blocking.delay, _unwrap_node(a), _unwrap_node(b), ms)
 
     async def drop(self, a: AsyncNode | int, b: AsyncNode | int, ratio: float) -> None:
         """As :meth:`chronik.Cluster.drop`."""
-        await on_thread(self._blocking.drop, _plain(a), _plain(b), ratio)
+        await on_thread(self._blocking.drop, _unwrap_node(a), _unwrap_node(b), ratio)
 
     recover = as_coroutine(Cluster.recover)
     heal = as_coroutine(Cluster.heal)
@@ -416,13 +416,13 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
 
     async def wait_for_group(self, group: str, topic: str | None = None, timeout: Duration = 30) -> None:
         """As :meth:`chronik.Cluster.wait_for_group`."""
-        await _wait_for_group(committed_everything(runtime_of(self._blocking).connect, group, topic, timeout))
+        await _wait_for_group(create_commit_wait(runtime_of(self._blocking).connect, group, topic, timeout))
 
     async def wait_for_members(
         self, group: str, count: int = 1, topic: str | None = None, timeout: Duration = 30
     ) -> None:
         """As :meth:`chronik.Cluster.wait_for_members`."""
-        await _wait_for_group(has_members(runtime_of(self._blocking).connect, group, count, topic, timeout))
+        await _wait_for_group(create_members_wait(runtime_of(self._blocking).connect, group, count, topic, timeout))
 
     async def history(
         self, topic: str = "history", *, partitions: int = 1, writers: int = 1, seed: int = 0
@@ -441,8 +441,8 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
 
 async def _wait_for_group(wait: GroupWait) -> None:
     try:
-        for pause in pauses():
-            if await on_thread(wait.is_over):
+        for pause in poll_intervals():
+            if await on_thread(wait.is_satisfied):
                 return
             await sleep(pause)
     finally:

@@ -12,8 +12,8 @@ from collections.abc import Sequence
 from typing import TextIO
 
 from . import _chronik
-from ._cli.failures import USAGE_ERRORS, explain
-from ._cli.terminal import note
+from ._cli.failures import USAGE_ERRORS, format_error
+from ._cli.terminal import print_notice
 from .errors import ChronikError
 
 # The status that shells report for a process killed by SIGPIPE.
@@ -30,7 +30,7 @@ def main(args: Sequence[str] | None = None) -> int:
     except OSError as error:
         if error.errno not in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO):
             raise
-        _discard(sys.stdout, error)
+        _discard_stream(sys.stdout, error)
         return 1
     finally:
         _flush()
@@ -42,18 +42,18 @@ def _flush() -> None:
         try:
             print(end="", flush=True, file=stream)
         except OSError as error:
-            _discard(stream, error)
+            _discard_stream(stream, error)
 
 
-def _discard(stream: TextIO, error: OSError) -> None:
+def _discard_stream(stream: TextIO, error: OSError) -> None:
     os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())
     if not isinstance(error, BrokenPipeError):
-        _complain(f"cannot write the output: {error}; redirect it to another file or device")
+        _print_error(f"cannot write the output: {error}; redirect it to another file or device")
 
 
-def _complain(text: str) -> None:
+def _print_error(text: str) -> None:
     """Prints an error. If standard error is closed, the exit status still reports the failure."""
-    note(f"chronik: {text}")
+    print_notice(f"chronik: {text}")
 
 
 def _main(args: Sequence[str] | None) -> int:
@@ -67,7 +67,7 @@ def _main(args: Sequence[str] | None) -> int:
     except KeyboardInterrupt:
         return 130
     except ChronikError as error:
-        _complain(explain(error))
+        _print_error(format_error(error))
         return 2 if isinstance(error, USAGE_ERRORS) else 1
 
 

@@ -88,7 +88,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
     """
 
     # What it starts with, if it was opened from a file.
-    _opened: Snapshot | None = None
+    _initial_snapshot: Snapshot | None = None
 
     @suggests_options
     def __init__(
@@ -172,7 +172,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
                 raise InvalidValueError(f"{name}= cannot be used with a snapshot, which defines the nodes; omit it")
         file = _chronik.read_snapshot(path)
         cluster = cls(file.node_count, **options)
-        cluster._opened = file.snapshot
+        cluster._initial_snapshot = file.snapshot
         return cluster
 
     # Lifecycle.
@@ -193,7 +193,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             cluster = chronik.Cluster(1).start()
         """
         runtime = self._runtime
-        runtime.enter_process()
+        runtime.adopt_after_fork()
         with runtime.lock:
             if runtime.engine is not None:
                 raise ClusterStateError("the cluster is already running; call stop() first, or create another cluster")
@@ -207,7 +207,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
 
     def _start(self) -> None:
         self._writers = {}
-        engine, ignored = self._runtime.start(self._opened, lambda info: Node(self, info))
+        engine, ignored = self._runtime.start(self._initial_snapshot, lambda info: Node(self, info))
         initial_topics.create(self._initial_topics, self.create_topic)
         self._runtime.begin_timeline()
         for callback in _on_start:
@@ -215,7 +215,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         for text in (*ignored, *engine.warnings()):
             warnings.warn(text, ChronikWarning, stacklevel=3)
         if not self._runtime.options.read_gate:
-            text = f"{options.GATE_SWITCH}=off: reads may be stale or falsely empty; use it only to verify a test"
+            text = f"{options.READ_GATE_SETTING}=off: reads may be stale or falsely empty; use it only to verify a test"
             warnings.warn(text, ChronikWarning, stacklevel=3)
 
     def stop(self) -> None:
@@ -331,7 +331,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             node = cluster.add_node(rack="eu-west-1c")
         """
-        with self._runtime.disturb("joining of a node") as engine, self._runtime.changing_nodes():
+        with self._runtime.inject_fault("joining of a node") as engine, self._runtime.changing_nodes():
             id = engine.add_node(rack, port)
             self._runtime.refresh_nodes(engine)
         return self._runtime.nodes[id]
@@ -353,7 +353,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             cluster.remove_node(3)
         """
         id = self._node_id("node", node)
-        with self._runtime.disturb(f"removal of node {id}", id) as engine, self._runtime.changing_nodes():
+        with self._runtime.inject_fault(f"removal of node {id}", id) as engine, self._runtime.changing_nodes():
             consequences = engine.remove_node(id)
             self._runtime.refresh_nodes(engine)
         for text in consequences:
@@ -374,7 +374,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             cluster.cancel_removal(3)
         """
         id = self._node_id("node", node)
-        with self._runtime.disturb(f"cancelled removal of node {id}", id) as engine:
+        with self._runtime.inject_fault(f"cancelled removal of node {id}", id) as engine:
             engine.cancel_removal(id)
 
     # Snapshots and cluster-wide faults.
@@ -414,7 +414,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         """
         if not isinstance(snapshot, Snapshot):
             raise InvalidTypeError(f"snapshot={snapshot!r} is not a Snapshot; pass the result of snapshot()")
-        with self._runtime.disturb("restore of a snapshot") as engine:
+        with self._runtime.inject_fault("restore of a snapshot") as engine:
             engine.restore(snapshot)
 
     def reset(self) -> None:
@@ -428,7 +428,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             cluster.reset()
         """
-        with self._runtime.disturb("reset") as engine:
+        with self._runtime.inject_fault("reset") as engine:
             engine.reset()
         self._runtime.steps.end_spans()
         self._writers = {}
@@ -464,7 +464,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             producer.send("orders", b"acknowledged").get(timeout=30)
             cluster.power_cut()
         """
-        with self._runtime.disturb("power cut of all nodes") as engine:
+        with self._runtime.inject_fault("power cut of all nodes") as engine:
             engine.power_cut()
 
     # Waiting and diagnostics.
@@ -505,7 +505,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             cluster.produce("orders", {"id": 1})
             cluster.wait_for_group("billing")
         """
-        group_waits.committed_everything(self._runtime.connect, group, topic, timeout).run()
+        group_waits.create_commit_wait(self._runtime.connect, group, topic, timeout).run()
 
     def wait_for_members(self, group: str, count: int = 1, topic: str | None = None, timeout: Duration = 30) -> None:
         """Waits until a consumer group is stable and has assigned every partition to a member.
@@ -522,7 +522,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             cluster.wait_for_members("billing", count=2)
         """
-        group_waits.has_members(self._runtime.connect, group, count, topic, timeout).run()
+        group_waits.create_members_wait(self._runtime.connect, group, count, topic, timeout).run()
 
     def history(
         self, topic: str = "history", *, partitions: int = 1, writers: int = 1, seed: int = 0
@@ -623,8 +623,11 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         if engine is None or not self._runtime.is_in_own_process:
             return f"<chronik.Cluster{name} of {self._runtime.options.nodes} nodes, not running>"
         # Those of the cluster itself say nothing about a test.
-        leaders = [known for known in engine.leaders() if not known.topic.startswith("__")]
-        shown = [f"{known.topic}/{known.partition}->{known.leader or '?'}" for known in leaders[:_REPR_LEADERS_MAX]]
+        leaders = [partition for partition in engine.leaders() if not partition.topic.startswith("__")]
+        shown = [
+            f"{partition.topic}/{partition.partition}->{partition.leader or '?'}"
+            for partition in leaders[:_REPR_LEADERS_MAX]
+        ]
         more = [f"and {len(leaders) - len(shown)} more"] if len(leaders) > len(shown) else []
         leading = f", leaders {', '.join(shown + more)}" if shown else ""
         nodes = ", ".join(f"{id}={node.bootstrap_servers}" for id, node in self._runtime.nodes.items())

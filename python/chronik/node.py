@@ -110,7 +110,7 @@ class Node(RuntimeHandle):
                 node.stop()
                 node.restart()
         """
-        with self._runtime.disturb(f"orderly stop of node {self._id}", self._id) as engine:
+        with self._runtime.inject_fault(f"orderly stop of node {self._id}", self._id) as engine:
             engine.stop_node(self._id)
 
     def kill(self) -> None:
@@ -122,7 +122,7 @@ class Node(RuntimeHandle):
         Example:
             cluster.leader("orders").kill()
         """
-        with self._runtime.disturb(f"kill of node {self._id}", self._id) as engine:
+        with self._runtime.inject_fault(f"kill of node {self._id}", self._id) as engine:
             engine.kill(self._id)
 
     def crash(self, unsynced: Unsynced = "drop") -> None:
@@ -141,7 +141,7 @@ class Node(RuntimeHandle):
             cluster.leader("orders").crash(unsynced="torn")
         """
         options.choice("unsynced", unsynced, UNSYNCED)
-        with self._runtime.disturb(f"crash of node {self._id}, unsynced={unsynced}", self._id) as engine:
+        with self._runtime.inject_fault(f"crash of node {self._id}, unsynced={unsynced}", self._id) as engine:
             engine.crash(self._id, unsynced)
 
     def wipe(self) -> None:
@@ -156,7 +156,7 @@ class Node(RuntimeHandle):
             node.restart()
             node.readmit()
         """
-        with self._runtime.disturb(f"wipe of node {self._id}", self._id) as engine:
+        with self._runtime.inject_fault(f"wipe of node {self._id}", self._id) as engine:
             engine.wipe(self._id)
 
     def readmit(self) -> None:
@@ -174,7 +174,7 @@ class Node(RuntimeHandle):
             node.readmit()
             assert node.has_vote
         """
-        with self._runtime.disturb(f"readmission of node {self._id}", self._id) as engine:
+        with self._runtime.inject_fault(f"readmission of node {self._id}", self._id) as engine:
             lost_partitions = engine.readmit(self._id)
         if lost_partitions:
             warnings.warn(lost_partitions, ChronikWarning, stacklevel=2)
@@ -189,7 +189,7 @@ class Node(RuntimeHandle):
             node.kill()
             node.restart()
         """
-        with self._runtime.disturb(f"restart of node {self._id}", self._id) as engine:
+        with self._runtime.inject_fault(f"restart of node {self._id}", self._id) as engine:
             engine.restart(self._id)
 
     def freeze(self) -> None:
@@ -201,7 +201,7 @@ class Node(RuntimeHandle):
         Example:
             cluster.leader("orders").freeze()
         """
-        with self._runtime.disturb(f"freeze of node {self._id}", self._id) as engine:
+        with self._runtime.inject_fault(f"freeze of node {self._id}", self._id) as engine:
             engine.freeze(self._id)
 
     def thaw(self) -> None:
@@ -214,7 +214,7 @@ class Node(RuntimeHandle):
             node.freeze()
             node.thaw()
         """
-        with self._runtime.disturb(f"thaw of node {self._id}", self._id) as engine:
+        with self._runtime.inject_fault(f"thaw of node {self._id}", self._id) as engine:
             engine.thaw(self._id)
 
     def stats(self) -> dict[str, int]:

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from ._plugin.external import ExternalCluster
     from ._plugin.fixture_types import ClusterFactory
     from ._plugin.pool import Pool
-    from ._plugin.report import Watch
+    from ._plugin.report import ClusterWatch
     from ._plugin.timelines import Timelines
     from .cluster import Cluster
 
@@ -44,11 +44,11 @@ if TYPE_CHECKING:
 __tracebackhide__ = True
 
 _POOLS: WeakKeyDictionary[pytest.Config, Pool] = WeakKeyDictionary()
-_WATCHES: WeakKeyDictionary[pytest.Item, list[Watch]] = WeakKeyDictionary()
+_WATCHES: WeakKeyDictionary[pytest.Item, list[ClusterWatch]] = WeakKeyDictionary()
 # The watch on the session cluster, which consecutive tests share.
-_SESSION_WATCHES: WeakKeyDictionary[pytest.Config, Watch] = WeakKeyDictionary()
+_SESSION_WATCHES: WeakKeyDictionary[pytest.Config, ClusterWatch] = WeakKeyDictionary()
 # The cluster of `chronik_listen`.
-_LISTENING: WeakKeyDictionary[pytest.Config, Cluster | ExternalCluster] = WeakKeyDictionary()
+_LISTEN_CLUSTERS: WeakKeyDictionary[pytest.Config, Cluster | ExternalCluster] = WeakKeyDictionary()
 _TIMELINES: WeakKeyDictionary[pytest.Config, Timelines] = WeakKeyDictionary()
 # The fixtures that are being set up and will outlive their test, the innermost last.
 _SHARED_FIXTURES: list[str] = []
@@ -105,7 +105,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 @pytest.hookimpl(tryfirst=True)
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     """Starts the cluster of ``chronik_listen``, because many suites read the broker address at import time."""
-    _listen(early_config, early_config.known_args_namespace)
+    _start_listen_cluster(early_config, early_config.known_args_namespace)
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -124,32 +124,36 @@ def pytest_configure(config: pytest.Config) -> None:
     except (TypeError, ValueError) as error:
         raise pytest.UsageError(f"chronik_snapshot: {error}; expected true or false") from error
     # A plugin that a conftest.py loads with `pytest_plugins` misses the earlier hook.
-    _listen(config, config.option)
+    _start_listen_cluster(config, config.option)
 
-    def started(cluster: Cluster) -> None:
-        _keep_timeline(config, cluster)
+    def on_cluster_start(cluster: Cluster) -> None:
+        _track_timeline(config, cluster)
 
-    _on_start.append(started)
-    config.add_cleanup(lambda: _on_start.remove(started))
+    _on_start.append(on_cluster_start)
+    config.add_cleanup(lambda: _on_start.remove(on_cluster_start))
 
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_setupnodes(config: pytest.Config) -> None:
     """Makes pytest-xdist's workers use the cluster of ``chronik_listen`` in this process."""
-    if config in _LISTENING:
+    if config in _LISTEN_CLUSTERS:
         from ._plugin.listening import share_with_workers
 
-        share_with_workers(_LISTENING[config])
+        share_with_workers(_LISTEN_CLUSTERS[config])
 
 
 def pytest_report_header(config: pytest.Config) -> list[str]:
     """Shows the address of the cluster of ``chronik_listen``."""
-    return [f"chronik: session cluster at {_LISTENING[config].bootstrap_servers}"] if config in _LISTENING else []
+    return (
+        [f"chronik: session cluster at {_LISTEN_CLUSTERS[config].bootstrap_servers}"]
+        if config in _LISTEN_CLUSTERS
+        else []
+    )
 
 
 def pytest_unconfigure(config: pytest.Config) -> None:
     """Stops the pooled clusters."""
-    _LISTENING.pop(config, None)
+    _LISTEN_CLUSTERS.pop(config, None)
     _SESSION_WATCHES.pop(config, None)
     _TIMELINES.pop(config, None)
     pool = _POOLS.pop(config, None)
@@ -160,18 +164,18 @@ def pytest_unconfigure(config: pytest.Config) -> None:
 @pytest.fixture
 def chronik_cluster(request: pytest.FixtureRequest) -> Generator[Cluster | ExternalCluster]:
     """A running chronik.Cluster in its initial state. It has three nodes unless the chronik marker sets others."""
-    options, allowed = _marked(request.node)
+    options, allowed = _read_marker(request.node)
     address = request.config.getoption("--chronik-bootstrap")
     if address is not None:
-        yield from _external(request.config, address, options)
+        yield from _use_external_cluster(request.config, address, options)
         return
-    pool = _pool(request.config)
-    options = _completed(options, request.node)
-    cluster = pool.lend(options)
-    _keep_timeline(request.config, cluster)
-    watch = _watch(request, cluster, allowed)
+    pool = _get_pool(request.config)
+    options = _complete_options(options, request.node)
+    cluster = pool.acquire(options)
+    _track_timeline(request.config, cluster)
+    watch = _add_watch(request, cluster, allowed)
     yield cluster
-    pool.give_back(cluster, options, request.node.nodeid)
+    pool.release(cluster, options, request.node.nodeid)
     _fail_on_errors([watch])
 
 
@@ -212,27 +216,27 @@ def chronik_session_cluster(
 ) -> Generator[Cluster | ExternalCluster]:
     """One running chronik.Cluster for the whole session, for applications that start once. It is never reset."""
     options = dict(chronik_session_options)
-    allowed = _take_allowed(options, request.config, "chronik_session_options")
+    allowed = _pop_allowed_errors(options, request.config, "chronik_session_options")
     address = request.config.getoption("--chronik-bootstrap")
     if address is not None:
-        yield from _external(request.config, address, options)
+        yield from _use_external_cluster(request.config, address, options)
         return
     from ._plugin import pool
-    from ._plugin.report import Watch
+    from ._plugin.report import ClusterWatch
 
-    if request.config in _LISTENING:
+    if request.config in _LISTEN_CLUSTERS:
         if options:
             raise pytest.UsageError(
                 f"chronik_session_options sets {', '.join(options)}, but chronik_listen or chronik_env has already "
                 "started the session cluster; use chronik_listen, chronik_config and chronik_topics instead"
             )
         if request.config in _SESSION_WATCHES:
-            _SESSION_WATCHES[request.config] = Watch(_SESSION_WATCHES[request.config].cluster, allowed)
-        yield _LISTENING[request.config]
+            _SESSION_WATCHES[request.config] = ClusterWatch(_SESSION_WATCHES[request.config].cluster, allowed)
+        yield _LISTEN_CLUSTERS[request.config]
         return
-    cluster = pool.start_session_cluster(_completed(options, request.node, is_session=True))
+    cluster = pool.start_session_cluster(_complete_options(options, request.node, is_session=True))
     try:
-        watch = Watch(cluster, allowed)
+        watch = ClusterWatch(cluster, allowed)
         _SESSION_WATCHES[request.config] = watch
         yield cluster
         _fail_on_errors([watch])
@@ -254,7 +258,7 @@ def chronik_topic(request: pytest.FixtureRequest) -> str:
         cluster = request.getfixturevalue("chronik_cluster")
         # The project may have overridden the fixture.
         if isinstance(cluster, ExternalCluster):
-            cluster.will_delete(name)
+            cluster.track_topic(name)
     return name
 
 
@@ -265,15 +269,15 @@ def chronik_cluster_factory(request: pytest.FixtureRequest) -> Generator[Cluster
         pytest.skip("chronik_cluster_factory starts in-process clusters, but --chronik-bootstrap is set")
     from ._plugin import pool
 
-    _, allowed = _marked(request.node)
+    _, allowed = _read_marker(request.node)
     clusters: list[Cluster] = []
 
     def start(nodes: int | None = None, **options: Any) -> Cluster:
         if nodes is not None:
             options["nodes"] = nodes
-        cluster = pool.start(**_completed(options, request.node))
+        cluster = pool.start(**_complete_options(options, request.node))
         clusters.append(cluster)
-        _watch(request, cluster, allowed)
+        _add_watch(request, cluster, allowed)
         return cluster
 
     yield start
@@ -296,11 +300,11 @@ def pytest_fixture_setup(fixturedef: pytest.FixtureDef[object]) -> Generator[Non
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_setup(item: pytest.Item) -> Generator[None]:
     """Starts the test's timelines, and watches the session cluster if the test uses it, directly or indirectly."""
-    uses_it = _uses_session_cluster(item)
-    allowed = _marked(item)[1] if uses_it else []
+    uses_session = _uses_session_cluster(item)
+    allowed = _read_marker(item)[1] if uses_session else []
     begun_ms = int(clock.unix_time() * 1000)
     watch = _SESSION_WATCHES.get(item.config)
-    if uses_it and watch is not None:
+    if uses_session and watch is not None:
         from ._cluster.base import runtime_of
 
         runtime = runtime_of(watch.cluster)
@@ -308,11 +312,11 @@ def pytest_runtest_setup(item: pytest.Item) -> Generator[None]:
             runtime.begin_timeline()
     if item.config in _TIMELINES:
         _TIMELINES[item.config].begin(item)
-    if watch is not None and item.config in _LISTENING:
-        _keep_timeline(item.config, watch.cluster)
+    if watch is not None and item.config in _LISTEN_CLUSTERS:
+        _track_timeline(item.config, watch.cluster)
     yield
     watch = _SESSION_WATCHES.get(item.config)
-    if uses_it and watch is not None:
+    if uses_session and watch is not None:
         watch.begin(allowed, begun_ms)
         _WATCHES.setdefault(item, []).append(watch)
 
@@ -365,11 +369,13 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 def _uses_session_cluster(item: pytest.Item) -> bool:
     """Whether a test may use the session cluster. With ``chronik_listen``, it needs no fixture to do so."""
     fixtures = getattr(item, "fixturenames", ())
-    return "chronik_session_cluster" in fixtures or (item.config in _LISTENING and "chronik_cluster" not in fixtures)
+    return "chronik_session_cluster" in fixtures or (
+        item.config in _LISTEN_CLUSTERS and "chronik_cluster" not in fixtures
+    )
 
 
-def _listen(config: pytest.Config, arguments: Namespace) -> None:
-    if config in _LISTENING or arguments.help or arguments.version:
+def _start_listen_cluster(config: pytest.Config, arguments: Namespace) -> None:
+    if config in _LISTEN_CLUSTERS or arguments.help or arguments.version:
         return
     try:
         has_variables = arguments.chronik_env or config.getini("chronik_env")
@@ -379,12 +385,12 @@ def _listen(config: pytest.Config, arguments: Namespace) -> None:
     if listen == "off":
         return
     from ._plugin import listening
-    from ._plugin.report import Watch
+    from ._plugin.report import ClusterWatch
     from .cluster import Cluster
 
-    _LISTENING[config] = cluster = listening.start(config, arguments, listen)
+    _LISTEN_CLUSTERS[config] = cluster = listening.start(config, arguments, listen)
     if isinstance(cluster, Cluster):
-        _SESSION_WATCHES[config] = Watch(cluster, config.getini("chronik_allowed_errors"))
+        _SESSION_WATCHES[config] = ClusterWatch(cluster, config.getini("chronik_allowed_errors"))
 
 
 def _display_text(name: str, value: str) -> str:
@@ -398,7 +404,7 @@ def _timeline_mode(config: pytest.Config) -> str:
     return str(config.getoption("chronik_timeline") or config.getini("chronik_timeline"))
 
 
-def _keep_timeline(config: pytest.Config, cluster: Cluster) -> None:
+def _track_timeline(config: pytest.Config, cluster: Cluster) -> None:
     mode = _timeline_mode(config)
     if mode == "never":
         return
@@ -409,7 +415,7 @@ def _keep_timeline(config: pytest.Config, cluster: Cluster) -> None:
     _TIMELINES[config].add(cluster, _SHARED_FIXTURES[-1] if _SHARED_FIXTURES else None)
 
 
-def _completed(
+def _complete_options(
     options: dict[str, Any], node: pytest.Item | pytest.Session, *, is_session: bool = False
 ) -> dict[str, Any]:
     """Adds the configured defaults, and either the default node count or the full path of the snapshot."""
@@ -424,7 +430,7 @@ def _completed(
     return {**options, "snapshot": os.path.join(folder, options["snapshot"])}
 
 
-def _marked(item: pytest.Item) -> tuple[dict[str, Any], list[str]]:
+def _read_marker(item: pytest.Item) -> tuple[dict[str, Any], list[str]]:
     """Returns the cluster options of the closest marker, and the errors that it and the configuration allow."""
     options: dict[str, Any] = {}
     marker = item.get_closest_marker("chronik")
@@ -433,10 +439,10 @@ def _marked(item: pytest.Item) -> tuple[dict[str, Any], list[str]]:
             raise pytest.UsageError(f"{item.nodeid}: @pytest.mark.chronik takes keywords only, such as nodes=5")
         options.update(marker.kwargs)
         options.pop("env", None)
-    return options, _take_allowed(options, item.config, item.nodeid)
+    return options, _pop_allowed_errors(options, item.config, item.nodeid)
 
 
-def _take_allowed(options: dict[str, Any], config: pytest.Config, origin: str) -> list[str]:
+def _pop_allowed_errors(options: dict[str, Any], config: pytest.Config, origin: str) -> list[str]:
     """Removes ``allow_errors`` from the options and returns it, together with ``chronik_allowed_errors``."""
     allowed = options.pop("allow_errors", ())
     if isinstance(allowed, str):
@@ -444,7 +450,7 @@ def _take_allowed(options: dict[str, Any], config: pytest.Config, origin: str) -
     return [*config.getini("chronik_allowed_errors"), *allowed]
 
 
-def _pool(config: pytest.Config) -> Pool:
+def _get_pool(config: pytest.Config) -> Pool:
     if config not in _POOLS:
         from ._plugin.pool import Pool
 
@@ -452,15 +458,15 @@ def _pool(config: pytest.Config) -> Pool:
     return _POOLS[config]
 
 
-def _watch(request: pytest.FixtureRequest, cluster: Cluster, allowed: list[str]) -> Watch:
-    from ._plugin.report import Watch
+def _add_watch(request: pytest.FixtureRequest, cluster: Cluster, allowed: list[str]) -> ClusterWatch:
+    from ._plugin.report import ClusterWatch
 
-    watch = Watch(cluster, allowed, _pool(request.config).left_behind)
+    watch = ClusterWatch(cluster, allowed, _get_pool(request.config).leaked_members)
     _WATCHES.setdefault(request.node, []).append(watch)
     return watch
 
 
-def _external(config: pytest.Config, address: str, options: dict[str, Any]) -> Generator[ExternalCluster]:
+def _use_external_cluster(config: pytest.Config, address: str, options: dict[str, Any]) -> Generator[ExternalCluster]:
     from ._plugin.defaults import with_defaults
     from ._plugin.external import ExternalCluster
     from ._plugin.pool import create_missing_topics
@@ -475,10 +481,10 @@ def _external(config: pytest.Config, address: str, options: dict[str, Any]) -> G
         create_missing_topics(cluster, with_defaults(config, config.option, options).get("topics"))
         yield cluster
     finally:
-        cluster.delete_made()
+        cluster.delete_tracked_topics()
 
 
-def _fail_on_errors(watches: list[Watch]) -> None:
+def _fail_on_errors(watches: list[ClusterWatch]) -> None:
     errors = [error for watch in watches for error in watch.new_errors()]
     if errors:
         pytest.fail("a node logged an ERROR:\n" + "\n".join(errors), pytrace=False)

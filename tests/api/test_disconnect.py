@@ -155,12 +155,12 @@ def test_the_timeline_shows_the_outage_and_the_failed_attempt(cluster):
 )
 def test_the_next_test_gets_a_cluster_without_faults(fault, is_reused):
     pool, options = Pool(), {"nodes": 1}
-    first = pool.lend(options)
+    first = pool.acquire(options)
     fault(first)
-    pool.give_back(first, options, "first")
+    pool.release(first, options, "first")
     with ExitStack() as stack:
         stack.callback(pool.close)
-        second = pool.lend(options)
+        second = pool.acquire(options)
         stack.callback(second.stop)
         assert (second is first) == is_reused
         connect(second.bootstrap_servers, "shop").close()

@@ -31,6 +31,6 @@ def test_a_node_that_refuses_is_named(chronik_cluster, history):
 
 
 def test_a_node_that_answers_without_the_last_record_is_named(history):
-    history._shared.prove_end(0, history._shared.end(0) + 1_000)
+    history._shared.observe_end_offset(0, history._shared.end_offset(0) + 1_000)
     with pytest.raises(ClusterTimeoutError, match="node 1 served history/0 only up to"):
         history.finish()

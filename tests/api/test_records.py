@@ -380,7 +380,7 @@ def test_an_external_cluster_deletes_only_the_topics_that_the_test_created(chron
     external = ExternalCluster(chronik_cluster.bootstrap_servers)
     external.produce("existing")
     external.produce("new")
-    external.delete_made()
+    external.delete_tracked_topics()
     assert chronik_cluster.topics() == ["existing"]
 
 

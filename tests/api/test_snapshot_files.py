@@ -180,8 +180,8 @@ def test_users_and_rights_go_along_and_secrets_of_the_configuration_do_not(tmp_p
         cluster.snapshot().save(tmp_path / "file")
     content = zstandard.decompress((tmp_path / "file").read_bytes().removeprefix(HEAD))
     assert b"alice" in content
-    own_password = runtime_of(cluster).own_password.encode()
-    assert not [secret for secret in (b"sesame", b"PRIVATE KEY", own_password) if secret in content]
+    internal_password = runtime_of(cluster).internal_password.encode()
+    assert not [secret for secret in (b"sesame", b"PRIVATE KEY", internal_password) if secret in content]
     with chronik.Cluster.open(tmp_path / "file") as cluster:
         assert values(cluster.node(1), "plans") == []
     with chronik.Cluster.open(tmp_path / "file", security="SASL_PLAINTEXT", acls=[]) as cluster:

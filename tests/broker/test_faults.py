@@ -18,11 +18,11 @@ ROUNDS = 6
 RECORDS_PER_ROUND = 40
 
 
-def disturb_while_producing(cluster: chronik.Cluster, topic: str, disturb: Callable[[int], None]) -> list[bytes]:
+def disturb_while_producing(cluster: chronik.Cluster, topic: str, inject_fault: Callable[[int], None]) -> list[bytes]:
     with IdempotentSends(cluster.bootstrap_servers, topic) as sends:
         for number in range(ROUNDS):
             goal = len(sends.acknowledged()) + RECORDS_PER_ROUND
-            disturb(number)
+            inject_fault(number)
             cluster.wait_for(lambda goal=goal: len(sends.acknowledged()) >= goal, 30)
         return sends.finish()
 

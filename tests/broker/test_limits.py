@@ -41,15 +41,15 @@ def test_a_follower_gets_a_snapshot_in_chunks_over_tcp():
         cluster.create_topic("t", partitions=10)
         with Connection(cluster.node(1).bootstrap_servers) as connection:
             wait_for(lambda: connection.ask("FindCoordinator", 2, key="first")["error_code"] == 0, 60)
-        behind = cluster.followers("__consumer_offsets")[0]
-        behind.stop()
+        lagging = cluster.followers("__consumer_offsets")[0]
+        lagging.stop()
         for number in range(20):
             assert commit(cluster.leader("__consumer_offsets"), f"group-{number}", 10, "m" * 4000) == 0
         cluster.compact("__consumer_offsets")
-        behind.restart()
-        cluster.wait_for(lambda: behind.stats()["snapshots_installed"] > 0, 60)
+        lagging.restart()
+        cluster.wait_for(lambda: lagging.stats()["snapshots_installed"] > 0, 60)
         assert cluster.stats()["snapshot_chunks_sent"] >= 3
-        cluster.transfer_leader("__consumer_offsets", 0, behind)
+        cluster.transfer_leader("__consumer_offsets", 0, lagging)
         assert len(cluster.committed("group-19")) == 10
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from chronik._cli import cluster as command
-from chronik._cli.work import read_storage
+from chronik._cli.background_tasks import read_storage
 from chronik.testing import Connection, wait_for
 from tests.support.cli import command_arguments, data, run, running, wait_for_text
 
@@ -41,18 +41,18 @@ def test_a_replica_on_the_move_shows_how_far_it_is(chronik_cluster, monkeypatch)
             topics = [{"name": "orders", "partitions": [{"replicas": [node.id]}]}]
             connection.ask("AlterPartitionReassignments", 0, topics=topics)
 
-    def work():
+    def background_tasks():
         return [(one["node"], one["kind"], one["topic"], one["unit"]) for one in data(controller, "cluster")["work"]]
 
     move_to(source)
     wait_for(lambda: data(at, "topics describe orders")["partitions"][0]["replicas"] == [source.id], 30)
     at.cut(source, target)
     move_to(target)
-    wait_for(lambda: work() == [(target.id, "moving", "orders", "entries")], 30)
+    wait_for(lambda: background_tasks() == [(target.id, "moving", "orders", "entries")], 30)
     assert any(line.startswith(f"{target.id} moving orders/0 [") for line in run(controller, "cluster").lines)
     # As at a broker that knows only Kafka's fields.
-    monkeypatch.setattr(command, "read_storage", lambda *arguments: read_storage(*arguments)._replace(work=[]))
-    wait_for(lambda: work() == [(target.id, "moving", "orders", "bytes")], 30)
+    monkeypatch.setattr(command, "read_storage", lambda *arguments: read_storage(*arguments)._replace(tasks=[]))
+    wait_for(lambda: background_tasks() == [(target.id, "moving", "orders", "bytes")], 30)
 
 
 def test_a_cluster_runs_with_a_live_page_that_tells_of_long_work(tmp_path):

@@ -143,5 +143,5 @@ def test_an_error_is_one_line(words, status, message):
     ("words", "ports"), [("", [9092]), ("--nodes 2", [9092, 9093]), ("--env A", [0]), ("--port 5,7", [5, 7])]
 )
 def test_the_default_port_is_fixed_unless_the_command_reads_a_variable(words, ports):
-    options = arguments.parse(arguments.parser(), ["run", *words.split(), "--", "true"])
+    options = arguments.parse(arguments.build_parser(), ["run", *words.split(), "--", "true"])
     assert cluster_options(options)["ports"] == ports

@@ -77,7 +77,7 @@ class Program:
             if stream is not None:
                 stream.close()
 
-    def wait_for(self, holds: Callable[[], bool], seconds: float, what: str, *others: Program) -> None:
+    def wait_for(self, holds: Callable[[], bool], seconds: float, description: str, *others: Program) -> None:
         """Listens to this program and others until something holds of what they said."""
         deadline = time.monotonic() + seconds
         programs = [self, *others]
@@ -88,7 +88,7 @@ class Program:
                 return
             if time.monotonic() > deadline:
                 diagnostics = "\n".join(program._diagnostics() for program in programs)
-                raise AssertionError(f"waited {seconds:.0f} s for {what}\n{diagnostics}")
+                raise AssertionError(f"waited {seconds:.0f} s for {description}\n{diagnostics}")
             time.sleep(0.005)
 
     def finish(self, seconds: float = JOB_SECONDS) -> list[Event]:

@@ -112,18 +112,18 @@ def test_a_process_that_lost_its_data_catches_up_and_elects_nobody(processes):
         connection.create_topic(TOPIC, 1, 3)
     wait_for(lambda: processes.leader(TOPIC) > 0, 10)
     leader = processes.leader(TOPIC)
-    wiped, behind = (id for id in processes.addresses if id != leader)
+    wiped, lagging = (id for id in processes.addresses if id != leader)
     with IdempotentSends(processes.bootstrap_servers, TOPIC) as sends:
         wait_for(lambda: len(sends.acknowledged()) >= 50, 30)
         # What is acknowledged from here on lies on the leader and on the disk that will be lost.
-        processes.kill(behind)
+        processes.kill(lagging)
         goal = len(sends.acknowledged()) + 50
         wait_for(lambda: len(sends.acknowledged()) >= goal, 30)
         processes.kill(wiped)
         processes.wipe(wiped)
         processes.kill(leader)
         processes.start(wiped)
-        processes.start(behind)
+        processes.start(lagging)
         wait_for(lambda: "non-voting follower" in processes.log(wiped), 10)
         end = time.monotonic() + NO_ELECTION_SECONDS
         while time.monotonic() < end:

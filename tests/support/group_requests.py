@@ -89,5 +89,5 @@ def timeline_events(cluster: chronik.Cluster, kind: str) -> list[dict[str, Any]]
 def faults(cluster: chronik.Cluster) -> list[str]:
     """The texts of the faults on the timeline. A cluster with a fault must not be reused by the pytest plugin."""
     texts = [event["text"] for event in timeline_events(cluster, "fault")]
-    assert runtime_of(cluster).was_disturbed or not texts
+    assert runtime_of(cluster).had_faults or not texts
     return texts

@@ -25,9 +25,9 @@ def main() -> int:
     consumer = kafka.KafkaConsumer(bootstrap_servers=address, group_id=None, auto_offset_reset="earliest")
     consumer.assign([kafka.TopicPartition(topic, 0)])
     consumer.seek_to_beginning()
-    wanted, deadline = int(rest[0]), time.monotonic() + SECONDS
+    count, deadline = int(rest[0]), time.monotonic() + SECONDS
     seen = 0
-    while seen < wanted and time.monotonic() < deadline:
+    while seen < count and time.monotonic() < deadline:
         for records in consumer.poll(timeout_ms=500).values():
             for record in records:
                 print(record.value.decode())

@@ -85,7 +85,7 @@ def test_records_come_in_parts_from_any_leader(cluster, web):
     write(cluster, [b"%d" % number for number in range(120)])
     last, middle = web.api("records", topic="orders"), web.api("records", topic="orders", offset=7)
     assert (last["served_by"], last["offset"], last["next_offset"], middle["next_offset"]) == (3, 70, 120, 57)
-    assert [int(base64.b64decode(one["value"]["base64"])) for one in middle["records"]] == list(range(7, 57))
+    assert [int(base64.b64decode(record["value"]["base64"])) for record in middle["records"]] == list(range(7, 57))
     assert web.api("records", topic="orders", timestamp=1)["offset"] == 0
     assert web.api("records", topic="orders", offset=10**15)["records"] == []
     assert cluster.stats()["fetches_served_as_leader"] == 0, "looking changes no counter of clients' reads"

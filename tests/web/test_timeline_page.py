@@ -86,7 +86,7 @@ def expect_text(page: Page, selector: str, *texts: str) -> None:
 
 def test_everything_is_in_its_lane_at_its_time_and_tells_its_story(show):
     page = show(RUN)
-    for place, texts in {
+    for position, texts in {
         ("Test steps", 50): ["order paid"],
         ("Faults", 650): ["cut between nodes 1 and 2", "for 400.0 ms"],
         ("Elections", 600): ["node 2 becomes leader of orders/0", "no leader for100.0 ms"],
@@ -99,7 +99,7 @@ def test_everything_is_in_its_lane_at_its_time_and_tells_its_story(show):
         ("pay", 300): ["aborted", "for 350.0 ms"],
         ("shop", 410): ["NOT_LEADER_OR_FOLLOWER", "after 5.0 msdelayed by the test", "leader node 1", "faultcut"],
     }.items():
-        page.mouse.move(*spot(page, *place))
+        page.mouse.move(*spot(page, *position))
         expect_text(page, "#tip", *texts)
     page.mouse.move(*spot(page, "shop", 700))
     expect(page.locator("#tip")).to_be_hidden()
@@ -129,13 +129,13 @@ def test_a_topic_has_its_own_writes_reads_and_errors(show):
     for topic, tracks in {"bills": ["errors"], "orders": ["writes", "reads", "errors"]}.items():
         expect(page.locator(f'.lane[title="{topic}"] small')).to_have_text(tracks)
     expect_text(page, '.lane[title="orders.dlq"]', "no activity")
-    for place, text in {
+    for position, text in {
         ("orders", 110, "writes"): "orders/0records 3",
         ("orders", 510, "reads"): "Fetch orders/0",
         ("orders", 710, "errors"): "no response",
         ("bills", 110, "errors"): "Produce bills/1: MESSAGE_TOO_LARGE",
     }.items():
-        page.mouse.move(*spot(page, *place))
+        page.mouse.move(*spot(page, *position))
         expect_text(page, "#tip", text)
 
 

@@ -7,7 +7,7 @@ from argparse import REMAINDER, Namespace
 from collections.abc import Callable
 
 from .. import _chronik
-from .._cluster.options import NODES_MAX
+from .._add_cluster_options.options import NODES_MAX
 from .._common.suggestions import did_you_mean
 from .._formats import times
 from .._formats.records import FORMATS
@@ -16,31 +16,33 @@ from . import cluster, configs, groups, limits, parsing, topics
 from .completion import SCRIPTS
 from .consume import ISOLATION_LEVELS, consume
 from .kafka_flags import explain_unknown_option
-from .parsing import Parser, checked, number, pair
+from .parsing import Parser, int_in_range, parse_name_value, show_value_errors
 from .produce import produce
 from .properties import FILE_VARIABLE, SERVER_VARIABLE
 from .run_command import DEFAULT_PORT, DEFAULT_VARIABLE
 
-_POSITIONS = """A POSITION is beginning, end, an offset, -N (N offsets before the end), or a time:
+_POSITION_HELP = """A POSITION is beginning, end, an offset, -N (N offsets before the end), or a time:
 yesterday, today, 14:30, 2h, '3 days ago', 2026-03-01T14:30:00Z, @MILLISECONDS"""
 
 
-def parser() -> Parser:
+def build_parser() -> Parser:
     """Returns the parser of the ``chronik`` command."""
     top = Parser("chronik", "Run a Kafka-compatible cluster, or work with any Kafka cluster.")
     top.usage = "chronik COMMAND [options]"
     top.add_argument("--version", action="version", version=f"chronik {_chronik.__version__}")
     top.set_defaults(command=None)
-    _topics(top.child("topics", "list, describe, create and delete topics"))
-    _produce(_client(top, "produce", produce, "write records from files or standard input"))
-    _consume(_client(top, "consume", consume, "read records and show which replica served them"))
-    _groups(top.child("groups", "show the members and lag of consumer groups, or reset their offsets"))
-    _configs(top.child("configs", "show and change the settings of topics, groups and brokers"))
-    _cluster(top.child("cluster", "run a cluster until Ctrl-C; with -b, describe a running one"))
-    _run(top.child("run", "run a command, such as a test suite, against a temporary cluster"))
-    top.child("server", "run chronik-server, a standalone broker process")
-    top.child("demo", "produce to a leader, read from a follower, and verify the result")
-    top.child("completion", "print the completion script for a shell").add_argument("shell", choices=SCRIPTS)
+    _add_topics_actions(top.add_child("topics", "list, describe, create and delete topics"))
+    _add_produce_options(_add_client_command(top, "produce", produce, "write records from files or standard input"))
+    _add_consume_options(
+        _add_client_command(top, "consume", consume, "read records and show which replica served them")
+    )
+    _add_groups_actions(top.add_child("groups", "show the members and lag of consumer groups, or reset their offsets"))
+    _add_configs_actions(top.add_child("configs", "show and change the settings of topics, groups and brokers"))
+    _add_cluster_options(top.add_child("cluster", "run a cluster until Ctrl-C; with -b, describe a running one"))
+    _add_run_options(top.add_child("run", "run a command, such as a test suite, against a temporary cluster"))
+    top.add_child("server", "run chronik-server, a standalone broker process")
+    top.add_child("demo", "produce to a leader, read from a follower, and verify the result")
+    top.add_child("completion", "print the completion script for a shell").add_argument("shell", choices=SCRIPTS)
     for name, command in top.children.items():
         command.set_defaults(command=name)
     return top
@@ -48,7 +50,7 @@ def parser() -> Parser:
 
 def parse(top: Parser, words: list[str]) -> Namespace:
     """Parses the arguments. The result has ``run`` for a command that connects to a cluster, else ``command``."""
-    command, rest = top.find(words)
+    command, rest = top.find_command(words)
     if command is top.children["run"]:
         # Only the words that argparse leaves over are checked, because the options after COMMAND belong to it.
         options, unknown = command.parse_known_args(rest)
@@ -59,7 +61,7 @@ def parse(top: Parser, words: list[str]) -> Namespace:
         return options
     if not {"-h", "--help"} & set(rest):
         _reject_unknown_words(top, command, rest)
-        command = command.meant(rest)
+        command = command.resolve_action(rest)
     return command.parse_args(rest) if "--" in rest else command.parse_intermixed_args(rest)
 
 
@@ -71,14 +73,16 @@ def _reject_unknown_words(top: Parser, command: Parser, words: list[str]) -> Non
             command.error(message)
     # In `cluster`, a later word may be the value of an abbreviated option, which only argparse can tell.
     candidates = words[:1] if command is top.children["cluster"] else words
-    if command.children and (bare := command.bare(candidates)):
-        word, kind = words[bare[0]], "command" if command is top else "action"
+    if command.children and (indexes := command.indexes(candidates)):
+        word, kind = words[indexes[0]], "command" if command is top else "action"
         remedy = did_you_mean(word, command.children) or f"; expected one of {', '.join(command.children)}"
         command.error(f"unknown {kind} {word!r}{remedy}")
 
 
-def _client(parent: Parser, name: str, run: Callable[[Brokers, Namespace], None], description: str) -> Parser:
-    command = parent.child(name, description)
+def _add_client_command(
+    parent: Parser, name: str, run: Callable[[Brokers, Namespace], None], description: str
+) -> Parser:
+    command = parent.add_child(name, description)
     command.set_defaults(run=run)
     add = command.add_argument_group("common options").add_argument
     servers = f"brokers to connect to (default: ${SERVER_VARIABLE} or localhost:9092)"
@@ -95,7 +99,7 @@ def _client(parent: Parser, name: str, run: Callable[[Brokers, Namespace], None]
     )
     add(
         "--timeout",
-        type=parsing.seconds,
+        type=parsing.parse_seconds,
         default=limits.TIMEOUT_SECONDS,
         metavar="SECONDS",
         help=f"give up after this long without progress (default: {limits.TIMEOUT_SECONDS:g})",
@@ -104,18 +108,18 @@ def _client(parent: Parser, name: str, run: Callable[[Brokers, Namespace], None]
     return command
 
 
-def _list(parent: Parser, run: Callable[[Brokers, Namespace], None], description: str) -> Parser:
-    parent.implied = command = _client(parent, "list", run, description)
+def _add_list_action(parent: Parser, run: Callable[[Brokers, Namespace], None], description: str) -> Parser:
+    parent.default_action = command = _add_client_command(parent, "list", run, description)
     command.add_argument("search", nargs="?", default="", metavar="TEXT", help="list only names that contain this text")
     return command
 
 
-def _partitions(command: Parser) -> None:
+def _add_partition_option(command: Parser) -> None:
     command.add_argument(
         "-p",
         "--partition",
         dest="partitions",
-        type=parsing.numbers,
+        type=parsing.parse_int_list,
         action="extend",
         default=[],
         metavar="N,...",
@@ -123,38 +127,51 @@ def _partitions(command: Parser) -> None:
     )
 
 
-def _topics(command: Parser) -> None:
-    add = _list(command, topics.list_all, "list topics").add_argument
+def _add_topics_actions(command: Parser) -> None:
+    add = _add_list_action(command, topics.list_all, "list topics").add_argument
     add("--internal", action="store_true", help="include internal topics")
 
-    add = _client(command, "describe", topics.describe, "show the leader, ISR and offsets of partitions").add_argument
+    add = _add_client_command(
+        command, "describe", topics.describe, "show the leader, ISR and offsets of partitions"
+    ).add_argument
     add("topic", metavar="TOPIC")
 
-    add = _client(command, "create", topics.create, "create topics").add_argument
+    add = _add_client_command(command, "create", topics.create, "create topics").add_argument
     add("names", nargs="+", metavar="NAME")
     add(
         "-p",
         "--partitions",
-        type=number(1),
+        type=int_in_range(1),
         default=-1,
         metavar="N",
         help="number of partitions (default: the broker's)",
     )
-    add("-r", "--replication-factor", type=number(1, 2**15 - 1), default=-1, metavar="N", help="replicas per partition")
-    add("-c", "--config", type=pair, action="append", default=[], metavar="NAME=VALUE", help="topic setting")
+    add(
+        "-r",
+        "--replication-factor",
+        type=int_in_range(1, 2**15 - 1),
+        default=-1,
+        metavar="N",
+        help="replicas per partition",
+    )
+    add(
+        "-c", "--config", type=parse_name_value, action="append", default=[], metavar="NAME=VALUE", help="topic setting"
+    )
     add("--if-not-exists", action="store_true", help="do not fail if the topic already exists")
 
-    add = _client(command, "alter", topics.alter, "add partitions, which changes where keys go").add_argument
+    add = _add_client_command(
+        command, "alter", topics.alter, "add partitions, which changes where keys go"
+    ).add_argument
     add("topic", metavar="TOPIC")
-    add("-p", "--partitions", type=number(1), required=True, metavar="N", help="new total number of partitions")
+    add("-p", "--partitions", type=int_in_range(1), required=True, metavar="N", help="new total number of partitions")
 
-    add = _client(command, "delete", topics.delete, "delete topics and their records").add_argument
+    add = _add_client_command(command, "delete", topics.delete, "delete topics and their records").add_argument
     add("topics", nargs="+", metavar="TOPIC")
     add("--if-exists", action="store_true", help="do not fail if the topic does not exist")
     add("-y", "--yes", action="store_true", help="do not ask for confirmation")
 
 
-def _produce(command: Parser) -> None:
+def _add_produce_options(command: Parser) -> None:
     command.epilog = """formats:
   lines    each line is a value
   jsonl    each line is a value and must be valid JSON
@@ -168,24 +185,35 @@ def _produce(command: Parser) -> None:
     add("--format", choices=FORMATS, help="input format (default: detected from the file name and first line)")
     key = command.add_mutually_exclusive_group().add_argument
     key("-k", "--key", type=os.fsencode, help="key for all records")
-    key("-K", "--key-separator", type=parsing.separator, metavar="TEXT", help="split each line into key and value")
+    key(
+        "-K", "--key-separator", type=parsing.parse_separator, metavar="TEXT", help="split each line into key and value"
+    )
     key("--key-field", metavar="NAME", help="column or JSON field that holds the key, such as customer.id")
     time = command.add_mutually_exclusive_group().add_argument
-    time("--timestamp", type=checked(times.timestamp), metavar="TIME", help="timestamp for all records (default: now)")
+    time(
+        "--timestamp",
+        type=show_value_errors(times.parse_timestamp),
+        metavar="TIME",
+        help="timestamp for all records (default: now)",
+    )
     time("--timestamp-field", metavar="NAME", help="column or JSON field that holds the timestamp")
     add(
         "-H",
         "--header",
         dest="headers",
-        type=parsing.header,
+        type=parsing.parse_header,
         action="append",
         default=[],
         metavar="NAME=VALUE",
         help="header for all records; repeatable",
     )
-    where = command.add_mutually_exclusive_group().add_argument
-    where("-p", "--partition", type=number(0), metavar="N", help="target partition (default: by key, as in Java)")
-    where("--keep-partitions", action="store_true", help="write each record to the partition that it was read from")
+    partition_option = command.add_mutually_exclusive_group().add_argument
+    partition_option(
+        "-p", "--partition", type=int_in_range(0), metavar="N", help="target partition (default: by key, as in Java)"
+    )
+    partition_option(
+        "--keep-partitions", action="store_true", help="write each record to the partition that it was read from"
+    )
     add(
         "-z",
         "--compression",
@@ -193,68 +221,82 @@ def _produce(command: Parser) -> None:
         default="none",
         help="batch compression",
     )
-    add("--encoding", type=parsing.encoding, help="encoding of input without a byte-order mark (default: UTF-8)")
-    add("--skip-lines", type=number(0), default=0, metavar="N", help="skip the first N lines of each file")
+    add("--encoding", type=parsing.parse_encoding, help="encoding of input without a byte-order mark (default: UTF-8)")
+    add("--skip-lines", type=int_in_range(0), default=0, metavar="N", help="skip the first N lines of each file")
     add("--keep-empty", action="store_true", help="write empty lines as records")
-    add("--delimiter", type=parsing.delimiter, help="CSV delimiter (default: detected from the header row)")
-    add("--columns", type=parsing.columns, metavar="NAME,...", help="column names for CSV without a header row")
+    add("--delimiter", type=parsing.parse_delimiter, help="CSV delimiter (default: detected from the header row)")
+    add("--columns", type=parsing.parse_columns, metavar="NAME,...", help="column names for CSV without a header row")
     add("-q", "--quiet", action="store_true", help="do not print progress, notices or the summary")
 
 
-def _consume(command: Parser) -> None:
-    command.epilog = _POSITIONS
-    add, position = command.add_argument, checked(times.position)
+def _add_consume_options(command: Parser) -> None:
+    command.epilog = _POSITION_HELP
+    add, position = command.add_argument, show_value_errors(times.position)
     add("topic", metavar="TOPIC")
     add("--from", dest="start", type=position, metavar="POSITION", help="start position (default: beginning)")
     end = command.add_mutually_exclusive_group().add_argument
     end("--until", type=position, metavar="POSITION", help="stop before this position (default: the current end)")
     end("-f", "--follow", action="store_true", help="wait for new records; implied by --from end")
-    add("-n", "--count", type=number(1), metavar="N", help="stop after N records")
-    _partitions(command)
+    add("-n", "--count", type=int_in_range(1), metavar="N", help="stop after N records")
+    _add_partition_option(command)
     add("--at", metavar="RACK", help="read from the replicas in this rack, or on the node with this id")
     add("-g", "--group", metavar="GROUP", help="resume from and commit this group's offsets, without joining it")
     add("--isolation", choices=ISOLATION_LEVELS, default="read_committed", help="default: read_committed")
-    add("-K", "--key-separator", type=parsing.separator, metavar="TEXT", help="print the key and TEXT before a value")
+    add(
+        "-K",
+        "--key-separator",
+        type=parsing.parse_separator,
+        metavar="TEXT",
+        help="print the key and TEXT before a value",
+    )
     add("-v", "--verbose", action="store_true", help="print offset, timestamp, replica, key and headers even to a pipe")
     add("-q", "--quiet", action="store_true", help="print only values, without progress or the summary")
 
 
-def _groups(command: Parser) -> None:
-    _list(command, groups.list_all, "list groups with their lag")
+def _add_groups_actions(command: Parser) -> None:
+    _add_list_action(command, groups.list_all, "list groups with their lag")
 
-    add = _client(command, "describe", groups.describe, "show members and the lag of each partition").add_argument
+    add = _add_client_command(
+        command, "describe", groups.describe, "show members and the lag of each partition"
+    ).add_argument
     add("group", metavar="GROUP")
 
-    reset = _client(command, "reset", groups.reset, "reset the offsets of a group that has no members")
-    reset.epilog = _POSITIONS
+    reset = _add_client_command(command, "reset", groups.reset, "reset the offsets of a group that has no members")
+    reset.epilog = _POSITION_HELP
     add = reset.add_argument
     add("group", metavar="GROUP")
-    add("--to", type=checked(times.position), required=True, metavar="POSITION", help="new position of the group")
+    add(
+        "--to",
+        type=show_value_errors(times.parse_position),
+        required=True,
+        metavar="POSITION",
+        help="new position of the group",
+    )
     add("--topic", dest="topics", action="append", default=[], metavar="TOPIC", help="default: all committed topics")
-    _partitions(reset)
+    _add_partition_option(reset)
     add("--dry-run", action="store_true", help="show the new offsets without committing them")
 
-    add = _client(command, "delete", groups.delete, "delete groups and their offsets").add_argument
+    add = _add_client_command(command, "delete", groups.delete, "delete groups and their offsets").add_argument
     add("groups", nargs="+", metavar="GROUP")
     add("-y", "--yes", action="store_true", help="do not ask for confirmation")
 
 
-def _configs(command: Parser) -> None:
-    add = _list(command, configs.list_all, "show settings and their sources").add_argument
+def _add_configs_actions(command: Parser) -> None:
+    add = _add_list_action(command, configs.list_all, "show settings and their sources").add_argument
     add("--all", action="store_true", help="include settings that have their default value")
-    add = _client(command, "set", configs.set_values, "change settings").add_argument
-    add("settings", type=pair, nargs="+", metavar="NAME=VALUE")
-    add = _client(command, "unset", configs.unset, "reset settings to their defaults").add_argument
+    add = _add_client_command(command, "set", configs.set_values, "change settings").add_argument
+    add("settings", type=parse_name_value, nargs="+", metavar="NAME=VALUE")
+    add = _add_client_command(command, "unset", configs.unset, "reset settings to their defaults").add_argument
     add("names", nargs="+", metavar="NAME")
     for action in command.children.values():
         add = action.add_argument
         add("--topic", metavar="TOPIC", help="settings of this topic")
         add("--group", metavar="GROUP", help="settings of this group")
-        add("--broker", type=number(0), metavar="NODE", help="settings of the broker with this id")
+        add("--broker", type=int_in_range(0), metavar="NODE", help="settings of the broker with this id")
         add("--cluster", action="store_true", help="default settings of all brokers")
 
 
-def _cluster(command: Parser) -> None:
+def _add_cluster_options(command: Parser) -> None:
     add = command.add_argument
     add("--nodes", type=int, help="number of nodes (default: 3)")
     add("--host", help="address to listen on (default: 127.0.0.1)")
@@ -263,15 +305,22 @@ def _cluster(command: Parser) -> None:
     add("--durability", choices=("fsync", "os"), help="os acknowledges writes without fsync (default: fsync)")
     add("--config", action="append", metavar="NAME=VALUE", help="broker setting, also in KAFKA_* spelling; repeatable")
     add("--open", metavar="FILE", help="start from a snapshot file, which is not modified")
-    add("--http", nargs="?", const=True, type=number(1, 65_535), metavar="PORT", help="serve the web UI and metrics")
+    add(
+        "--http",
+        nargs="?",
+        const=True,
+        type=int_in_range(1, 65_535),
+        metavar="PORT",
+        help="serve the web UI and metrics",
+    )
 
     description = "show nodes, unhealthy partitions and background tasks"
-    add = _client(command, "describe", cluster.describe, description).add_argument
+    add = _add_client_command(command, "describe", cluster.describe, description).add_argument
     add("-w", "--watch", action="store_true", help="refresh the output until Ctrl-C")
     add("--http", dest="url", metavar="URL", help="show only background tasks, over HTTP; works during startup")
 
 
-def _run(command: Parser) -> None:
+def _add_run_options(command: Parser) -> None:
     command.usage = "chronik run [options] -- COMMAND [ARGUMENT ...]"
     command.epilog = """A TEMPLATE may contain {bootstrap_servers} (all nodes, the default), and {address},
 {host} and {port} (the first node). Signals are forwarded to COMMAND, and the exit
@@ -289,7 +338,7 @@ examples:
         help="port of the first node, one port per node separated by commas, or auto for free ports "
         f"(default: {DEFAULT_PORT}, or auto if --env is given)",
     )
-    add("--nodes", type=number(1, NODES_MAX), metavar="N", help="number of nodes (default: one per port)")
+    add("--nodes", type=int_in_range(1, NODES_MAX), metavar="N", help="number of nodes (default: one per port)")
     add(
         "--env",
         action="append",
@@ -313,5 +362,12 @@ examples:
         metavar="NAME[:PARTITIONS]",
         help="create this topic before the command starts; repeatable",
     )
-    add("--http", nargs="?", const=True, type=number(1, 65_535), metavar="PORT", help="serve the web UI and metrics")
+    add(
+        "--http",
+        nargs="?",
+        const=True,
+        type=int_in_range(1, 65_535),
+        metavar="PORT",
+        help="serve the web UI and metrics",
+    )
     add("-q", "--quiet", action="store_true", help="do not print the cluster's address")

@@ -13,10 +13,10 @@ from .._kafka.client.brokers import Brokers
 from .._kafka.protocol.messages import FieldDict
 from ..errors import AddressError, ChronikError, ClusterTimeoutError
 from . import limits
-from .failures import USAGE_ERRORS, explain
-from .terminal import bar, can_redraw, counted, format_size, report, table
+from .background_tasks import NodeStorage, collect_tasks, fetch_tasks_over_http, read_storage
+from .failures import USAGE_ERRORS, format_error
+from .terminal import can_redraw, format_bar, format_count, format_size, format_table, print_result
 from .topics import partition_row
-from .work import Storage, all_work, read_storage, work_by_http
 
 _CLEAR_SCREEN = "\x1b[H\x1b[J"
 _BAR_WIDTH = 10
@@ -25,38 +25,38 @@ _BAR_WIDTH = 10
 def describe(brokers: Brokers, options: Namespace) -> None:
     """Prints the state. With ``--watch``, prints it again whenever it changes, even across a cluster restart."""
     if not options.watch:
-        report(options.json, *_take_snapshot(brokers, options))
+        print_result(options.json, *_take_snapshot(brokers, options))
         return
-    shown = None
+    previous = None
     while True:
         try:
             state, lines = _take_snapshot(brokers, options)
         except USAGE_ERRORS:
             raise
         except ChronikError as error:
-            state, lines = {"error": explain(error)}, [explain(error)]
-        if (state, lines) != shown:
-            shown = state, lines
+            state, lines = {"error": format_error(error)}, [format_error(error)]
+        if (state, lines) != previous:
+            previous = state, lines
             lines = [f"as of {time.strftime('%H:%M:%S')}; press Ctrl-C to stop", *lines]
             if can_redraw(sys.stdout) and not options.json:
                 sys.stdout.write(_CLEAR_SCREEN)
                 max_lines = max(1, shutil.get_terminal_size().lines - 2)
                 if len(lines) > max_lines + 1:
-                    lines[max_lines:] = [f"({counted(len(lines) - max_lines, 'more line')} without --watch)"]
-            report(options.json, state, lines)
+                    lines[max_lines:] = [f"({format_count(len(lines) - max_lines, 'more line')} without --watch)"]
+            print_result(options.json, state, lines)
             sys.stdout.flush()
         time.sleep(limits.WATCH_SECONDS)
 
 
 def _take_snapshot(brokers: Brokers, options: Namespace) -> tuple[FieldDict, list[str]]:
     if options.url is not None:
-        state = work_by_http(options.url, brokers.settings)
-        return state, _work_lines(state["work"], state["total"]) if state["work"] else ["no background tasks"]
-    state = _state(brokers)
-    return state, _lines(state)
+        state = fetch_tasks_over_http(options.url, brokers.settings)
+        return state, _format_tasks(state["work"], state["total"]) if state["work"] else ["no background tasks"]
+    state = _read_state(brokers)
+    return state, _format_state(state)
 
 
-def _state(brokers: Brokers) -> FieldDict:
+def _read_state(brokers: Brokers) -> FieldDict:
     metadata, notes = brokers.metadata([]), set()
     try:
         metadata = brokers.metadata()
@@ -65,12 +65,14 @@ def _state(brokers: Brokers) -> FieldDict:
         notes.add("the responding node cannot list topics and may omit itself; restore a majority of the nodes")
     has_topics = not notes
     topics = sorted(metadata["topics"], key=lambda topic: (topic["is_internal"], topic["name"]))
-    partitions = [{"topic": topic["name"], **partition_row(one)} for topic in topics for one in topic["partitions"]]
-    troubled = sorted((row for row in partitions if row["state"] != "ok"), key=lambda row: row["state"] != "offline")
+    partitions = [
+        {"topic": topic["name"], **partition_row(partition)} for topic in topics for partition in topic["partitions"]
+    ]
+    unhealthy = sorted((row for row in partitions if row["state"] != "ok"), key=lambda row: row["state"] != "offline")
     leaders = Counter(row["leader"] for row in partitions)
     replicas = Counter(node for row in partitions for node in row["replicas"])
-    controller, voters = _quorum(brokers)
-    storages: dict[int, Storage] = {}
+    controller, voters = _read_quorum(brokers)
+    storages: dict[int, NodeStorage] = {}
     nodes = []
     # Metadata does not list a node that is down, but its replicas still name it.
     for node in sorted({*brokers.nodes, *replicas}):
@@ -80,7 +82,7 @@ def _state(brokers: Brokers) -> FieldDict:
         except (AddressError, ClusterTimeoutError):
             state = "unreachable" if node in brokers.nodes else "down"
         except ChronikError as error:
-            notes.add(explain(error))
+            notes.add(format_error(error))
         nodes.append(
             {
                 "node": node,
@@ -99,13 +101,13 @@ def _state(brokers: Brokers) -> FieldDict:
         "nodes": nodes,
         "topics": len(topics) if has_topics else None,
         "partitions": len(partitions) if has_topics else None,
-        "partitions_in_trouble": troubled,
-        "work": all_work(brokers, storages, troubled),
+        "partitions_in_trouble": unhealthy,
+        "work": collect_tasks(brokers, storages, unhealthy),
         "notes": sorted(notes),
     }
 
 
-def _quorum(brokers: Brokers) -> tuple[int, list[int]]:
+def _read_quorum(brokers: Brokers) -> tuple[int, list[int]]:
     """Returns the controller and the voters. Kafka's Metadata reports an arbitrary broker as the controller."""
     with contextlib.suppress(ChronikError):
         topics = [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]
@@ -116,53 +118,55 @@ def _quorum(brokers: Brokers) -> tuple[int, list[int]]:
     return brokers.controller, []
 
 
-def _lines(state: FieldDict) -> list[str]:
-    troubled = state["partitions_in_trouble"]
+def _format_state(state: FieldDict) -> list[str]:
+    unhealthy = state["partitions_in_trouble"]
     controller = "no controller" if state["controller"] is None else f"controller {state['controller']}"
     voters = f", voters {','.join(map(str, state['voters']))}" if state["voters"] else ""
     nodes = [node | {"size": None if node["bytes"] is None else format_size(node["bytes"])} for node in state["nodes"]]
     lines = [
         f"cluster {state['cluster_id']}: {controller}{voters}",
-        _health(state),
+        _format_health(state),
         *state["notes"],
         "",
-        *table(nodes, "node", "state", "address", "rack", "leaders", "replicas", "size"),
+        *format_table(nodes, "node", "state", "address", "rack", "leaders", "replicas", "size"),
     ]
     if state["work"]:
-        lines += ["", *_work_lines(state["work"], len(state["work"]))]
-    if troubled:
+        lines += ["", *_format_tasks(state["work"], len(state["work"]))]
+    if unhealthy:
         lines += [
             "",
-            *_first_rows(troubled, len(troubled), "topic", "partition", "state", "leader", "replicas", "in_sync"),
+            *_format_truncated_table(
+                unhealthy, len(unhealthy), "topic", "partition", "state", "leader", "replicas", "in_sync"
+            ),
         ]
     return lines
 
 
-def _health(state: FieldDict) -> str:
+def _format_health(state: FieldDict) -> str:
     if state["topics"] is None:
         return "topics and partitions: unknown"
-    troubles = Counter(row["state"] for row in state["partitions_in_trouble"])
-    health = ", ".join(f"{count:,} {name}" for name, count in troubles.items()) or "all in sync"
-    return f"{counted(state['topics'], 'topic')}, {counted(state['partitions'], 'partition')}: {health}"
+    counts = Counter(row["state"] for row in state["partitions_in_trouble"])
+    health = ", ".join(f"{count:,} {name}" for name, count in counts.items()) or "all in sync"
+    return f"{format_count(state['topics'], 'topic')}, {format_count(state['partitions'], 'partition')}: {health}"
 
 
-def _work_lines(work: list[FieldDict], total: int) -> list[str]:
+def _format_tasks(tasks: list[FieldDict], total: int) -> list[str]:
     rows = [
         {
-            "node": one["node"],
-            "task": one["kind"].replace("_", " "),
-            "partition": one["topic"] and f"{one['topic']}/{one['partition']}",
-            "progress": bar(one["done"], one["total"], _BAR_WIDTH),
-            "of": format_size(one["total"]) if one["unit"] == "bytes" else f"{one['total']:,} {one['unit']}",
+            "node": task["node"],
+            "task": task["kind"].replace("_", " "),
+            "partition": task["topic"] and f"{task['topic']}/{task['partition']}",
+            "progress": format_bar(task["done"], task["total"], _BAR_WIDTH),
+            "of": format_size(task["total"]) if task["unit"] == "bytes" else f"{task['total']:,} {task['unit']}",
         }
-        for one in work
+        for task in tasks
     ]
-    return _first_rows(rows, total, "node", "task", "partition", "progress", "of")
+    return _format_truncated_table(rows, total, "node", "task", "partition", "progress", "of")
 
 
-def _first_rows(rows: list[FieldDict], total: int, *names: str) -> list[str]:
+def _format_truncated_table(rows: list[FieldDict], total: int, *names: str) -> list[str]:
     shown = rows[: limits.SHOWN_ROWS_MAX] if sys.stdout.isatty() else rows
-    lines = table(shown, *names)
+    lines = format_table(shown, *names)
     if len(shown) < total:
         lines.append(f"({total - len(shown):,} more{' with --json' if len(rows) == total else ''})")
     return lines

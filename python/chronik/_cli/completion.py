@@ -14,7 +14,7 @@ from .._kafka.client.brokers import Brokers
 from .._kafka.connection.settings import Settings
 from ..errors import ChronikError
 from . import limits
-from .groups import all_names
+from .groups import list_group_names
 from .parsing import Parser
 from .properties import load_settings
 
@@ -72,33 +72,35 @@ complete --command chronik --no-files --arguments '(__chronik_complete)'
 
 def complete(top: Parser, line: str) -> int:
     """Prints what the last word of the line may become, each with a tab and its description if it has one."""
-    *before, typed = _split(line)
-    command, words = top.find(before[1:])
-    action = command.meant(words)
-    flag, equals, _ = typed.partition("=") if typed.startswith("--") else ("", "", "")
+    *before, prefix = _split_words(line)
+    command, words = top.find_command(before[1:])
+    action = command.resolve_action(words)
+    flag, equals, _ = prefix.partition("=") if prefix.startswith("--") else ("", "", "")
     argument = action.options().get(flag if equals else "".join(words[-1:]))
-    found: dict[str, str | None] = {}
+    candidates: dict[str, str | None] = {}
     if argument is None or argument.nargs == 0:
         argument = None
-        if typed.startswith("-"):
-            found = {name: option.help for name, option in action.options().items() if name.startswith("--")}
+        if prefix.startswith("-"):
+            candidates = {name: option.help for name, option in action.options().items() if name.startswith("--")}
         elif command.children:
-            found = {name: child.description for name, child in command.children.items()}
+            candidates = {name: child.description for name, child in command.children.items()}
         elif positionals := action.positionals():
-            at = len(action.bare(words))
-            if at < len(positionals) or positionals[-1].nargs in ("*", "+"):
-                argument = positionals[min(at, len(positionals) - 1)]
+            index = len(action.positional_indexes(words))
+            if index < len(positionals) or positionals[-1].nargs in ("*", "+"):
+                argument = positionals[min(index, len(positionals) - 1)]
     if argument is not None:
         if argument.metavar in ("FILE", "DIRECTORY"):
             return _EXIT_FILES
-        found = {f"{flag}={value}" if equals else value: None for value in _values(argument, action, words)}
-    for word, description in found.items():
-        if word.startswith(typed) and word.isprintable():
+        candidates = {
+            f"{flag}={value}" if equals else value: None for value in _candidate_values(argument, action, words)
+        }
+    for word, description in candidates.items():
+        if word.startswith(prefix) and word.isprintable():
             sys.stdout.write(f"{word}\t{description}\n" if description else f"{word}\n")
     return 0
 
 
-def _split(line: str) -> list[str]:
+def _split_words(line: str) -> list[str]:
     """The words of a line whose last one may be empty or in an open quote."""
     for closing in ("", "'", '"'):
         with contextlib.suppress(ValueError):
@@ -107,23 +109,23 @@ def _split(line: str) -> list[str]:
     return [""]
 
 
-def _values(argument: argparse.Action, action: Parser, words: list[str]) -> list[str]:
+def _candidate_values(argument: argparse.Action, action: Parser, words: list[str]) -> list[str]:
     kind = argument.metavar
     if kind == "POSITION":
         return list(POSITION_WORDS)
     if kind not in ("TOPIC", "GROUP", "RACK", "NODE"):
         return list(argument.choices or ())
-    with contextlib.suppress(ChronikError), contextlib.closing(Brokers(_settings(action, words))) as brokers:
+    with contextlib.suppress(ChronikError), contextlib.closing(Brokers(_settings_from_words(action, words))) as brokers:
         if kind == "TOPIC":
             return sorted(topic["name"] for topic in brokers.metadata()["topics"] if not topic["is_internal"])
         if kind == "GROUP":
-            return all_names(brokers)
+            return list_group_names(brokers)
         nodes = brokers.metadata([])["brokers"]
         return sorted({(kind == "RACK" and node["rack"]) or str(node["node_id"]) for node in nodes})
     return []
 
 
-def _settings(action: Parser, words: list[str]) -> Settings:
+def _settings_from_words(action: Parser, words: list[str]) -> Settings:
     """Those of a line that is not whole yet, and that argparse would refuse."""
     options = argparse.Namespace(
         bootstrap_server=None, command_config=None, properties=[], timeout=limits.COMPLETION_SECONDS

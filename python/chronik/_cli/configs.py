@@ -5,14 +5,14 @@ from __future__ import annotations
 from argparse import Namespace
 
 from .._kafka.client.brokers import Brokers
-from .._kafka.exceptions import check
+from .._kafka.exceptions import raise_for_error
 from .._kafka.protocol.messages import FieldDict
 from ..errors import NotFoundError
 from .failures import UsageError
-from .terminal import note, report, table
+from .terminal import format_table, print_notice, print_result
 
 # Kafka's numbers.
-_TYPES = {"topic": 2, "broker": 4, "group": 32}
+_RESOURCE_TYPES = {"topic": 2, "broker": 4, "group": 32}
 _SET, _DELETE = 0, 1
 _SOURCES = {
     1: "DYNAMIC_TOPIC_CONFIG",
@@ -30,16 +30,16 @@ class _Resource:
     """The topic, group or broker that the options select."""
 
     def __init__(self, brokers: Brokers, options: Namespace, *, is_required: bool) -> None:
-        named = [(kind, str(name)) for kind in _TYPES if (name := getattr(options, kind)) is not None]
+        selected = [(kind, str(name)) for kind in _RESOURCE_TYPES if (name := getattr(options, kind)) is not None]
         if options.cluster:
-            named.append(("broker", ""))
-        if len(named) > 1 or (is_required and not named):
+            selected.append(("broker", ""))
+        if len(selected) > 1 or (is_required and not selected):
             raise UsageError("specify exactly one of --topic, --group, --broker, --cluster")
         brokers.metadata([])
-        kind, name = named[0] if named else ("broker", str(min(brokers.nodes, default=0)))
+        kind, name = selected[0] if selected else ("broker", str(min(brokers.nodes, default=0)))
         self.title = "all brokers" if options.cluster else f"{kind} {name}"
         self._brokers = brokers
-        self._fields = {"resource_type": _TYPES[kind], "resource_name": name}
+        self._fields = {"resource_type": _RESOURCE_TYPES[kind], "resource_name": name}
         # A broker's settings must be requested from that broker.
         self._node = int(name) if kind == "broker" and name else None
         if self._node is not None and self._node not in brokers.nodes:
@@ -49,15 +49,15 @@ class _Resource:
         if kind == "topic":
             brokers.partitions(name)
 
-    def request(self, doing: str, api: str, results: str, **fields: object) -> FieldDict:
+    def request(self, action: str, api: str, results_field: str, **fields: object) -> FieldDict:
         def attempt() -> FieldDict:
             resources = [self._fields | fields]
             if self._node is None:
                 response = self._brokers.request_any(api, resources=resources)
             else:
                 response = self._brokers.request(self._node, api, resources=resources)
-            result: FieldDict = response[results][0]
-            check(result["error_code"], f"{doing} the settings of {self.title}", result["error_message"])
+            result: FieldDict = response[results_field][0]
+            raise_for_error(result["error_code"], f"{action} the settings of {self.title}", result["error_message"])
             return result
 
         return self._brokers.retry(attempt)
@@ -79,12 +79,14 @@ def list_all(brokers: Brokers, options: Namespace) -> None:
         if options.search in config["name"]
     ]
     shown = [row for row in rows if options.all or options.search or row["source"] != "DEFAULT_CONFIG"]
-    report(options.json, shown, table(list(map(_for_people, shown)), "name", "value", "source"))
+    print_result(options.json, shown, format_table(list(map(_to_display_row, shown)), "name", "value", "source"))
     if len(shown) < len(rows) and not options.json:
-        note(f"{resource.title} has {len(rows) - len(shown)} more settings at their defaults; use --all to show them")
+        print_notice(
+            f"{resource.title} has {len(rows) - len(shown)} more settings at their defaults; use --all to show them"
+        )
 
 
-def _for_people(row: FieldDict) -> FieldDict:
+def _to_display_row(row: FieldDict) -> FieldDict:
     source = _SHORT_SOURCES.get(row["source"], "unknown")
     return row | {"value": "(hidden)" if row["sensitive"] else row["value"], "source": source}
 
@@ -100,9 +102,9 @@ def unset(brokers: Brokers, options: Namespace) -> None:
     _alter(brokers, options, "unset", [{"name": name, "config_operation": _DELETE} for name in options.names])
 
 
-def _alter(brokers: Brokers, options: Namespace, done: str, changes: list[FieldDict]) -> None:
+def _alter(brokers: Brokers, options: Namespace, verb: str, changes: list[FieldDict]) -> None:
     resource = _Resource(brokers, options, is_required=True)
     resource.request("changing", "IncrementalAlterConfigs", "responses", configs=changes)
     # A value may be a password.
     names = [change["name"] for change in changes]
-    report(options.json, {done: names}, [f"{done} {', '.join(names)} for {resource.title}"])
+    print_result(options.json, {verb: names}, [f"{verb} {', '.join(names)} for {resource.title}"])

@@ -9,15 +9,15 @@ from argparse import Namespace
 from collections import Counter
 
 from .._formats.record_json import to_json
-from .._formats.times import local_time
+from .._formats.times import format_local_time
 from .._kafka.client.brokers import Brokers, require_partitions
-from .._kafka.client.consumer import NO_END, Consumer, Cursor, Served
+from .._kafka.client.consumer import NO_END, Consumer, Cursor, FetchedBatch
 from .._kafka.client.coordinator import GroupState, commit, read_group
-from .._kafka.client.offsets import BEGINNING, END, Offsets, resolve
+from .._kafka.client.offsets import BEGINNING, END, Offsets, resolve_position
 from .._kafka.protocol.batch import Record
 from ..errors import ChronikError
 from . import limits
-from .terminal import Progress, counted, format_size, is_file, json_line, note, print_lines
+from .terminal import Progress, format_count, format_size, is_file, json_line, print_lines, print_notice
 
 # In the order of Kafka's numbers.
 ISOLATION_LEVELS = ("read_uncommitted", "read_committed")
@@ -27,66 +27,78 @@ def consume(brokers: Brokers, options: Namespace) -> None:
     """Prints records up to the current end of the topic, or indefinitely with ``--follow``."""
     isolation = ISOLATION_LEVELS.index(options.isolation)
     options.follow = options.follow or (options.start == END and options.until is None)
-    with contextlib.closing(Consumer(brokers, options.topic, options.at, isolation, note)) as consumer:
+    with contextlib.closing(Consumer(brokers, options.topic, options.at, isolation, print_notice)) as consumer:
         require_partitions(options.topic, options.partitions, len(consumer.partitions))
         state = None if options.group is None else read_group(brokers, options.group)
         if state is not None:
             state.require_empty()
-        consumer.cursors = _cursors(brokers, options.partitions or list(consumer.partitions), state, isolation, options)
+        consumer.cursors = _initial_cursors(
+            brokers, options.partitions or list(consumer.partitions), state, isolation, options
+        )
         printer = _Printer(brokers, options)
         try:
-            _read(brokers, consumer, printer, state, options)
+            _read_and_commit(brokers, consumer, printer, state, options)
         except KeyboardInterrupt:
-            printer.sum_up()
+            printer.print_summary()
             raise
-        printer.sum_up()
+        printer.print_summary()
 
 
-def _cursors(
-    brokers: Brokers, numbers: list[int], state: GroupState | None, isolation: int, options: Namespace
+def _initial_cursors(
+    brokers: Brokers, partition_ids: list[int], state: GroupState | None, isolation: int, options: Namespace
 ) -> dict[int, Cursor]:
-    keys = [(options.topic, number) for number in numbers]
-    starts = resolve(brokers, keys, options.start or BEGINNING, isolation)
+    keys = [(options.topic, partition_id) for partition_id in partition_ids]
+    starts = resolve_position(brokers, keys, options.start or BEGINNING, isolation)
     if state is not None and options.start is None:
         starts |= state.offsets
-        for (topic, number), end in resolve(brokers, keys, END, ISOLATION_LEVELS.index("read_uncommitted")).items():
-            if starts[topic, number] > end:
+        for (topic, partition_id), end in resolve_position(
+            brokers, keys, END, ISOLATION_LEVELS.index("read_uncommitted")
+        ).items():
+            if starts[topic, partition_id] > end:
                 raise ChronikError(
-                    f"group {options.group!r} has committed offset {starts[topic, number]} of {topic}/{number}, "
+                    f"group {options.group!r} has committed offset {starts[topic, partition_id]} of {topic}/{partition_id}, "
                     f"which ends at {end}; choose a start position with --from"
                 )
-    ends = dict.fromkeys(keys, NO_END) if options.follow else resolve(brokers, keys, options.until or END, isolation)
+    ends = (
+        dict.fromkeys(keys, NO_END)
+        if options.follow
+        else resolve_position(brokers, keys, options.until or END, isolation)
+    )
     return {key[1]: Cursor(starts[key], ends[key]) for key in keys}
 
 
-def _read(
+def _read_and_commit(
     brokers: Brokers, consumer: Consumer, printer: _Printer, state: GroupState | None, options: Namespace
 ) -> None:
-    cursors, left = consumer.cursors, options.count or NO_END
+    cursors, remaining = consumer.cursors, options.count or NO_END
     total = (
-        None if options.follow else min(left, sum(max(0, cursor.end - cursor.offset) for cursor in cursors.values()))
+        None
+        if options.follow
+        else min(remaining, sum(max(0, cursor.end - cursor.offset) for cursor in cursors.values()))
     )
     committed: Offsets = {}
     # If the records may reach a terminal, a progress bar would be mixed in with them.
     with Progress("reading", "record", total, enabled=is_file(sys.stdout) and not options.quiet) as progress:
-        while left and not consumer.is_done():
-            for served in consumer.poll():
-                del served.records[left:]
-                printer.show(served)
+        while remaining and not consumer.is_done():
+            for batch in consumer.poll():
+                del batch.records[remaining:]
+                printer.show(batch)
                 progress.show(printer.counts.total())
-                left -= len(served.records)
-                if not left:
-                    cursors[served.partition].offset = served.records[-1].offset + 1
+                remaining -= len(batch.records)
+                if not remaining:
+                    cursors[batch.partition].offset = batch.records[-1].offset + 1
                     break
             # Commit only records that have been written to the output.
             sys.stdout.flush()
             if state is not None:
-                offsets = {(options.topic, number): cursor.offset for number, cursor in cursors.items()}
+                offsets = {(options.topic, partition_id): cursor.offset for partition_id, cursor in cursors.items()}
                 if offsets != committed:
                     commit(brokers, state.group, offsets)
                     committed = offsets
             if options.follow and not options.partitions:
-                cursors |= {number: Cursor(0, NO_END) for number in consumer.partitions.keys() - cursors.keys()}
+                cursors |= {
+                    partition_id: Cursor(0, NO_END) for partition_id in consumer.partitions.keys() - cursors.keys()
+                }
 
 
 class _Printer:
@@ -97,49 +109,49 @@ class _Printer:
         self._is_terminal = sys.stdout.isatty()
         self.counts: Counter[str] = Counter()
 
-    def show(self, served: Served) -> None:
+    def show(self, batch: FetchedBatch) -> None:
         options = self._options
-        rack = self._brokers.nodes.get(served.node, {}).get("rack")
-        facts = ", ".join(filter(None, [rack, "follower" if served.is_follower else None]))
-        replica = f"node {served.node} ({facts})" if facts else f"node {served.node}"
-        self.counts[replica] += len(served.records)
+        rack = self._brokers.nodes.get(batch.node, {}).get("rack")
+        details = ", ".join(filter(None, [rack, "follower" if batch.is_follower else None]))
+        replica = f"node {batch.node} ({details})" if details else f"node {batch.node}"
+        self.counts[replica] += len(batch.records)
         if options.json:
-            fields = (to_json(options.topic, served.partition, served.node, record) for record in served.records)
+            fields = (to_json(options.topic, batch.partition, batch.node, record) for record in batch.records)
             sys.stdout.buffer.writelines(map(json_line, fields))
         elif options.verbose or (self._is_terminal and not (options.quiet or options.key_separator)):
-            for record in served.records:
-                print_lines(*_described(served.partition, replica, record))
+            for record in batch.records:
+                print_lines(*_format_verbose(batch.partition, replica, record))
         elif self._is_terminal:
-            print_lines(*(_shown(self._plain(record)) for record in served.records))
+            print_lines(*(_format_bytes(self._format_plain(record)) for record in batch.records))
         else:
-            sys.stdout.buffer.writelines(self._plain(record) + b"\n" for record in served.records)
+            sys.stdout.buffer.writelines(self._format_plain(record) + b"\n" for record in batch.records)
 
-    def _plain(self, record: Record) -> bytes:
+    def _format_plain(self, record: Record) -> bytes:
         separator: str | None = self._options.key_separator
         return ((record.key or b"") + os.fsencode(separator) if separator else b"") + (record.value or b"")
 
-    def sum_up(self) -> None:
+    def print_summary(self) -> None:
         if self._options.quiet:
             return
-        text = f"read {counted(self.counts.total(), 'record')} from {self._options.topic}"
+        text = f"read {format_count(self.counts.total(), 'record')} from {self._options.topic}"
         if len(self.counts) == 1:
             text += f", served by {min(self.counts)}"
         elif self.counts:
             text += ": " + ", ".join(f"{count:,} served by {replica}" for replica, count in sorted(self.counts.items()))
         elif not self._options.follow:
             text += "; use --follow to wait for new records"
-        note(text)
+        print_notice(text)
 
 
-def _described(partition: int, replica: str, record: Record) -> list[str]:
-    lines = [f"partition {partition}  offset {record.offset}  {local_time(record.timestamp_ms)}  {replica}"]
+def _format_verbose(partition: int, replica: str, record: Record) -> list[str]:
+    lines = [f"partition {partition}  offset {record.offset}  {format_local_time(record.timestamp_ms)}  {replica}"]
     if record.key is not None:
-        lines.append(f"  key     {_shown(record.key)}")
-    lines += [f"  header  {name}={_shown(value)}" for name, value in record.headers]
-    return [*lines, f"  value   {_shown(record.value)}"]
+        lines.append(f"  key     {_format_bytes(record.key)}")
+    lines += [f"  header  {name}={_format_bytes(value)}" for name, value in record.headers]
+    return [*lines, f"  value   {_format_bytes(record.value)}"]
 
 
-def _shown(data: bytes | None) -> str:
+def _format_bytes(data: bytes | None) -> str:
     if data is None:
         return "(null)"
     text = data[: limits.SHOWN_BYTES_MAX].decode(errors="backslashreplace")

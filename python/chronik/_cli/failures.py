@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from .._formats.records import InputOptionError
-from .._kafka.exceptions import Hints, SettingsError, name_of
+from .._kafka.exceptions import Hints, SettingsError, kafka_error_name
 from ..errors import ChronikError
 
 _NOT_AUTHORIZED = "grant the user an ACL for this operation, or authenticate as another user"
@@ -39,7 +39,7 @@ class UsageError(ChronikError):
 USAGE_ERRORS = (UsageError, InputOptionError, SettingsError)
 
 
-def explain(error: ChronikError) -> str:
+def format_error(error: ChronikError) -> str:
     """The cause, and the remedy where one is known."""
-    remedy = _REMEDIES.get(name_of(error))
+    remedy = _REMEDIES.get(kafka_error_name(error))
     return f"{error}; {remedy}" if remedy else str(error)

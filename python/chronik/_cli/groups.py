@@ -6,14 +6,14 @@ from argparse import Namespace
 
 from .._kafka.client.brokers import Brokers, require_partitions
 from .._kafka.client.coordinator import GroupState, commit, delete_group, group_names, read_group
-from .._kafka.client.offsets import Offsets, known_offsets, resolve
+from .._kafka.client.offsets import Offsets, list_available_offsets, resolve_position
 from .._kafka.protocol.messages import LATEST, FieldDict
 from ..errors import ChronikError, KafkaError, NotFoundError
-from .failures import explain
-from .terminal import Progress, confirm, counted, note, report, table
+from .failures import format_error
+from .terminal import Progress, confirm, format_count, format_table, print_notice, print_result
 
 
-def all_names(brokers: Brokers) -> list[str]:
+def list_group_names(brokers: Brokers) -> list[str]:
     """The groups of all brokers."""
 
     def attempt() -> list[str]:
@@ -25,7 +25,7 @@ def all_names(brokers: Brokers) -> list[str]:
 
 def list_all(brokers: Brokers, options: Namespace) -> None:
     """A row for each group."""
-    names = [name for name in all_names(brokers) if options.search in name]
+    names = [name for name in list_group_names(brokers) if options.search in name]
     states = []
     with Progress("reading", "group", len(names)) as progress:
         for done, name in enumerate(names):
@@ -33,10 +33,10 @@ def list_all(brokers: Brokers, options: Namespace) -> None:
             try:
                 states.append(read_group(brokers, name))
             except KafkaError as error:
-                note(f"skipped a group: {explain(error)}")
-    ends = known_offsets(brokers, {key for state in states for key in state.offsets}, LATEST)
-    rows = [_summary(state, ends) for state in states]
-    report(options.json, rows, table(rows, "name", "type", "state", "members", "lag"))
+                print_notice(f"skipped a group: {format_error(error)}")
+    ends = list_available_offsets(brokers, {key for state in states for key in state.offsets}, LATEST)
+    rows = [_summary_row(state, ends) for state in states]
+    print_result(options.json, rows, format_table(rows, "name", "type", "state", "members", "lag"))
 
 
 def describe(brokers: Brokers, options: Namespace) -> None:
@@ -46,8 +46,8 @@ def describe(brokers: Brokers, options: Namespace) -> None:
     if group.state == "Dead" and not state.offsets:
         raise NotFoundError(f"group {group.name!r} does not exist; list the groups with `chronik groups`")
     keys = sorted(set(state.offsets).union(*(member.partitions for member in group.members)))
-    ends = known_offsets(brokers, keys, LATEST)
-    lags = _lags(state, ends)
+    ends = list_available_offsets(brokers, keys, LATEST)
+    lags = _compute_lags(state, ends)
     offsets = [
         {
             "topic": key[0],
@@ -65,18 +65,20 @@ def describe(brokers: Brokers, options: Namespace) -> None:
             "client": member.client_id,
             "host": member.host,
             "partitions": len(member.partitions),
-            "assignment": [{"topic": topic, "partition": number} for topic, number in sorted(member.partitions)],
+            "assignment": [
+                {"topic": topic, "partition": partition_id} for topic, partition_id in sorted(member.partitions)
+            ],
         }
         for member in group.members
     ]
-    summary = _summary(state, ends)
+    summary = _summary_row(state, ends)
     lag = "unknown" if summary["lag"] is None else f"{summary['lag']:,}"
-    lines = [f"group {group.name} ({group.type}): {group.state}, {counted(len(members), 'member')}, lag {lag}"]
+    lines = [f"group {group.name} ({group.type}): {group.state}, {format_count(len(members), 'member')}, lag {lag}"]
     if offsets:
-        lines += ["", *table(offsets, "topic", "partition", "committed", "end_offset", "lag", "clients")]
+        lines += ["", *format_table(offsets, "topic", "partition", "committed", "end_offset", "lag", "clients")]
     if members:
-        lines += ["", *table(members, "client", "host", "partitions", "member")]
-    report(options.json, summary | {"members": members, "offsets": offsets}, lines)
+        lines += ["", *format_table(members, "client", "host", "partitions", "member")]
+    print_result(options.json, summary | {"members": members, "offsets": offsets}, lines)
 
 
 def reset(brokers: Brokers, options: Namespace) -> None:
@@ -89,8 +91,8 @@ def reset(brokers: Brokers, options: Namespace) -> None:
     for topic in topics:
         partitions = brokers.partitions(topic)
         require_partitions(topic, options.partitions, len(partitions))
-        keys += [(topic, number) for number in options.partitions or partitions]
-    offsets = resolve(brokers, keys, options.to)
+        keys += [(topic, partition_id) for partition_id in options.partitions or partitions]
+    offsets = resolve_position(brokers, keys, options.to)
     if not options.dry_run:
         state.require_empty()
         commit(brokers, state.group, offsets)
@@ -98,9 +100,9 @@ def reset(brokers: Brokers, options: Namespace) -> None:
         {"topic": key[0], "partition": key[1], "old_offset": state.offsets.get(key), "new_offset": offset}
         for key, offset in offsets.items()
     ]
-    report(options.json, rows, table(rows, "topic", "partition", "old_offset", "new_offset"))
+    print_result(options.json, rows, format_table(rows, "topic", "partition", "old_offset", "new_offset"))
     if options.dry_run:
-        note("nothing was changed (--dry-run)")
+        print_notice("nothing was changed (--dry-run)")
 
 
 def delete(brokers: Brokers, options: Namespace) -> None:
@@ -109,15 +111,15 @@ def delete(brokers: Brokers, options: Namespace) -> None:
         raise ChronikError("nothing was deleted")
     for name in options.groups:
         delete_group(brokers, name)
-        report(options.json, {"name": name, "deleted": True}, [f"deleted group {name}"])
+        print_result(options.json, {"name": name, "deleted": True}, [f"deleted group {name}"])
 
 
-def _lags(state: GroupState, ends: Offsets) -> Offsets:
+def _compute_lags(state: GroupState, ends: Offsets) -> Offsets:
     return {key: max(0, ends[key] - offset) for key, offset in state.offsets.items() if key in ends} | state.lags
 
 
-def _summary(state: GroupState, ends: Offsets) -> FieldDict:
-    group, lags = state.group, _lags(state, ends)
+def _summary_row(state: GroupState, ends: Offsets) -> FieldDict:
+    group, lags = state.group, _compute_lags(state, ends)
     # A partial sum would understate the lag.
     lag = sum(lags.values()) if lags and len(lags) == len(state.offsets) else None
     return {"name": group.name, "type": group.type, "state": group.state, "members": len(group.members), "lag": lag}

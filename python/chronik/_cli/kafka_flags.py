@@ -6,22 +6,22 @@ from collections.abc import Collection, Iterable
 
 from .._common.suggestions import did_you_mean
 
-_SERVERS = "use --bootstrap-server"
-_FILE = "use --command-config"
-_PROPERTY = "use -X NAME=VALUE"
-_RESOURCE = "use --topic, --group, --broker or --cluster"
+_USE_BOOTSTRAP_SERVER = "use --bootstrap-server"
+_USE_COMMAND_CONFIG = "use --command-config"
+_USE_PROPERTY = "use -X NAME=VALUE"
+_USE_RESOURCE_OPTION = "use --topic, --group, --broker or --cluster"
 
-_ALL_COMMANDS = {
-    "--bootstrap-servers": _SERVERS,
-    "--broker-list": _SERVERS,
-    "--zookeeper": _SERVERS,
-    "--consumer.config": _FILE,
-    "--producer.config": _FILE,
-    "--command-property": _PROPERTY,
-    "--consumer-property": _PROPERTY,
-    "--producer-property": _PROPERTY,
+_COMMON_REMEDIES = {
+    "--bootstrap-servers": _USE_BOOTSTRAP_SERVER,
+    "--broker-list": _USE_BOOTSTRAP_SERVER,
+    "--zookeeper": _USE_BOOTSTRAP_SERVER,
+    "--consumer.config": _USE_COMMAND_CONFIG,
+    "--producer.config": _USE_COMMAND_CONFIG,
+    "--command-property": _USE_PROPERTY,
+    "--consumer-property": _USE_PROPERTY,
+    "--producer-property": _USE_PROPERTY,
 }
-_BY_COMMAND = {
+_REMEDIES_BY_COMMAND = {
     "consume": {
         "--topic": "give the topic as an argument, as in `chronik consume orders`",
         "--from-beginning": "reading starts at the beginning by default; with --group, use --from beginning",
@@ -64,8 +64,8 @@ _BY_COMMAND = {
         "--alter": "use `chronik configs set` or `chronik configs unset`",
         "--add-config": "use `chronik configs set NAME=VALUE`",
         "--delete-config": "use `chronik configs unset NAME`",
-        "--entity-type": _RESOURCE,
-        "--entity-name": _RESOURCE,
+        "--entity-type": _USE_RESOURCE_OPTION,
+        "--entity-name": _USE_RESOURCE_OPTION,
         "--entity-default": "use --cluster",
     },
 }
@@ -73,7 +73,7 @@ _BY_COMMAND = {
 
 def explain_unknown_option(command: str, words: Iterable[str], known: Collection[str]) -> str | None:
     """Returns an error message for the first long option in ``words`` that is neither known nor an abbreviation."""
-    remedies = _ALL_COMMANDS | _BY_COMMAND[command] if command in _BY_COMMAND else {}
+    remedies = _COMMON_REMEDIES | _REMEDIES_BY_COMMAND[command] if command in _REMEDIES_BY_COMMAND else {}
     for word in words:
         if word == "--":
             break

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, NoReturn, TypeVar
 
 from . import limits
-from .terminal import printable
+from .terminal import escape_unprintable
 
 if TYPE_CHECKING:
     from _typeshed import SupportsWrite
@@ -27,9 +27,9 @@ class Parser(argparse.ArgumentParser):
         super().__init__(prog, description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
         self.children: dict[str, Parser] = {}
         # The action that runs if none is given.
-        self.implied: Parser | None = None
+        self.default_action: Parser | None = None
 
-    def child(self, name: str, description: str) -> Parser:
+    def add_child(self, name: str, description: str) -> Parser:
         """Adds a command or an action."""
         self.children[name] = Parser(f"{self.prog} {name}", description)
         return self.children[name]
@@ -47,35 +47,39 @@ class Parser(argparse.ArgumentParser):
         own = {flag for flag, action in self.options().items() if action.nargs != 0}
         return own.union(*(child.flags_with_value() for child in self.children.values()))
 
-    def bare(self, words: Sequence[str]) -> list[int]:
+    def positional_indexes(self, words: Sequence[str]) -> list[int]:
         """Returns the indexes of the words that are neither a flag nor a flag's value."""
         flags = self.flags_with_value()
-        return [at for at, word in enumerate(words) if not word.startswith("-") and not (at and words[at - 1] in flags)]
+        return [
+            index
+            for index, word in enumerate(words)
+            if not word.startswith("-") and not (index and words[index - 1] in flags)
+        ]
 
-    def find(self, words: list[str]) -> tuple[Parser, list[str]]:
+    def find_command(self, words: list[str]) -> tuple[Parser, list[str]]:
         """The command or action that the words name, and the other words."""
-        for at in self.bare(words)[:1]:
-            if words[at] in self.children:
-                return self.children[words[at]].find(words[:at] + words[at + 1 :])
+        for index in self.positional_indexes(words)[:1]:
+            if words[index] in self.children:
+                return self.children[words[index]].find_command(words[:index] + words[index + 1 :])
         return self, words
 
-    def meant(self, words: list[str]) -> Parser:
+    def resolve_action(self, words: list[str]) -> Parser:
         """Chooses an action if none is given: the only one if an option is specific to it, else the default."""
         if len(self.children) == 1:
             (only,) = self.children.values()
             flags = {word.partition("=")[0] if word.startswith("--") else word[:2] for word in words}
             if flags & (only.options().keys() - self.options().keys()):
                 return only
-        return self.implied or self
+        return self.default_action or self
 
     def format_help(self) -> str:
         """Returns the help, followed by the commands or by the actions and their arguments."""
-        text = self.implied.format_help() if self.implied else super().format_help()
+        text = self.default_action.format_help() if self.default_action else super().format_help()
         if self.children:
             is_top = " " not in self.prog
             text += "\ncommands, each with its own --help:\n" if is_top else "\nactions, each with its own --help:\n"
             for name, child in self.children.items():
-                text += f"  {name:<12}{child.description}{' (the default)' if child is self.implied else ''}\n"
+                text += f"  {name:<12}{child.description}{' (the default)' if child is self.default_action else ''}\n"
                 if not is_top:
                     text += (
                         textwrap.indent(textwrap.fill(child.synopsis(), 64, break_on_hyphens=False), " " * 14) + "\n"
@@ -91,8 +95,8 @@ class Parser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
         """Exits with a one-line error. argparse quotes unknown arguments, so possible passwords are redacted."""
         message = re.sub(r"(?is)((?:password|secret|token|jaas\.config|\.key(?:\.pem)?)[= ]).*", r"\1...", message)
-        pointer = "" if message.endswith("?") else f"; see `{self.prog} --help`"
-        self.exit(2, f"{self.prog}: {printable(message)}{pointer}\n")
+        help_hint = "" if message.endswith("?") else f"; see `{self.prog} --help`"
+        self.exit(2, f"{self.prog}: {escape_unprintable(message)}{help_hint}\n")
 
     def _print_message(self, message: str, file: SupportsWrite[str] | None = None) -> None:
         # Before Python 3.11 a closed pipe would change the exit status.
@@ -100,7 +104,7 @@ class Parser(argparse.ArgumentParser):
             super()._print_message(message, file)
 
 
-def checked(convert: Callable[[str], T]) -> Callable[[str], T]:
+def show_value_errors(convert: Callable[[str], T]) -> Callable[[str], T]:
     """Wraps a converter so that its ValueError is shown instead of argparse's generic message."""
 
     def converted(text: str) -> T:
@@ -112,23 +116,23 @@ def checked(convert: Callable[[str], T]) -> Callable[[str], T]:
     return converted
 
 
-def number(least: int, most: int = 2**31 - 1) -> Callable[[str], int]:
+def int_in_range(minimum: int, maximum: int = 2**31 - 1) -> Callable[[str], int]:
     """Returns a converter for integers in a range."""
 
     def converted(text: str) -> int:
-        if not (text.isdecimal() and least <= int(text) <= most):
-            raise ValueError(f"{text!r} is not an integer from {least} to {most:,}")
+        if not (text.isdecimal() and minimum <= int(text) <= maximum):
+            raise ValueError(f"{text!r} is not an integer from {minimum} to {maximum:,}")
         return int(text)
 
-    return checked(converted)
+    return show_value_errors(converted)
 
 
-def numbers(text: str) -> list[int]:
+def parse_int_list(text: str) -> list[int]:
     """``0,3,4``."""
-    return [number(0)(part.strip()) for part in text.split(",")]
+    return [int_in_range(0)(part.strip()) for part in text.split(",")]
 
 
-def seconds(text: str) -> float:
+def parse_seconds(text: str) -> float:
     """A timeout in seconds."""
     with contextlib.suppress(ValueError):
         if 0 < float(text) <= limits.TIMEOUT_SECONDS_MAX:
@@ -138,7 +142,7 @@ def seconds(text: str) -> float:
     )
 
 
-def pair(text: str) -> tuple[str, str]:
+def parse_name_value(text: str) -> tuple[str, str]:
     """``NAME=VALUE``."""
     name, equals, value = text.partition("=")
     if not (name and equals and name.isprintable()):
@@ -146,27 +150,27 @@ def pair(text: str) -> tuple[str, str]:
     return name, value
 
 
-def header(text: str) -> tuple[str, bytes]:
+def parse_header(text: str) -> tuple[str, bytes]:
     """``NAME=VALUE``, with the bytes that the shell gave."""
-    name, value = pair(text)
+    name, value = parse_name_value(text)
     return name, os.fsencode(value)
 
 
-def separator(text: str) -> str:
+def parse_separator(text: str) -> str:
     """A field separator, in which a tab may be written as a backslash and ``t``."""
     if not text:
         raise argparse.ArgumentTypeError("the separator is empty; use a character, or \\t for a tab")
     return text.replace("\\t", "\t")
 
 
-def delimiter(text: str) -> str:
+def parse_delimiter(text: str) -> str:
     """One character between the fields of CSV."""
-    if len(letter := separator(text)) != 1 or letter in '"\r\n':
+    if len(character := parse_separator(text)) != 1 or character in '"\r\n':
         raise argparse.ArgumentTypeError(f"{text!r} is not a valid delimiter; use one character, or \\t for a tab")
-    return letter
+    return character
 
 
-def columns(text: str) -> list[str]:
+def parse_columns(text: str) -> list[str]:
     """``id,name``."""
     names = [name.strip() for name in text.split(",")]
     if len(set(names) - {""}) < len(names):
@@ -174,7 +178,7 @@ def columns(text: str) -> list[str]:
     return names
 
 
-def encoding(name: str) -> str:
+def parse_encoding(name: str) -> str:
     """The name of an encoding of text."""
     try:
         "a".encode(name)

@@ -18,7 +18,7 @@ from .._formats.records import InputOptions, looks_like_header, read_records
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.producer import NewRecord, Producer
 from ..errors import ChronikError
-from .terminal import Progress, counted, note, report
+from .terminal import Progress, format_count, print_notice, print_result
 
 _STANDARD_INPUT = "-"
 
@@ -32,62 +32,62 @@ def produce(brokers: Brokers, options: Namespace) -> None:
     paths = options.files or [_STANDARD_INPUT]
     # Report a wrong address before reading a large file.
     brokers.metadata([])
-    total = _check(paths, options)
-    is_new = _is_missing(brokers, options.topic)
+    total = _validate_files(paths, options)
+    is_new = _is_topic_missing(brokers, options.topic)
     producer = Producer(brokers, options.topic, options.compression)
     if is_new and not options.quiet:
         others = [topic["name"] for topic in brokers.retry(brokers.metadata)["topics"] if not topic["is_internal"]]
-        note(f"created topic {options.topic!r}, which did not exist{did_you_mean(options.topic, others)}")
-    is_typed = _STANDARD_INPUT in paths and sys.stdin.isatty()
-    if is_typed and not options.quiet:
-        note("Type one record per line. Press Ctrl-D to finish.")
+        print_notice(f"created topic {options.topic!r}, which did not exist{did_you_mean(options.topic, others)}")
+    is_interactive = _STANDARD_INPUT in paths and sys.stdin.isatty()
+    if is_interactive and not options.quiet:
+        print_notice("Type one record per line. Press Ctrl-D to finish.")
     try:
-        with Progress("writing", "record", total, enabled=not (is_typed or options.quiet)) as progress:
-            _write(producer, paths, options, progress)
+        with Progress("writing", "record", total, enabled=not (is_interactive or options.quiet)) as progress:
+            _write_inputs(producer, paths, options, progress)
     except BaseException:
         uncertain = sum(producer.uncertain.values())
         more = f"; {uncertain:,} more may have been written" if uncertain else ""
-        note(f"stopped after writing {counted(producer.written, 'record')} to {options.topic}{more}")
+        print_notice(f"stopped after writing {format_count(producer.written, 'record')} to {options.topic}{more}")
         raise
-    report(options.json, {"topic": options.topic, "records": producer.written}, [])
+    print_result(options.json, {"topic": options.topic, "records": producer.written}, [])
     if not (options.json or options.quiet):
-        note(f"wrote {counted(producer.written, 'record')} to {options.topic}")
+        print_notice(f"wrote {format_count(producer.written, 'record')} to {options.topic}")
 
 
-def _is_missing(brokers: Brokers, topic: str) -> bool:
+def _is_topic_missing(brokers: Brokers, topic: str) -> bool:
     (found,) = brokers.retry(lambda: brokers.metadata([topic]))["topics"]
     return _chronik.error_name(found["error_code"]) == "UNKNOWN_TOPIC_OR_PARTITION"
 
 
-def _check(paths: list[str], options: Namespace) -> int | None:
+def _validate_files(paths: list[str], options: Namespace) -> int | None:
     """Validates files first, so that none is partially written. Returns the record count, or None for a pipe."""
-    count, is_whole = 0, True
+    count, is_count_known = 0, True
     with Progress("checking", "record", None, enabled=not options.quiet) as progress:
         for path in paths:
-            with _reading(path):
+            with _translate_input_errors(path):
                 mode = os.stat(sys.stdin.fileno() if path == _STANDARD_INPUT else path).st_mode
             if not (stat.S_ISREG(mode) or stat.S_ISDIR(mode)):
-                is_whole = False
+                is_count_known = False
                 continue
-            with _opened(path) as descriptor:
+            with _open_input(path) as descriptor:
                 start = os.lseek(descriptor, 0, os.SEEK_CUR)
-                for _ in read_records(_chunks(descriptor, lambda: None), path, _input_options(options)):
+                for _ in read_records(_read_chunks(descriptor, lambda: None), path, _input_options(options)):
                     count += 1
                     progress.show(count)
                 os.lseek(descriptor, start, os.SEEK_SET)
-    return count if is_whole else None
+    return count if is_count_known else None
 
 
-def _write(producer: Producer, paths: list[str], options: Namespace, progress: Progress) -> None:
+def _write_inputs(producer: Producer, paths: list[str], options: Namespace, progress: Progress) -> None:
     def flush() -> None:
         producer.flush()
         progress.show(producer.written)
 
     try:
         for path in paths:
-            with _opened(path) as descriptor:
-                for record in read_records(_chunks(descriptor, flush), path, _input_options(options)):
-                    _warn_of_header(record, options)
+            with _open_input(path) as descriptor:
+                for record in read_records(_read_chunks(descriptor, flush), path, _input_options(options)):
+                    _warn_if_header_row(record, options)
                     producer.send(record)
                     progress.show(producer.written)
     except _InputError:
@@ -101,13 +101,13 @@ def _input_options(options: Namespace) -> InputOptions:
     return InputOptions(**{name: value for name, value in vars(options).items() if name in InputOptions._fields})
 
 
-def _warn_of_header(record: NewRecord, options: Namespace) -> None:
+def _warn_if_header_row(record: NewRecord, options: Namespace) -> None:
     if record.number == 1 and not (options.format or options.key_separator) and looks_like_header(record):
-        note("line 1 looks like a header row but is written as a record; use --format csv to read column names")
+        print_notice("line 1 looks like a header row but is written as a record; use --format csv to read column names")
 
 
 @contextlib.contextmanager
-def _reading(path: str) -> Iterator[None]:
+def _translate_input_errors(path: str) -> Iterator[None]:
     name = "standard input" if path == _STANDARD_INPUT else path
     try:
         yield
@@ -120,12 +120,15 @@ def _reading(path: str) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def _opened(path: str) -> Iterator[int]:
-    with _reading(path), open(os.dup(sys.stdin.fileno()) if path == _STANDARD_INPUT else path, "rb", 0) as file:
+def _open_input(path: str) -> Iterator[int]:
+    with (
+        _translate_input_errors(path),
+        open(os.dup(sys.stdin.fileno()) if path == _STANDARD_INPUT else path, "rb", 0) as file,
+    ):
         yield file.fileno()
 
 
-def _chunks(descriptor: int, before_waiting: Callable[[], None]) -> Iterator[bytes]:
+def _read_chunks(descriptor: int, before_waiting: Callable[[], None]) -> Iterator[bytes]:
     """Yields the available input. Calls ``before_waiting`` to flush, because `tail -f` may be idle for hours."""
     while True:
         if not select.select([descriptor], [], [], 0)[0]:

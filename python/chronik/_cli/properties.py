@@ -24,16 +24,16 @@ _CONSOLE_PROPERTIES = ("key.separator", "parse.key", "print.key", "print.headers
 def load_settings(options: argparse.Namespace) -> Settings:
     """The settings of a command. Options override the environment, which overrides the file."""
     path = options.command_config or os.environ.get(FILE_VARIABLE)
-    given = _read_properties(path) if path else []
+    properties = _read_properties(path) if path else []
     if servers := os.environ.get(SERVER_VARIABLE):
-        given.append(("bootstrap.servers", servers))
-    given += map(_property, options.properties)
+        properties.append(("bootstrap.servers", servers))
+    properties += map(_parse_property, options.properties)
     if options.bootstrap_server is not None:
-        given.append(("bootstrap.servers", options.bootstrap_server))
-    return Settings(given, options.timeout, HINTS)
+        properties.append(("bootstrap.servers", options.bootstrap_server))
+    return Settings(properties, options.timeout, HINTS)
 
 
-def _property(text: str) -> tuple[str, str]:
+def _parse_property(text: str) -> tuple[str, str]:
     name, equals, value = text.partition("=")
     if name in _CONSOLE_PROPERTIES:
         raise UsageError(f"{name} is a property of Kafka's console scripts; use --key-separator, --json or --verbose")
@@ -45,20 +45,20 @@ def _property(text: str) -> tuple[str, str]:
 
 def _read_properties(path: str) -> list[tuple[str, str]]:
     """Returns the supported properties of a file. Others are ignored, so that an application's file can be used."""
-    found = []
-    lines = ((number, line.strip()) for number, line in read_lines([read_file(path)]))
+    properties = []
+    lines = ((line_number, line.strip()) for line_number, line in read_lines([read_file(path)]))
     try:
-        for number, line in lines:
+        for line_number, line in lines:
             if not line or line[0] in "#!":
                 continue
             if not (parts := re.fullmatch(r"([\w.-]+)\s*[=:\s]\s*(.*)", line)):
-                raise LineError(number, "not a property; expected NAME=VALUE")
+                raise LineError(line_number, "not a property; expected NAME=VALUE")
             name, value = parts.groups()
             if name not in _VERBATIM:
                 while (len(value) - len(value.rstrip("\\"))) % 2:
                     value = value[:-1] + next(lines, (0, ""))[1]
                 value = unescape(value)
-            found.append((name, value))
+            properties.append((name, value))
     except LineError as error:
         raise UsageError(f"{path}, {error}") from None
-    return [(name, value) for name, value in found if name in PROPERTIES]
+    return [(name, value) for name, value in properties if name in PROPERTIES]

@@ -15,30 +15,30 @@ from .._cluster import launch
 from .._cluster.base import runtime_of
 from ..errors import AddressError, ChronikWarning
 from .failures import UsageError
-from .terminal import note, print_lines
+from .terminal import print_lines, print_notice
 
 if TYPE_CHECKING:
     from ..cluster import Cluster
 
 # The options that are passed to Cluster. Each is None unless it is given.
-_OPTIONS = ("nodes", "host", "ports", "data_dir", "durability", "config", "http")
+_CLUSTER_OPTIONS = ("nodes", "host", "ports", "data_dir", "durability", "config", "http")
 
 
 def run_cluster(options: Namespace) -> None:
     """Starts the cluster, prints its addresses and waits."""
     from ..cluster import Cluster
 
-    given: dict[str, Any] = {name: value for name in _OPTIONS if (value := getattr(options, name)) is not None}
-    if options.open is not None and given.keys() & {"nodes", "data_dir"}:
+    kwargs: dict[str, Any] = {name: value for name in _CLUSTER_OPTIONS if (value := getattr(options, name)) is not None}
+    if options.open is not None and kwargs.keys() & {"nodes", "data_dir"}:
         raise UsageError("--open cannot be combined with --nodes or --data-dir; the snapshot defines both")
-    if "config" in given:
-        given["config"] = dict(map(_setting, options.config))
-    if "ports" in given:
-        given["ports"] = _ports(options.ports) if options.ports else None
-    ended = threading.Event()
-    signal.signal(signal.SIGTERM, lambda *_: ended.set())
-    cluster = Cluster(**given) if options.open is None else Cluster.open(options.open, **given)
-    with started(cluster, "--ports"):
+    if "config" in kwargs:
+        kwargs["config"] = dict(map(_parse_setting, options.config))
+    if "ports" in kwargs:
+        kwargs["ports"] = _parse_ports(options.ports) if options.ports else None
+    terminated = threading.Event()
+    signal.signal(signal.SIGTERM, lambda *_: terminated.set())
+    cluster = Cluster(**kwargs) if options.open is None else Cluster.open(options.open, **kwargs)
+    with running_cluster(cluster, "--ports"):
         print_lines(f"bootstrap servers: {cluster.bootstrap_servers}")
         for node in cluster.nodes:
             print_lines(
@@ -49,11 +49,11 @@ def run_cluster(options: Namespace) -> None:
         with contextlib.suppress(KeyboardInterrupt):
             print_lines("Press Ctrl-C to stop the cluster.")
             sys.stdout.flush()
-            ended.wait()
+            terminated.wait()
 
 
 @contextlib.contextmanager
-def started(cluster: Cluster, port_option: str) -> Iterator[None]:
+def running_cluster(cluster: Cluster, port_option: str) -> Iterator[None]:
     """Runs the cluster during the block, and reports its warnings and a busy port in terms of the command line."""
     with contextlib.ExitStack() as stack:
         with warnings.catch_warnings(record=True) as caught:
@@ -65,18 +65,18 @@ def started(cluster: Cluster, port_option: str) -> Iterator[None]:
                 remedy = f"stop the process that uses the port, or choose another address with {option}"
                 raise AddressError(f"{launch.without_remedy(error)}; {remedy}") from None
         for warning in caught:
-            note(f"chronik: warning: {warning.message}")
+            print_notice(f"chronik: warning: {warning.message}")
         yield
 
 
-def _setting(text: str) -> tuple[str, str]:
+def _parse_setting(text: str) -> tuple[str, str]:
     name, equals, value = text.partition("=")
     if not equals:
         raise UsageError(f"--config {text!r} has no value; expected NAME=VALUE")
     return name, value
 
 
-def _ports(text: str) -> list[int]:
+def _parse_ports(text: str) -> list[int]:
     if not all(port.strip().isdecimal() for port in text.split(",")):
         raise UsageError(f"--ports {text!r} is not a list of ports; expected a list such as 9092,9093,9094")
     return [int(port) for port in text.split(",")]

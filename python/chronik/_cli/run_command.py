@@ -15,8 +15,8 @@ from .._cluster import launch
 from ..errors import InvalidValueError
 from .failures import UsageError
 from .properties import SERVER_VARIABLE
-from .run_cluster import started
-from .terminal import note
+from .run_cluster import running_cluster
+from .terminal import print_notice
 
 DEFAULT_PORT = "9092"
 DEFAULT_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
@@ -25,10 +25,10 @@ _EXIT_NOT_EXECUTABLE = 126
 _EXIT_NOT_FOUND = 127
 _EXIT_SIGNAL_BASE = 128
 
-_FORWARDED = {signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2}
-_FROM_KEYBOARD = {signal.SIGINT, signal.SIGQUIT}
+_FORWARDED_SIGNALS = {signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2}
+_KEYBOARD_SIGNALS = {signal.SIGINT, signal.SIGQUIT}
 # Python ignores these, and a child would inherit that.
-_RESTORED = (signal.SIGPIPE, signal.SIGXFSZ)
+_RESET_SIGNALS = (signal.SIGPIPE, signal.SIGXFSZ)
 
 
 def run_command(options: Namespace) -> int:
@@ -43,12 +43,12 @@ def run_command(options: Namespace) -> int:
     except InvalidValueError as error:
         raise UsageError(str(error)) from None
     # Threads inherit the signal mask, so the signals must be blocked before the cluster starts its threads.
-    with _blocked_signals() as original_mask, started(cluster, "--port"):
+    with _blocked_signals() as original_mask, running_cluster(cluster, "--port"):
         if not options.quiet:
             web_ui = f", web UI at {cluster.http_url}" if options.http else ""
-            note(f"chronik: listening on {cluster.bootstrap_servers}{web_ui}")
+            print_notice(f"chronik: listening on {cluster.bootstrap_servers}{web_ui}")
         variables = launch.render_variables(templates, cluster.bootstrap_servers)
-        return _run(
+        return _spawn_and_wait(
             options.words, {**os.environ, SERVER_VARIABLE: cluster.bootstrap_servers, **variables}, original_mask
         )
 
@@ -67,31 +67,31 @@ def cluster_options(options: Namespace) -> dict[str, Any]:
 
 @contextlib.contextmanager
 def _blocked_signals() -> Iterator[set[int]]:
-    original = signal.pthread_sigmask(signal.SIG_BLOCK, _FORWARDED)
+    original = signal.pthread_sigmask(signal.SIG_BLOCK, _FORWARDED_SIGNALS)
     try:
         yield set(original)
     finally:
         # A signal that arrives after the command has exited must not replace its exit status.
-        for number in signal.sigpending() & _FORWARDED:
-            signal.sigwait({number})
+        for signum in signal.sigpending() & _FORWARDED_SIGNALS:
+            signal.sigwait({signum})
         signal.pthread_sigmask(signal.SIG_SETMASK, original)
 
 
-def _run(words: list[str], environment: Mapping[str, str], signal_mask: set[int]) -> int:
-    for number in signal.sigpending() & _FORWARDED:
-        if signal.getsignal(number) != signal.SIG_IGN:
-            return _EXIT_SIGNAL_BASE + int(number)
+def _spawn_and_wait(words: list[str], environment: Mapping[str, str], signal_mask: set[int]) -> int:
+    for signum in signal.sigpending() & _FORWARDED_SIGNALS:
+        if signal.getsignal(signum) != signal.SIG_IGN:
+            return _EXIT_SIGNAL_BASE + int(signum)
     # If the caller ignores SIGCHLD, the system discards the exit status.
     if signal.getsignal(signal.SIGCHLD) == signal.SIG_IGN:
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     sys.stderr.flush()
     try:
-        child = os.posix_spawnp(words[0], words, environment, setsigmask=signal_mask, setsigdef=_RESTORED)
+        child = os.posix_spawnp(words[0], words, environment, setsigmask=signal_mask, setsigdef=_RESET_SIGNALS)
     except (FileNotFoundError, ValueError):
-        note(f"chronik: command not found: {words[0]!r}; check its name and PATH")
+        print_notice(f"chronik: command not found: {words[0]!r}; check its name and PATH")
         return _EXIT_NOT_FOUND
     except OSError as error:
-        note(f"chronik: cannot run {words[0]!r}: {error.strerror}; check that it is an executable file")
+        print_notice(f"chronik: cannot run {words[0]!r}: {error.strerror}; check that it is an executable file")
         return _EXIT_NOT_EXECUTABLE
     with _forwarding_signals(child):
         status = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
@@ -104,13 +104,13 @@ def _forwarding_signals(child: int) -> Iterator[None]:
 
     def forward() -> None:
         while True:
-            number, is_from_terminal = _next_signal()
+            signum, is_from_terminal = _next_signal()
             if has_exited.is_set():
                 return
             # The terminal sends Ctrl-C to the command too, and many test runners skip their cleanup on a second one.
             if not is_from_terminal:
                 with contextlib.suppress(ProcessLookupError, PermissionError):
-                    os.kill(child, number)
+                    os.kill(child, signum)
 
     thread = threading.Thread(target=forward, name="chronik-signals", daemon=True)
     thread.start()
@@ -127,13 +127,13 @@ def _forwarding_signals(child: int) -> Iterator[None]:
 def _next_signal() -> tuple[int, bool]:
     """Waits for a signal. Returns its number and whether it was typed at the terminal."""
     if sys.platform == "linux":
-        received = signal.sigwaitinfo(_FORWARDED)
+        received = signal.sigwaitinfo(_FORWARDED_SIGNALS)
         # The code is positive for signals from the kernel, and zero or negative for those from a process.
-        return received.si_signo, received.si_signo in _FROM_KEYBOARD and received.si_code > 0
+        return received.si_signo, received.si_signo in _KEYBOARD_SIGNALS and received.si_code > 0
     # macOS does not report the sender, so assume the terminal while this process is in its foreground.
-    number = signal.sigwait(_FORWARDED)
+    signum = signal.sigwait(_FORWARDED_SIGNALS)
     try:
         with open("/dev/tty", "rb", buffering=0) as terminal:
-            return number, number in _FROM_KEYBOARD and os.tcgetpgrp(terminal.fileno()) == os.getpgrp()
+            return signum, signum in _KEYBOARD_SIGNALS and os.tcgetpgrp(terminal.fileno()) == os.getpgrp()
     except OSError:
-        return number, False
+        return signum, False

@@ -20,22 +20,22 @@ _BAR_WIDTH = 20
 _CLEAR_LINE = "\r\x1b[K"
 
 
-def printable(text: str) -> str:
+def escape_unprintable(text: str) -> str:
     """The text with everything escaped that a terminal would act on or hide."""
     if text.isprintable():
         return text
-    return "".join(letter if letter.isprintable() else ascii(letter)[1:-1] for letter in text)
+    return "".join(character if character.isprintable() else ascii(character)[1:-1] for character in text)
 
 
 def print_lines(*lines: str) -> None:
     """Prints results."""
-    sys.stdout.writelines(f"{printable(line)}\n" for line in lines)
+    sys.stdout.writelines(f"{escape_unprintable(line)}\n" for line in lines)
 
 
-def note(text: str) -> None:
+def print_notice(text: str) -> None:
     """Prints a message to standard error. The command continues if that pipe is closed."""
     with contextlib.suppress(BrokenPipeError):
-        sys.stderr.write(f"{_CLEAR_LINE if can_redraw(sys.stderr) else ''}{printable(text)}\n")
+        sys.stderr.write(f"{_CLEAR_LINE if can_redraw(sys.stderr) else ''}{escape_unprintable(text)}\n")
 
 
 def json_line(value: object) -> bytes:
@@ -44,7 +44,7 @@ def json_line(value: object) -> bytes:
     return f"{text if text.isprintable() else json.dumps(value)}\n".encode()
 
 
-def report(as_json: bool, value: object, lines: Iterable[str]) -> None:
+def print_result(as_json: bool, value: object, lines: Iterable[str]) -> None:
     """Prints a result for programs or for people."""
     if as_json:
         sys.stdout.buffer.write(json_line(value))
@@ -56,7 +56,7 @@ def confirm(prompt: str) -> bool:
     """Asks for confirmation in a terminal. Without a terminal, returns True."""
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
         return True
-    sys.stderr.write(f"{printable(prompt)} [y/N] ")
+    sys.stderr.write(f"{escape_unprintable(prompt)} [y/N] ")
     sys.stderr.flush()
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 
@@ -71,13 +71,13 @@ def is_file(stream: TextIO) -> bool:
     return stat.S_ISREG(os.fstat(stream.fileno()).st_mode)
 
 
-def _columns(stream: TextIO) -> int:
+def _terminal_width(stream: TextIO) -> int:
     return (os.get_terminal_size(stream.fileno()).columns or 80) if stream.isatty() else sys.maxsize
 
 
-def counted(count: int, thing: str) -> str:
+def format_count(count: int, noun: str) -> str:
     """``1 record``, ``2,000 records``."""
-    return f"{count:,} {thing}{'' if count == 1 else 's'}"
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
 def format_size(count: float) -> str:
@@ -88,63 +88,66 @@ def format_size(count: float) -> str:
     return f"{count:.{0 if units[0] == 'B' else 1}f} {units[0]}"
 
 
-def table(rows: Sequence[Mapping[str, object]], *names: str) -> list[str]:
+def format_table(rows: Sequence[Mapping[str, object]], *names: str) -> list[str]:
     """These fields of the rows under their names. In a terminal text is shortened to fit; a number never is."""
-    columns = [[name.upper().replace("_", "-"), *(_cell(row[name]) for row in rows)] for name in names]
+    columns = [[name.upper().replace("_", "-"), *(_format_cell(row[name]) for row in rows)] for name in names]
     numeric = [any(type(row[name]) is int for row in rows) for name in names]
-    whole = [max(map(_width, column)) for column in columns]
-    least = [whole[at] if numeric[at] else min(whole[at], _COLUMN_WIDTH_MIN) for at in range(len(names))]
-    widths = _fit(whole, least, _columns(sys.stdout))
+    full_widths = [max(map(_display_width, column)) for column in columns]
+    min_widths = [
+        full_widths[index] if numeric[index] else min(full_widths[index], _COLUMN_WIDTH_MIN)
+        for index in range(len(names))
+    ]
+    widths = _fit_columns(full_widths, min_widths, _terminal_width(sys.stdout))
     padded = [
         [_pad(_shorten(cell, width), width, is_number) for cell in column]
         for column, width, is_number in zip(columns, widths, numeric, strict=False)
     ]
     lines = [_GAP.join(cells).rstrip() for cells in zip(*padded, strict=True)]
     if len(widths) < len(names):
-        lines.append(f"({counted(len(names) - len(widths), 'more column')} with --json)")
+        lines.append(f"({format_count(len(names) - len(widths), 'more column')} with --json)")
     return lines
 
 
-def _fit(whole: list[int], least: list[int], available: int) -> list[int]:
+def _fit_columns(full_widths: list[int], min_widths: list[int], available: int) -> list[int]:
     """The widths of the columns that have room: the last ones go, the widest shrink, and the first, a name, last."""
-    count = len(whole)
-    while count > 1 and sum(least[:count]) + len(_GAP) * (count - 1) > available:
+    count = len(full_widths)
+    while count > 1 and sum(min_widths[:count]) + len(_GAP) * (count - 1) > available:
         count -= 1
-    widths = [min(width, available) for width in whole[:count]]
+    widths = [min(width, available) for width in full_widths[:count]]
     while sum(widths) + len(_GAP) * (count - 1) > available:
-        shrinkable = [at for at in range(1, count) if widths[at] > least[at]]
-        widths[max(shrinkable, key=lambda at: widths[at], default=0)] -= 1
+        shrinkable = [index for index in range(1, count) if widths[index] > min_widths[index]]
+        widths[max(shrinkable, key=lambda index: widths[index], default=0)] -= 1
     return widths
 
 
-def _cell(value: object) -> str:
+def _format_cell(value: object) -> str:
     if isinstance(value, list):
         value = ",".join(map(str, value)) or None
-    return "-" if value is None else printable(str(value))
+    return "-" if value is None else escape_unprintable(str(value))
 
 
-def _width(text: str) -> int:
+def _display_width(text: str) -> int:
     if text.isascii():
         return len(text)
-    spacing = (letter for letter in text if unicodedata.category(letter) not in ("Mn", "Me"))
-    return sum(2 if unicodedata.east_asian_width(letter) in ("W", "F") else 1 for letter in spacing)
+    spacing = (character for character in text if unicodedata.category(character) not in ("Mn", "Me"))
+    return sum(2 if unicodedata.east_asian_width(character) in ("W", "F") else 1 for character in spacing)
 
 
 def _shorten(text: str, width: int) -> str:
     """Leaves out the middle, since names often differ only at their end."""
     shown, kept = text, min(len(text), width)
-    while _width(shown) > width and kept > 0:
+    while _display_width(shown) > width and kept > 0:
         kept -= 1
         shown = f"{text[: (kept + 1) // 2]}...{text[len(text) - kept // 2 :]}"
     return shown
 
 
-def _pad(text: str, width: int, to_right: bool) -> str:
-    blanks = " " * (width - _width(text))
-    return blanks + text if to_right else text + blanks
+def _pad(text: str, width: int, align_right: bool) -> str:
+    blanks = " " * (width - _display_width(text))
+    return blanks + text if align_right else text + blanks
 
 
-def bar(done: int, total: int, width: int = _BAR_WIDTH) -> str:
+def format_bar(done: int, total: int, width: int = _BAR_WIDTH) -> str:
     """``[#####-----]  50%``."""
     percent = max(0, min(100, 100 * done // total)) if total > 0 else 0
     return f"[{'#' * (width * percent // 100):-<{width}}] {percent:3}%"
@@ -153,12 +156,12 @@ def bar(done: int, total: int, width: int = _BAR_WIDTH) -> str:
 class Progress:
     """A progress line on standard error, shown only in a terminal and erased at the end."""
 
-    def __init__(self, doing: str, thing: str, total: int | None, *, enabled: bool = True) -> None:
+    def __init__(self, label: str, noun: str, total: int | None, *, enabled: bool = True) -> None:
         """Without a ``total`` things are only counted."""
-        self._doing, self._thing, self._total = doing, thing, total
+        self._label, self._noun, self._total = label, noun, total
         self._is_shown = enabled and can_redraw(sys.stderr)
-        self._began = clock.monotonic()
-        self._due = self._began + limits.PROGRESS_DELAY_SECONDS
+        self._started_at = clock.monotonic()
+        self._next_draw_at = self._started_at + limits.PROGRESS_DELAY_SECONDS
 
     def __enter__(self) -> Progress:
         return self
@@ -169,15 +172,15 @@ class Progress:
 
     def show(self, done: int) -> None:
         """Reports the amount of work done so far."""
-        if not self._is_shown or (now := clock.monotonic()) < self._due:
+        if not self._is_shown or (now := clock.monotonic()) < self._next_draw_at:
             return
-        self._due = now + limits.PROGRESS_REDRAW_SECONDS
-        rate = done / (now - self._began)
-        text = f"{counted(done, self._thing)}, {rate:,.0f}/s"
+        self._next_draw_at = now + limits.PROGRESS_REDRAW_SECONDS
+        rate = done / (now - self._started_at)
+        text = f"{format_count(done, self._noun)}, {rate:,.0f}/s"
         if self._total and done:
-            text = f"{bar(done, self._total)} {text}, {max(0, self._total - done) / rate:.0f} s left"
-        self._draw(f"{self._doing} {text}")
+            text = f"{format_bar(done, self._total)} {text}, {max(0, self._total - done) / rate:.0f} s left"
+        self._draw(f"{self._label} {text}")
 
     def _draw(self, text: str) -> None:
-        sys.stderr.write(_CLEAR_LINE + text[: _columns(sys.stderr) - 1])
+        sys.stderr.write(_CLEAR_LINE + text[: _terminal_width(sys.stderr) - 1])
         sys.stderr.flush()

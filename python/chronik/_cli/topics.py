@@ -6,11 +6,11 @@ import contextlib
 from argparse import Namespace
 
 from .._kafka.client.brokers import Brokers
-from .._kafka.client.offsets import known_offsets
-from .._kafka.exceptions import check, name_of
+from .._kafka.client.offsets import list_available_offsets
+from .._kafka.exceptions import kafka_error_name, raise_for_error
 from .._kafka.protocol.messages import EARLIEST, LATEST, FieldDict
 from ..errors import ChronikError, KafkaError, NotFoundError
-from .terminal import confirm, counted, report, table
+from .terminal import confirm, format_count, format_table, print_result
 
 
 def partition_row(partition: FieldDict) -> FieldDict:
@@ -43,20 +43,22 @@ def list_all(brokers: Brokers, options: Namespace) -> None:
                     "under_replicated": sum(row["state"] == "under-replicated" for row in partitions),
                 }
             )
-    report(options.json, rows, table(rows, "name", "partitions", "replicas", "offline", "under_replicated"))
+    print_result(
+        options.json, rows, format_table(rows, "name", "partitions", "replicas", "offline", "under_replicated")
+    )
 
 
 def describe(brokers: Brokers, options: Namespace) -> None:
     """A row for each partition."""
     topic = options.topic
     rows = list(map(partition_row, brokers.partitions(topic).values()))
-    led = [(topic, row["partition"]) for row in rows if row["leader"] is not None]
-    for column, edge in (("start_offset", EARLIEST), ("end_offset", LATEST)):
-        offsets = known_offsets(brokers, led, edge)
+    with_leader = [(topic, row["partition"]) for row in rows if row["leader"] is not None]
+    for column, timestamp in (("start_offset", EARLIEST), ("end_offset", LATEST)):
+        offsets = list_available_offsets(brokers, with_leader, timestamp)
         for row in rows:
             row[column] = offsets.get((topic, row["partition"]))
-    lines = table(rows, "partition", "leader", "replicas", "in_sync", "start_offset", "end_offset", "state")
-    report(options.json, {"name": topic, "partitions": rows}, lines)
+    lines = format_table(rows, "partition", "leader", "replicas", "in_sync", "start_offset", "end_offset", "state")
+    print_result(options.json, {"name": topic, "partitions": rows}, lines)
 
 
 def create(brokers: Brokers, options: Namespace) -> None:
@@ -69,16 +71,16 @@ def create(brokers: Brokers, options: Namespace) -> None:
             "configs": [{"name": key, "value": value} for key, value in options.config],
         }
         try:
-            _change(brokers, f"creating topic {name!r}", "CreateTopics", "topics", topics=[topic])
+            _send_admin_request(brokers, f"creating topic {name!r}", "CreateTopics", "topics", topics=[topic])
         except KafkaError as error:
-            if not (options.if_not_exists and name_of(error) == "TOPIC_ALREADY_EXISTS"):
+            if not (options.if_not_exists and kafka_error_name(error) == "TOPIC_ALREADY_EXISTS"):
                 raise
-            report(options.json, {"name": name, "created": False}, [f"topic {name} already exists"])
+            print_result(options.json, {"name": name, "created": False}, [f"topic {name} already exists"])
             continue
         # The topic was created, even if the user is not authorized to describe it.
         with contextlib.suppress(ChronikError):
-            brokers.new_partitions(name)
-        report(options.json, {"name": name, "created": True}, [f"created topic {name}"])
+            brokers.wait_for_partitions(name)
+        print_result(options.json, {"name": name, "created": True}, [f"created topic {name}"])
 
 
 def alter(brokers: Brokers, options: Namespace) -> None:
@@ -86,8 +88,10 @@ def alter(brokers: Brokers, options: Namespace) -> None:
     name, count = options.topic, options.partitions
     brokers.partitions(name)
     topics = [{"name": name, "count": count}]
-    _change(brokers, f"adding partitions to topic {name!r}", "CreatePartitions", "results", topics=topics)
-    report(options.json, {"name": name, "partitions": count}, [f"topic {name} has {counted(count, 'partition')}"])
+    _send_admin_request(brokers, f"adding partitions to topic {name!r}", "CreatePartitions", "results", topics=topics)
+    print_result(
+        options.json, {"name": name, "partitions": count}, [f"topic {name} has {format_count(count, 'partition')}"]
+    )
 
 
 def delete(brokers: Brokers, options: Namespace) -> None:
@@ -103,13 +107,13 @@ def delete(brokers: Brokers, options: Namespace) -> None:
     if names and not (options.yes or confirm(f"Delete {', '.join(names)} and all records?")):
         raise ChronikError("nothing was deleted")
     for name in names:
-        _change(brokers, f"deleting topic {name!r}", "DeleteTopics", "responses", topic_names=[name])
-        report(options.json, {"name": name, "deleted": True}, [f"deleted topic {name}"])
+        _send_admin_request(brokers, f"deleting topic {name!r}", "DeleteTopics", "responses", topic_names=[name])
+        print_result(options.json, {"name": name, "deleted": True}, [f"deleted topic {name}"])
 
 
-def _change(brokers: Brokers, doing: str, api: str, results: str, **fields: object) -> None:
+def _send_admin_request(brokers: Brokers, action: str, api: str, results_field: str, **fields: object) -> None:
     def attempt() -> None:
-        (result,) = brokers.request_controller(api, **fields)[results]
-        check(result["error_code"], doing, result.get("error_message"))
+        (result,) = brokers.request_controller(api, **fields)[results_field]
+        raise_for_error(result["error_code"], action, result.get("error_message"))
 
     brokers.retry(attempt)

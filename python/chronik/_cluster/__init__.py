@@ -12,7 +12,7 @@
 - ``auth``: users, ACLs, certificates, and the settings with which clients authenticate;
 - ``client_files``: temporary files for client settings that must be paths;
 - ``client_faults``, ``interception`` and ``kafka_names``: faults between clients and brokers;
-- ``own_requests``: the client through which the test's own calls reach the brokers;
+- ``internal_client``: the client through which the test's own calls reach the brokers;
 - ``records`` and ``async_records``: the base classes for writing and reading records and offsets;
 - ``serialization`` and ``loading``: records from Python values and from files;
 - ``record_waits``: waiting for records;

@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING
 
 from .._common.durations import Duration
 from .._kafka.protocol.batch import Record
-from .._waiting.asynchronous import Twin, as_coroutine, on_thread
+from .._waiting.asynchronous import AsyncWrapper, as_coroutine, on_thread
 from .base import runtime_of
-from .records import Records, V, record_wait
+from .records import Records, V, create_record_wait
 from .serialization import Data
 
 if TYPE_CHECKING:
     from ..cluster import Cluster  # noqa: F401
 
 
-class AsyncRecords(Twin["Cluster"]):
+class AsyncRecords(AsyncWrapper["Cluster"]):
     """Writes and reads records and offsets without a Kafka client."""
 
     produce = as_coroutine(Records.produce)
@@ -37,7 +37,7 @@ class AsyncRecords(Twin["Cluster"]):
         self, topic: str, count: int = 1, *, where: Callable[[Record], object] | None = None, timeout: Duration = 10
     ) -> list[Record]:
         """As :meth:`chronik.Cluster.wait_for_records`. ``where`` is a plain function, and runs on another thread."""
-        wait = record_wait(runtime_of(self._blocking).connect, topic, count, where, timeout)
+        wait = create_record_wait(runtime_of(self._blocking).connect, topic, count, where, timeout)
         try:
             while (records := await on_thread(wait.step)) is None:
                 pass

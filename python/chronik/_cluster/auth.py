@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, get_args
 
 from .._common import clock
-from .._kafka.protocol.security import BY_TOKEN
+from .._kafka.protocol.security import OAUTHBEARER
 from ..errors import InvalidTypeError, InvalidValueError
 from . import options
 from .option_types import AclOperation, ServerCertificate
@@ -43,7 +43,7 @@ _OPERATIONS: Final = {
 _RESOURCES: Final = {"topic": 2, "group": 3, "cluster": 4, "transactional_id": 5}
 _CLUSTER_NAME: Final = "kafka-cluster"
 # How long clients keep a token.
-_TOKEN_SECONDS: Final = 1800
+_TOKEN_LIFETIME_SECONDS: Final = 1800
 
 # Type of resource, its name, whether that is a prefix, user, host, operation, whether it denies.
 PlainAcl = tuple[int, str, bool, str, str, int, bool]
@@ -107,7 +107,7 @@ class Acl:
         return (_RESOURCES[kind], name, is_prefix, self.user, self.host, operation, self.deny)
 
 
-def acls(argument: str, value: object) -> list[PlainAcl]:
+def validate_acls(argument: str, value: object) -> list[PlainAcl]:
     """Validates a list of ACL entries."""
     if isinstance(value, Acl) or not isinstance(value, Iterable):
         raise InvalidTypeError(f"{argument}={value!r} is not a list; expected a list of chronik.Acl")
@@ -118,7 +118,7 @@ def acls(argument: str, value: object) -> list[PlainAcl]:
     return [entry.plain() for entry in entries]
 
 
-def users(value: object) -> dict[str, str]:
+def validate_users(value: object) -> dict[str, str]:
     """Validates passwords by user name. Error messages never contain a password."""
     if not isinstance(value, Mapping):
         raise InvalidTypeError("users is not a dict; expected passwords by user name, such as {'alice': 'secret'}")
@@ -141,32 +141,32 @@ class ClientIdentity:
     # Gives a signed token each time, where that says who the client is.
     token: Callable[[], str] | None
     # In PEM; None where nothing is encrypted.
-    authority: str | None
+    ca_certificate: str | None
     # A certificate and its key, where they say who the client is.
-    certified: CertifiedKey | None
+    certified_key: CertifiedKey | None
     # In PEM, where the client is to check the nodes' certificates against it.
     revocation_list: str | None
     # Gives a file with a text.
-    file: Callable[[str], Path]
+    write_file: Callable[[str], Path]
 
     def __repr__(self) -> str:
         return f"<login of {self.user!r} by {self.protocol}>"
 
 
-def ssl_context(authority: str, certified: CertifiedKey | None) -> ssl.SSLContext:
-    """Returns a TLS context that trusts the CA ``authority`` and presents an optional client certificate."""
-    context = ssl.create_default_context(cadata=authority)
-    if certified is not None:
+def ssl_context(ca_certificate: str, certified_key: CertifiedKey | None) -> ssl.SSLContext:
+    """Returns a TLS context that trusts the CA ``ca_certificate`` and presents an optional client certificate."""
+    context = ssl.create_default_context(cadata=ca_certificate)
+    if certified_key is not None:
         # Python reads its own certificate from files only.
         with tempfile.TemporaryDirectory() as folder:
             path = os.path.join(folder, "client.pem")
             with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
-                file.write(certified.certificate + certified.key)
+                file.write(certified_key.certificate + certified_key.key)
             context.load_cert_chain(path)
     return context
 
 
-def trusting_context() -> ssl.SSLContext:
+def unverified_ssl_context() -> ssl.SSLContext:
     """Returns a TLS context that accepts any certificate, for connections to nodes in this process."""
     context = ssl.create_default_context()
     context.check_hostname = False
@@ -174,7 +174,7 @@ def trusting_context() -> ssl.SSLContext:
     return context
 
 
-def _librdkafka(identity: ClientIdentity) -> dict[str, Any]:
+def _librdkafka_settings(identity: ClientIdentity) -> dict[str, Any]:
     settings: dict[str, Any] = {"bootstrap.servers": identity.bootstrap_servers, "security.protocol": identity.protocol}
     if identity.password is not None:
         settings |= {
@@ -185,32 +185,35 @@ def _librdkafka(identity: ClientIdentity) -> dict[str, Any]:
     if identity.token is not None:
         token = identity.token
         # The client asks again before that time, and refuses a token that it takes for expired itself.
-        settings |= {"sasl.mechanism": BY_TOKEN, "oauth_cb": lambda _: (token(), clock.unix_time() + _TOKEN_SECONDS)}
-    if identity.authority is not None:
-        settings["ssl.ca.pem"] = identity.authority
+        settings |= {
+            "sasl.mechanism": OAUTHBEARER,
+            "oauth_cb": lambda _: (token(), clock.unix_time() + _TOKEN_LIFETIME_SECONDS),
+        }
+    if identity.ca_certificate is not None:
+        settings["ssl.ca.pem"] = identity.ca_certificate
     if identity.revocation_list is not None:
-        settings["ssl.crl.location"] = str(identity.file(identity.revocation_list))
-    if identity.certified is not None:
-        settings["ssl.certificate.pem"] = identity.certified.certificate
-        settings["ssl.key.pem"] = identity.certified.key
+        settings["ssl.crl.location"] = str(identity.write_file(identity.revocation_list))
+    if identity.certified_key is not None:
+        settings["ssl.certificate.pem"] = identity.certified_key.certificate
+        settings["ssl.key.pem"] = identity.certified_key.key
     return settings
 
 
-def _kafka_python(identity: ClientIdentity) -> dict[str, Any]:
+def _kafka_python_settings(identity: ClientIdentity) -> dict[str, Any]:
     def provider(token: Callable[[], str]) -> object:
         return _token_provider(("kafka.net.sasl.oauth", "kafka.sasl.oauth"), lambda _: token())
 
-    return _python(identity, provider)
+    return _python_client_settings(identity, provider)
 
 
-def _aiokafka(identity: ClientIdentity) -> dict[str, Any]:
+def _aiokafka_settings(identity: ClientIdentity) -> dict[str, Any]:
     def provider(token: Callable[[], str]) -> object:
         async def get_token(_: object) -> str:
             return token()
 
         return _token_provider(("aiokafka.abc",), get_token)
 
-    return _python(identity, provider)
+    return _python_client_settings(identity, provider)
 
 
 def _token_provider(modules: Sequence[str], token: Callable[[Any], object]) -> object:
@@ -219,10 +222,12 @@ def _token_provider(modules: Sequence[str], token: Callable[[Any], object]) -> o
         with contextlib.suppress(ImportError):
             base = importlib.import_module(name).AbstractTokenProvider
             return type("TokenProvider", (base,), {"token": token})()
-    raise InvalidValueError(f"cannot import {modules[0]}; install a version of the client that supports {BY_TOKEN}")
+    raise InvalidValueError(f"cannot import {modules[0]}; install a version of the client that supports {OAUTHBEARER}")
 
 
-def _python(identity: ClientIdentity, provider: Callable[[Callable[[], str]], object]) -> dict[str, Any]:
+def _python_client_settings(
+    identity: ClientIdentity, provider: Callable[[Callable[[], str]], object]
+) -> dict[str, Any]:
     settings: dict[str, Any] = {
         "bootstrap_servers": identity.bootstrap_servers,
         "security_protocol": identity.protocol,
@@ -234,26 +239,26 @@ def _python(identity: ClientIdentity, provider: Callable[[Callable[[], str]], ob
             "sasl_plain_password": identity.password,
         }
     if identity.token is not None:
-        settings |= {"sasl_mechanism": BY_TOKEN, "sasl_oauth_token_provider": provider(identity.token)}
-    if identity.authority is not None:
-        settings["ssl_context"] = context = ssl_context(identity.authority, identity.certified)
+        settings |= {"sasl_mechanism": OAUTHBEARER, "sasl_oauth_token_provider": provider(identity.token)}
+    if identity.ca_certificate is not None:
+        settings["ssl_context"] = context = ssl_context(identity.ca_certificate, identity.certified_key)
         if identity.revocation_list is not None:
-            context.load_verify_locations(identity.file(identity.revocation_list))
+            context.load_verify_locations(identity.write_file(identity.revocation_list))
             context.verify_flags |= ssl.VERIFY_CRL_CHECK_LEAF
     return settings
 
 
-def _java(identity: ClientIdentity) -> dict[str, Any]:
+def _java_settings(identity: ClientIdentity) -> dict[str, Any]:
     if identity.revocation_list is not None:
         raise InvalidValueError("client='java' has no setting for revocation lists; omit check_revocation")
     settings = {"bootstrap.servers": identity.bootstrap_servers, "security.protocol": identity.protocol}
     if identity.token is not None:
         package = "org.apache.kafka.common.security.oauthbearer"
         settings |= {
-            "sasl.mechanism": BY_TOKEN,
+            "sasl.mechanism": OAUTHBEARER,
             "sasl.jaas.config": f"{package}.OAuthBearerLoginModule required;",
             "sasl.login.callback.handler.class": f"{package}.OAuthBearerLoginCallbackHandler",
-            "sasl.oauthbearer.token.endpoint.url": identity.file(identity.token()).as_uri(),
+            "sasl.oauthbearer.token.endpoint.url": identity.write_file(identity.token()).as_uri(),
         }
     if identity.password is not None:
         module = "plain.PlainLoginModule" if identity.mechanism == "PLAIN" else "scram.ScramLoginModule"
@@ -263,37 +268,37 @@ def _java(identity: ClientIdentity) -> dict[str, Any]:
             "sasl.jaas.config": f"org.apache.kafka.common.security.{module} required "
             f'username="{user}" password="{password}";',
         }
-    if identity.authority is not None:
-        settings |= {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": identity.authority}
-    if identity.certified is not None:
-        chain, key = identity.certified.certificate, identity.certified.key
+    if identity.ca_certificate is not None:
+        settings |= {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": identity.ca_certificate}
+    if identity.certified_key is not None:
+        chain, key = identity.certified_key.certificate, identity.certified_key.key
         settings |= {"ssl.keystore.type": "PEM", "ssl.keystore.certificate.chain": chain, "ssl.keystore.key": key}
     return settings
 
 
 # The user that this process is at its own clusters.
-OWN_USER: Final = "chronik"
+INTERNAL_USER: Final = "chronik"
 # A quoted string, a comment, or the semicolon that ends a JAAS entry.
 _JAAS_TOKEN: Final = re.compile(r"""(["'])(?:\\.|[^\\\r\n])*?(?:\1|[\r\n])|/\*.*?\*/|/[^\r\n]*|;""", re.DOTALL)
 
 
-def with_own_user(config: dict[str, str], protocol: str, password: str) -> dict[str, str]:
+def with_internal_user(config: dict[str, str], protocol: str, password: str) -> dict[str, str]:
     """Adds a superuser for chronik's own requests to the broker settings."""
-    supers = [user for user in config.get("super.users", "").split(";") if user]
-    changed = config | {"super.users": ";".join([*supers, f"User:{OWN_USER}"])}
+    super_users = [user for user in config.get("super.users", "").split(";") if user]
+    changed = config | {"super.users": ";".join([*super_users, f"User:{INTERNAL_USER}"])}
     if protocol.startswith("SASL_"):
         name = f"listener.name.{protocol.lower()}.plain.sasl.jaas.config"
         default = "org.apache.kafka.common.security.plain.PlainLoginModule required;"
         entry = config.get(name, default)
         end = next((token.start() for token in _JAAS_TOKEN.finditer(entry) if token[0] == ";"), len(entry))
-        changed[name] = f'{entry[:end]}\nuser_{OWN_USER}="{password}";{entry[end + 1 :]}'
+        changed[name] = f'{entry[:end]}\nuser_{INTERNAL_USER}="{password}";{entry[end + 1 :]}'
     return changed
 
 
 # How each client names the settings.
 CLIENTS: Final[Mapping[str, Callable[[ClientIdentity], dict[str, Any]]]] = {
-    "confluent-kafka": _librdkafka,
-    "kafka-python": _kafka_python,
-    "aiokafka": _aiokafka,
-    "java": _java,
+    "confluent-kafka": _librdkafka_settings,
+    "kafka-python": _kafka_python_settings,
+    "aiokafka": _aiokafka_settings,
+    "java": _java_settings,
 }

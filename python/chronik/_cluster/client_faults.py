@@ -12,7 +12,7 @@ from .._common.durations import Duration, duration
 from ..errors import InvalidValueError, NotFoundError
 from . import options
 from .base import ClusterBase
-from .interception import REQUESTS_MAX, Filters, Interception, unknown_client
+from .interception import REQUESTS_MAX, Filters, Interception, unknown_client_message
 
 if TYPE_CHECKING:
     from ..node import Node
@@ -116,7 +116,7 @@ class ClientFaults(ClusterBase):
             node=None if node is None else self._node_id("node", node),
             skip=options.integer("skip", skip, 0, REQUESTS_MAX),
             probability=None if probability is None else options.number("probability", probability, 0, 1),
-            seed=_seed(seed, probability),
+            seed=_choose_seed(seed, probability),
             times=None if times is None else options.integer("times", times, 1, REQUESTS_MAX),
             delay_ms=round(duration("delay", delay, 0, DELAY_SECONDS_MAX) * 1000),
             error=None if error is None else options.name_or_number("error", error),
@@ -130,7 +130,7 @@ class ClientFaults(ClusterBase):
             seed_line = f"{filters.describe()}: probability={probability}, seed={checked.seed}"
             self._runtime.interception_seeds.append(seed_line)
         # A client whose connection was closed can come back after the test, so the cluster must not be reused.
-        self._runtime.was_disturbed |= drop_response
+        self._runtime.had_faults |= drop_response
         fault = _describe_fault(checked, filters)
         span = None if fault is None else self._runtime.steps.begin_span(fault, seed_line)
         return Interception(handle, filters, self._client_id_reader(), span=span, seed=checked.seed)
@@ -162,7 +162,7 @@ class ClientFaults(ClusterBase):
         # New requests are blocked first, so that no client can reconnect between the two steps.
         handle = self._runtime.running_engine().block_client(client_id)
         try:
-            with self._runtime.disturb(f"disconnection of {clients}") as engine:
+            with self._runtime.inject_fault(f"disconnection of {clients}") as engine:
                 closed = engine.disconnect(client_id)
         except BaseException:
             handle.remove()
@@ -188,10 +188,10 @@ class ClientFaults(ClusterBase):
         Example:
             assert cluster.disconnect("billing") > 0
         """
-        with self._runtime.disturb(f"disconnection of {_describe_clients(client_id)}") as engine:
+        with self._runtime.inject_fault(f"disconnection of {_describe_clients(client_id)}") as engine:
             closed = engine.disconnect(client_id)
             if client_id is not None and closed == 0 and client_id not in (known := engine.client_ids()):
-                raise NotFoundError(unknown_client(client_id, known))
+                raise NotFoundError(unknown_client_message(client_id, known))
         return closed
 
     def _client_id_reader(self) -> Callable[[], list[str] | None]:
@@ -210,7 +210,7 @@ def _optional_text(argument: str, value: object) -> str | None:
     return None if value is None else options.text(argument, value)
 
 
-def _seed(seed: int | None, probability: float | None) -> int | None:
+def _choose_seed(seed: int | None, probability: float | None) -> int | None:
     if seed is None:
         # Not from `random`, whose sequence belongs to the test.
         return None if probability is None else int.from_bytes(os.urandom(4), "big")

@@ -16,9 +16,9 @@ class ClientFiles:
     def __init__(self) -> None:
         """Makes the folder."""
         self._folder = Path(tempfile.mkdtemp(prefix="chronik-"))
-        self.remove = weakref.finalize(self, _remove, self._folder, os.getpid())
+        self.remove = weakref.finalize(self, _remove_directory, self._folder, os.getpid())
 
-    def with_text(self, text: str) -> Path:
+    def write_file(self, text: str) -> Path:
         """A file that holds this text."""
         path = self._folder / hashlib.sha256(text.encode()).hexdigest()
         if not path.exists():
@@ -27,7 +27,7 @@ class ClientFiles:
         return path
 
 
-def _remove(folder: Path, pid: int) -> None:
+def _remove_directory(folder: Path, pid: int) -> None:
     # The child of a fork leaves its parent's files alone.
     if os.getpid() == pid:
         shutil.rmtree(folder, ignore_errors=True)

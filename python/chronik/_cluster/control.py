@@ -71,7 +71,7 @@ class Control(ClusterBase):
             cluster.wait_for_members("billing", 2)
         """
         options.text("group", group)
-        with self._runtime.disturb(f"rebalance of group {group}") as engine:
+        with self._runtime.inject_fault(f"rebalance of group {group}") as engine:
             engine.rebalance(group)
 
     def evict(self, group: str, client_id: str | None = None) -> None:
@@ -93,7 +93,7 @@ class Control(ClusterBase):
         """
         options.text("group", group)
         members = "all members" if client_id is None else f"client {options.text('client_id', client_id)}"
-        with self._runtime.disturb(f"eviction of {members} from group {group}") as engine:
+        with self._runtime.inject_fault(f"eviction of {members} from group {group}") as engine:
             engine.evict(group, client_id)
 
     def compact(self, topic: str) -> None:
@@ -117,7 +117,7 @@ class Control(ClusterBase):
             cluster.compact("prices")
         """
         options.text("topic", topic)
-        with self._runtime.disturb(f"compaction of topic {topic}") as engine, self._suggesting_topic(topic):
+        with self._runtime.inject_fault(f"compaction of topic {topic}") as engine, self._suggesting_topic(topic):
             engine.compact(topic)
 
     def set_quota(self, *, client_id: str | None = None, user: str | None = None, **rates: Unpack[QuotaRates]) -> None:
@@ -141,7 +141,7 @@ class Control(ClusterBase):
             cluster.set_quota(client_id="importer", producer_byte_rate=1024)
             cluster.set_quota(client_id="importer", producer_byte_rate=None)
         """
-        checked = {name: _rate(name, rate) for name, rate in rates.items()}
+        checked = {name: _validate_rate(name, rate) for name, rate in rates.items()}
         if not checked:
             raise InvalidValueError("set_quota() needs at least one rate, for example producer_byte_rate=1024")
         entity = []
@@ -155,7 +155,7 @@ class Control(ClusterBase):
         if client_id is not None:
             entity.append(f"client {options.text('client_id', client_id)}")
         changes = ", ".join(f"{name}={rate}" for name, rate in rates.items())
-        with self._runtime.disturb(f"quota for {' and '.join(entity) or 'all clients'}: {changes}") as engine:
+        with self._runtime.inject_fault(f"quota for {' and '.join(entity) or 'all clients'}: {changes}") as engine:
             engine.set_quota(client_id, user, checked)
 
     def advance(self, seconds: Duration) -> None:
@@ -177,11 +177,11 @@ class Control(ClusterBase):
             cluster.advance(timedelta(days=8))
         """
         checked = duration("seconds", seconds, 0.0, ADVANCE_SECONDS_MAX)
-        with self._runtime.disturb(f"broker clock advanced by {checked:.10g} s") as engine:
+        with self._runtime.inject_fault(f"broker clock advanced by {checked:.10g} s") as engine:
             engine.advance(round(checked * 1000))
 
 
-def _rate(name: str, rate: object) -> float | None:
+def _validate_rate(name: str, rate: object) -> float | None:
     known = QuotaRates.__annotations__
     if name not in known:
         hint = did_you_mean(name, [*known, "client_id", "user"]) or f"; expected one of {', '.join(known)}"

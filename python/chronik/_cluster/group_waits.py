@@ -13,12 +13,12 @@ from .._kafka.client.brokers import Brokers
 from .._kafka.client.coordinator import coordinator_of, read_group_at
 from .._kafka.client.progress import read_progress, topics_of
 from .._kafka.connection.groups import describe_group
-from .._waiting.blocking import pauses
+from .._waiting.blocking import poll_intervals
 from ..errors import ChronikError, ClusterTimeoutError
 from . import options, summaries
-from .own_requests import WAIT_RESPONSE_SECONDS
+from .internal_client import WAIT_RESPONSE_SECONDS
 
-_SHOWN_MAX: Final = 10
+_REASONS_SHOWN_MAX: Final = 10
 _MEMBERS_MAX: Final = 10_000
 
 Connect = Callable[[float], Brokers]
@@ -40,7 +40,7 @@ class GroupWait:
         self._brokers = connect(WAIT_RESPONSE_SECONDS)
         self._lock = threading.Lock()
 
-    def is_over(self) -> bool:
+    def is_satisfied(self) -> bool:
         """Checks the condition once. Raises ClusterTimeoutError if it does not hold and the timeout has expired."""
         with self._lock:
             try:
@@ -49,8 +49,8 @@ class GroupWait:
                 # A leader or the coordinator may be moving.
                 missing, has_response = [str(error)], False
             if missing and clock.monotonic() >= self._deadline:
-                more = [f"and {len(missing) - _SHOWN_MAX} more"] if len(missing) > _SHOWN_MAX else []
-                shown = "; ".join(missing[:_SHOWN_MAX] + more)
+                more = [f"and {len(missing) - _REASONS_SHOWN_MAX} more"] if len(missing) > _REASONS_SHOWN_MAX else []
+                shown = "; ".join(missing[:_REASONS_SHOWN_MAX] + more)
                 groups = summaries.group_names(self._brokers) if has_response else []
                 suggestion = "" if self._group in groups else did_you_mean(self._group, groups)
                 raise ClusterTimeoutError(f"{self._failure} after {self._timeout:g} s: {shown}{suggestion}")
@@ -65,70 +65,70 @@ class GroupWait:
     def run(self) -> None:
         """Returns when the condition holds."""
         try:
-            for pause in pauses():
-                if self.is_over():
+            for pause in poll_intervals():
+                if self.is_satisfied():
                     return
                 clock.sleep(pause)
         finally:
             self.close()
 
 
-def committed_everything(connect: Connect, group: str, topic: str | None, timeout: Duration) -> GroupWait:
+def create_commit_wait(connect: Connect, group: str, topic: str | None, timeout: Duration) -> GroupWait:
     """Returns the wait until the group has committed the end of every partition."""
-    seconds = _check(group, topic, timeout)
+    seconds = _validate_arguments(group, topic, timeout)
 
-    def unread(brokers: Brokers) -> list[str]:
+    def describe_lag(brokers: Brokers) -> list[str]:
         with coordinator_of(brokers, group) as coordinator:
             state = read_group_at(coordinator, group)
         topics = topics_of(state) if topic is None else {topic}
         if not topics:
             return ["it has no members and has committed nothing"]
         progress = read_progress(brokers, state, topics)
-        return _absent(topics - {name for name, _ in progress}) + [
+        return _describe_missing_topics(topics - {name for name, _ in progress}) + [
             f"{name}/{number} committed {'nothing' if committed is None else committed}, end {end}"
             for (name, number), (committed, end, lag) in progress.items()
             if lag
         ]
 
-    return GroupWait(connect, group, unread, seconds, f"group {group!r} has not read everything")
+    return GroupWait(connect, group, describe_lag, seconds, f"group {group!r} has not read everything")
 
 
-def has_members(connect: Connect, group: str, count: int, topic: str | None, timeout: Duration) -> GroupWait:
+def create_members_wait(connect: Connect, group: str, count: int, topic: str | None, timeout: Duration) -> GroupWait:
     """Returns the wait until the group is stable, has ``count`` members, and every partition is assigned."""
-    seconds = _check(group, topic, timeout)
+    seconds = _validate_arguments(group, topic, timeout)
     options.integer("count", count, 1, _MEMBERS_MAX)
 
-    def unready(brokers: Brokers) -> list[str]:
+    def describe_unmet_conditions(brokers: Brokers) -> list[str]:
         with coordinator_of(brokers, group) as coordinator:
-            found = describe_group(coordinator, group)
-        if found.state == "Dead":
+            description = describe_group(coordinator, group)
+        if description.state == "Dead":
             return ["no consumer has joined it; check that the consumer is polling and uses this group id"]
         missing = []
-        if len(found.members) < count:
-            missing.append(f"it has {len(found.members)} of {count} members")
-        if found.state != "Stable":
-            missing.append(f"its state is {found.state}")
+        if len(description.members) < count:
+            missing.append(f"it has {len(description.members)} of {count} members")
+        if description.state != "Stable":
+            missing.append(f"its state is {description.state}")
         if missing:
             return missing
-        topics = found.topics if topic is None else {topic}
+        topics = description.topics if topic is None else {topic}
         if not topics:
             return ["its members have no partition and name no topic"]
         partitions = set(brokers.leaders(topics))
-        assigned = {partition for member in found.members for partition in member.partitions}
+        assigned = {partition for member in description.members for partition in member.partitions}
         unassigned = [
             f"{name}/{number} is not assigned to any member" for name, number in sorted(partitions - assigned)
         ]
-        return _absent(topics - {name for name, _ in partitions}) + unassigned
+        return _describe_missing_topics(topics - {name for name, _ in partitions}) + unassigned
 
-    return GroupWait(connect, group, unready, seconds, f"group {group!r} is not ready")
+    return GroupWait(connect, group, describe_unmet_conditions, seconds, f"group {group!r} is not ready")
 
 
-def _check(group: str, topic: str | None, timeout: Duration) -> float:
+def _validate_arguments(group: str, topic: str | None, timeout: Duration) -> float:
     options.text("group", group)
     if topic is not None:
         options.text("topic", topic)
     return duration("timeout", timeout, 0.0, options.TIMEOUT_SECONDS_MAX)
 
 
-def _absent(topics: set[str]) -> list[str]:
+def _describe_missing_topics(topics: set[str]) -> list[str]:
     return [f"topic {name!r} does not exist" for name in sorted(topics)]

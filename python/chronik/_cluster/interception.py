@@ -16,7 +16,7 @@ from . import lifetime, options
 
 if TYPE_CHECKING:
     from .. import _chronik
-    from .steps import Span
+    from .steps import FaultSpan
 
 REQUESTS_MAX = 2**63 - 1
 _CLIENT_IDS_LISTED_MAX = 10
@@ -68,7 +68,7 @@ class Filters(NamedTuple):
         return " ".join(template.format(value) for template, value in phrases if value is not None)
 
 
-def unknown_client(client_id: str, known: list[str]) -> str:
+def unknown_client_message(client_id: str, known: list[str]) -> str:
     """Returns the message for a client id that no client has used."""
     listed = ", ".join(map(repr, known[-_CLIENT_IDS_LISTED_MAX:]))
     hint = did_you_mean(client_id, known) or (f"; known client ids: {listed}" if known else "")
@@ -87,7 +87,7 @@ class Interception:
         filters: Filters,
         client_ids: Callable[[], list[str] | None],
         *,
-        span: Span | None,
+        span: FaultSpan | None,
         seed: int | None = None,
         requires_client: bool = False,
     ) -> None:
@@ -111,8 +111,10 @@ class Interception:
         # Another thread of the parent may have held the lock of the list during the fork.
         lifetime.check_process(self._pid)
         return [
-            InterceptedRequest(one.api, one.version, one.client_id, one.topics, one.node, one.at_ms / 1000)
-            for one in self._engine.requests()
+            InterceptedRequest(
+                request.api, request.version, request.client_id, request.topics, request.node, request.at_ms / 1000
+            )
+            for request in self._engine.requests()
         ]
 
     @property
@@ -178,7 +180,11 @@ class Interception:
         """Returns a message if the ``client_id`` filter names a client that has never connected."""
         client_id = self._filters.client_id
         known = None if client_id is None or self.count else self._client_ids()
-        return None if client_id is None or known is None or client_id in known else unknown_client(client_id, known)
+        return (
+            None
+            if client_id is None or known is None or client_id in known
+            else unknown_client_message(client_id, known)
+        )
 
     def __enter__(self) -> Interception:
         return self
@@ -187,9 +193,9 @@ class Interception:
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         # A reset ends the interception and forgets the client ids.
-        is_checked = self._requires_client and kind is None and os.getpid() == self._pid and self.is_active
+        should_check_client = self._requires_client and kind is None and os.getpid() == self._pid and self.is_active
         self.remove()
-        if is_checked and (problem := self._missing_client()):
+        if should_check_client and (problem := self._missing_client()):
             raise NotFoundError(f"unreachable() had no effect: {problem}")
 
     def __repr__(self) -> str:

@@ -19,14 +19,14 @@ is_exiting = False
 _installed = False
 
 
-def prepare() -> None:
+def install_hooks() -> None:
     """Before a cluster starts: another thread may fork as soon as it has a port."""
     global _installed
     if not _installed:
         _installed = True
-        atexit.register(_leave_running)
+        atexit.register(_at_exit)
         _chronik.expect_forks()
-        os.register_at_fork(after_in_child=_forget)
+        os.register_at_fork(after_in_child=_after_fork_in_child)
 
 
 def check_process(pid: int) -> None:
@@ -38,12 +38,12 @@ def check_process(pid: int) -> None:
         )
 
 
-def _forget() -> None:
+def _after_fork_in_child() -> None:
     _chronik.forget_parent()
     logs.forget_after_fork()
 
 
-def _leave_running() -> None:
+def _at_exit() -> None:
     global is_exiting
     is_exiting = True
     _chronik.leave_running()

@@ -33,8 +33,8 @@ class LinkFaults(ClusterBase):
             cluster.cut(cluster.leader("orders"), cluster.followers("orders")[0])
         """
         first, second = self._node_id("a", a), self._node_id("b", b)
-        how = "from node {} to node {}" if one_way else "between nodes {} and {}"
-        with self._runtime.disturb(f"cut {how.format(first, second)}", first, second, lasts=True) as engine:
+        template = "from node {} to node {}" if one_way else "between nodes {} and {}"
+        with self._runtime.inject_fault(f"cut {template.format(first, second)}", first, second, lasts=True) as engine:
             engine.cut(first, second, bool(one_way))
 
     def isolate(self, node: Node | int) -> None:
@@ -50,7 +50,7 @@ class LinkFaults(ClusterBase):
             cluster.isolate(cluster.leader("orders"))
         """
         id = self._node_id("node", node)
-        with self._runtime.disturb(f"isolation of node {id}", id, lasts=True) as engine:
+        with self._runtime.inject_fault(f"isolation of node {id}", id, lasts=True) as engine:
             engine.isolate(id)
 
     def delay(self, a: Node | int, b: Node | int, ms: int | timedelta) -> None:
@@ -70,8 +70,8 @@ class LinkFaults(ClusterBase):
         """
         checked = options.integer("ms", milliseconds(ms), 0, DELAY_MS_MAX)
         first, second = self._node_id("a", a), self._node_id("b", b)
-        what = f"delay of {checked} ms between nodes {first} and {second}"
-        with self._runtime.disturb(what, first, second, lasts=checked > 0) as engine:
+        description = f"delay of {checked} ms between nodes {first} and {second}"
+        with self._runtime.inject_fault(description, first, second, lasts=checked > 0) as engine:
             engine.delay(first, second, checked)
 
     def drop(self, a: Node | int, b: Node | int, ratio: float) -> None:
@@ -90,8 +90,8 @@ class LinkFaults(ClusterBase):
         """
         checked = options.number("ratio", ratio, 0.0, 1.0)
         first, second = self._node_id("a", a), self._node_id("b", b)
-        what = f"loss of {checked} between nodes {first} and {second}"
-        with self._runtime.disturb(what, first, second, lasts=checked > 0) as engine:
+        description = f"loss of {checked} between nodes {first} and {second}"
+        with self._runtime.inject_fault(description, first, second, lasts=checked > 0) as engine:
             engine.drop_ratio(first, second, checked)
 
     def recover(self) -> None:
@@ -103,5 +103,5 @@ class LinkFaults(ClusterBase):
             cluster.isolate(1)
             cluster.recover()
         """
-        with self._runtime.disturb("recovery of all links", heals=True) as engine:
+        with self._runtime.inject_fault("recovery of all links", heals=True) as engine:
             engine.recover()

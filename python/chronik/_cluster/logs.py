@@ -28,7 +28,7 @@ _DEFERRED_LINES_MAX = 4096
 # Signal handlers stop clusters, also while their thread is in here.
 _lock = threading.RLock()
 # One entry per cluster that runs. A call that Ctrl-C cut short can be repeated: entries are not counted.
-_users: set[object] = set()
+_owners: set[object] = set()
 # Those dropped without stop(). A finaliser may run anywhere, also under the lock, so it only appends.
 _abandoned: list[object] = []
 _thread: threading.Thread | None = None
@@ -37,47 +37,47 @@ _thread: threading.Thread | None = None
 _deferred: deque[_chronik.LogRecord] = deque(maxlen=_DEFERRED_LINES_MAX)
 
 
-def acquire(user: object) -> None:
+def acquire(owner: object) -> None:
     """One more cluster runs; the first starts the thread."""
     global _thread
     # Here and not on the thread: a fork in the middle of an import leaves the child half a module.
     import logging  # noqa: F401
 
     with _lock:
-        _settle()
-        _users.add(user)
+        _unregister_abandoned()
+        _owners.add(owner)
         if _thread is None:
             _chronik.subscribe_logs()
             green = clock.green_library("thread")
-            thread = threading.Thread(target=_pump, args=(green,), name="chronik-logs", daemon=True)
+            thread = threading.Thread(target=_forward_lines, args=(green,), name="chronik-logs", daemon=True)
             thread.start()
             _thread = thread
 
 
-def release(user: object) -> None:
+def release(owner: object) -> None:
     """One cluster less; the last one ends the thread, after the lines queued so far. Twice is fine."""
     with _lock:
-        _users.discard(user)
-        _settle()
-        if not _users:
-            _end()
+        _owners.discard(owner)
+        _unregister_abandoned()
+        if not _owners:
+            _stop_thread()
         while _deferred:
             _emit(_deferred.popleft())
 
 
-def abandon(user: object) -> None:
+def abandon(owner: object) -> None:
     """For finalisers: one cluster less, without waiting; the thread ends by itself within ``_POLL_MS``."""
-    _abandoned.append(user)
+    _abandoned.append(owner)
 
 
 def shut_down() -> None:
     """At interpreter exit: ends the thread whatever still runs."""
     with _lock:
-        _users.clear()
-        _end()
+        _owners.clear()
+        _stop_thread()
 
 
-def _end() -> None:
+def _stop_thread() -> None:
     global _thread
     thread = _thread
     try:
@@ -88,9 +88,9 @@ def _end() -> None:
         _thread = None
 
 
-def _settle() -> None:
+def _unregister_abandoned() -> None:
     while _abandoned:
-        _users.discard(_abandoned.pop())
+        _owners.discard(_abandoned.pop())
 
 
 def forget_after_fork() -> None:
@@ -98,12 +98,12 @@ def forget_after_fork() -> None:
     global _thread, _lock
     _lock = threading.RLock()
     _thread = None
-    _users.clear()
+    _owners.clear()
     _abandoned.clear()
     _deferred.clear()
 
 
-def _pump(green: ModuleType | None) -> None:
+def _forward_lines(green: ModuleType | None) -> None:
     while (lines := _chronik.next_log_lines(0 if green else _POLL_MS)) is not None:
         patched_by = clock.green_library("thread")
         if green is None and patched_by is not None and patched_by.__name__ == "eventlet":
@@ -111,20 +111,20 @@ def _pump(green: ModuleType | None) -> None:
         else:
             for line in lines:
                 _emit(line)
-        if _abandoned and _is_last_abandoned():
+        if _abandoned and _unsubscribe_if_all_abandoned():
             return
         if green:
             green.sleep(0 if lines else _GREEN_POLL_SECONDS)
 
 
-def _is_last_abandoned() -> bool:
+def _unsubscribe_if_all_abandoned() -> bool:
     global _thread
     # Whoever holds the lock settles the count itself, and may be waiting for this thread.
     if not _lock.acquire(blocking=False):
         return False
     try:
-        _settle()
-        if _users:
+        _unregister_abandoned()
+        if _owners:
             return False
         _chronik.unsubscribe_logs()
         _thread = None
@@ -137,10 +137,10 @@ def _emit(line: _chronik.LogRecord) -> None:
     import logging
 
     logger = logging.getLogger("chronik" if line.node is None else f"chronik.node.{line.node}")
-    number = _LEVELS.get(line.level, _INFO)
-    if not logger.isEnabledFor(number):
+    level = _LEVELS.get(line.level, _INFO)
+    if not logger.isEnabledFor(level):
         return
-    record = logger.makeRecord(logger.name, number, line.target, 0, line.text, (), None, line.target)
+    record = logger.makeRecord(logger.name, level, line.target, 0, line.text, (), None, line.target)
     record.created = line.at_ms / 1000
     record.msecs = line.at_ms % 1000
     record.chronik_cluster = line.cluster

@@ -22,7 +22,7 @@ PORT_MAX: Final = 65535
 NODE_ID_MAX: Final = 1_000_000
 TIMEOUT_SECONDS_MAX: Final = 3600.0
 
-GATE_SWITCH: Final = "chronik.test.gate"
+READ_GATE_SETTING: Final = "chronik.test.gate"
 # Variables that chronik-server reads too, as the defaults of these settings.
 _VARIABLES: Final = {
     "CHRONIK_FETCH_FROM_FOLLOWERS": "chronik.fetch.from.followers",
@@ -112,7 +112,9 @@ def config(argument: str, value: object) -> dict[str, str]:
     if value is None:
         return {}
     if not isinstance(value, Mapping):
-        raise InvalidTypeError(f"{_shown(argument, value)} is not a dict; expected a dict of Kafka settings by name")
+        raise InvalidTypeError(
+            f"{_format_argument(argument, value)} is not a dict; expected a dict of Kafka settings by name"
+        )
     checked: dict[str, str] = {}
     for name, setting in value.items():
         text(f"{argument} key", name, "the name of a Kafka setting")
@@ -125,21 +127,23 @@ def _config_value(argument: str, value: object) -> str:
         return "true" if value else "false"
     if isinstance(value, (str, int, float)):
         return str(value)
-    raise InvalidTypeError(f"{_shown(argument, value)} is not a valid setting; expected a str, int, float or bool")
+    raise InvalidTypeError(
+        f"{_format_argument(argument, value)} is not a valid setting; expected a str, int, float or bool"
+    )
 
 
-def _shown(argument: str, value: object) -> str:
+def _format_argument(argument: str, value: object) -> str:
     """Configuration for a message; of what may hold a secret only the type."""
-    whole = f"{argument}={value!r}"
-    is_secret = any(word in whole for word in ("password", "secret", "jaas", "keystore"))
-    return f"{argument}=<{type(value).__name__}>" if is_secret else whole
+    formatted = f"{argument}={value!r}"
+    is_secret = any(word in formatted for word in ("password", "secret", "jaas", "keystore"))
+    return f"{argument}=<{type(value).__name__}>" if is_secret else formatted
 
 
 def _environment_settings() -> dict[str, str]:
     return {name: os.environ[variable] for variable, name in _VARIABLES.items() if variable in os.environ}
 
 
-def _per_node(argument: str, value: object, nodes: int) -> list[object]:
+def _validate_per_node_list(argument: str, value: object, nodes: int) -> list[object]:
     if isinstance(value, (str, bytes)) or not isinstance(value, Iterable):
         raise InvalidTypeError(f"{argument}={value!r} is not a list; expected a list with one entry per node")
     entries = list(value)
@@ -148,23 +152,26 @@ def _per_node(argument: str, value: object, nodes: int) -> list[object]:
     return entries
 
 
-def _racks(value: object, nodes: int) -> list[str] | None:
+def _validate_racks(value: object, nodes: int) -> list[str] | None:
     if value is None:
         return None
-    return [text(f"racks[{at}]", rack) for at, rack in enumerate(_per_node("racks", value, nodes))]
+    return [text(f"racks[{index}]", rack) for index, rack in enumerate(_validate_per_node_list("racks", value, nodes))]
 
 
-def _ports(value: object, nodes: int) -> list[int] | None:
+def _validate_ports(value: object, nodes: int) -> list[int] | None:
     if value is None:
         return None
-    ports = [integer(f"ports[{at}]", port, 0, PORT_MAX) for at, port in enumerate(_per_node("ports", value, nodes))]
+    ports = [
+        integer(f"ports[{index}]", port, 0, PORT_MAX)
+        for index, port in enumerate(_validate_per_node_list("ports", value, nodes))
+    ]
     chosen = [port for port in ports if port != 0]
     if len(set(chosen)) != len(chosen):
         raise InvalidValueError(f"ports={value!r} contains a port twice; pass a different port per node, or 0 for any")
     return ports
 
 
-def _http(value: object) -> int | None:
+def _validate_http(value: object) -> int | None:
     if isinstance(value, bool):
         return 0 if value else None
     if not isinstance(value, int):
@@ -172,7 +179,7 @@ def _http(value: object) -> int | None:
     return integer("http", value, 0, PORT_MAX)
 
 
-def _data_dir(value: object) -> str | None:
+def _validate_data_dir(value: object) -> str | None:
     if value is None:
         return None
     if not isinstance(value, (str, os.PathLike)):
@@ -207,13 +214,13 @@ def cluster_options(
     settings = _environment_settings() | config("config", config_)
     settings |= as_settings(kafka_version, settings)
     # Not a setting of any broker: it breaks the promises, so that a test can show that it notices.
-    read_gate = choice(f"config[{GATE_SWITCH!r}]", settings.pop(GATE_SWITCH, "on"), ("on", "off")) == "on"
+    read_gate = choice(f"config[{READ_GATE_SETTING!r}]", settings.pop(READ_GATE_SETTING, "on"), ("on", "off")) == "on"
     return Options(
         nodes=node_count,
-        racks=_racks(racks, node_count),
-        ports=_ports(ports, node_count),
+        racks=_validate_racks(racks, node_count),
+        ports=_validate_ports(ports, node_count),
         host=text("host", host, "a host name or address to listen on"),
-        data_dir=_data_dir(data_dir),
+        data_dir=_validate_data_dir(data_dir),
         durability=choice("durability", durability, get_args(Durability)),
         transport=choice("transport", transport, get_args(Transport)),
         shards=integer("shards", shards, 1, SHARDS_MAX),
@@ -225,5 +232,5 @@ def cluster_options(
         users=users or {},
         acls=acls,
         timeline=flag("timeline", timeline),
-        http=_http(http),
+        http=_validate_http(http),
     )

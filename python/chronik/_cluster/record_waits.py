@@ -25,7 +25,7 @@ _TOPICS_SHOWN_MAX: Final = 10
 
 
 @dataclass
-class _Filtered:
+class _FilteredPartition:
     """The records of one partition, how many of them the predicate has seen, and those that it accepted."""
 
     records: list[Record]
@@ -43,7 +43,7 @@ class RecordWait:
         self._brokers, self._topic, self._count, self._where, self._timeout = brokers, topic, count, where, timeout
         self._deadline = clock.monotonic() + timeout
         self._reader = TopicReader(brokers, topic)
-        self._filtered: dict[int, _Filtered] = {}
+        self._filtered: dict[int, _FilteredPartition] = {}
         self._lock = threading.Lock()
 
     def step(self) -> list[Record] | None:
@@ -51,12 +51,12 @@ class RecordWait:
         with self._lock:
             failure = _transient_failure(self._reader.read)
             with RequireAwait("pass a function that is not async as where="):
-                self._filter()
-            if failure is None and sum(len(one.matches) for one in self._filtered.values()) >= self._count:
+                self._filter_new_records()
+            if failure is None and sum(len(filtered.matches) for filtered in self._filtered.values()) >= self._count:
                 return self._matches()
             remaining = self._deadline - clock.monotonic()
             if remaining <= 0:
-                raise ClusterTimeoutError(self._explain(failure))
+                raise ClusterTimeoutError(self._describe_timeout(failure))
             seconds = min(remaining, _LONG_POLL_SECONDS)
             if failure or _transient_failure(lambda: self._reader.wait_for_more(seconds)):
                 clock.sleep(min(remaining, limits.BACKOFF_SECONDS_MIN))
@@ -68,22 +68,24 @@ class RecordWait:
         with self._lock:
             self._brokers.close()
 
-    def _filter(self) -> None:
+    def _filter_new_records(self) -> None:
         """Passes each new record to the predicate, once."""
         known, self._filtered = self._filtered, {}
         for partition, records in self._reader.records.items():
             filtered = known.get(partition)
             if filtered is None or filtered.records is not records:
-                filtered = _Filtered(records)
+                filtered = _FilteredPartition(records)
             new = records[filtered.seen :]
-            filtered.matches += new if self._where is None else [one for one in new if _accepts(self._where, one)]
+            filtered.matches += (
+                new if self._where is None else [record for record in new if _accepts(self._where, record)]
+            )
             filtered.seen = len(records)
             self._filtered[partition] = filtered
 
     def _matches(self) -> list[Record]:
         return [record for partition in sorted(self._filtered) for record in self._filtered[partition].matches]
 
-    def _explain(self, failure: ChronikError | None) -> str:
+    def _describe_timeout(self, failure: ChronikError | None) -> str:
         records = self._reader.all_records()
         expected = summaries.counted(self._count, "record" if self._where is None else "matching record")
         found = f"{len(records):,} arrived" + ("" if self._where is None else f", {len(self._matches()):,} matched")

@@ -17,12 +17,12 @@ from .._kafka.client.producer import NewRecord
 from .._kafka.client.progress import read_progress, topics_of
 from .._kafka.client.reader import TopicReader
 from .._kafka.client.writer import TopicWriter
-from .._kafka.exceptions import GaveUpError
+from .._kafka.exceptions import RetryTimeoutError
 from .._kafka.protocol.batch import Record
 from .._kafka.protocol.messages import LATEST, READ_COMMITTED, READ_UNCOMMITTED
 from ..errors import ClusterTimeoutError, InvalidTypeError, NotFoundError
 from . import options, serialization, summaries
-from .own_requests import CALL_SECONDS, WAIT_RESPONSE_SECONDS
+from .internal_client import CALL_SECONDS, WAIT_RESPONSE_SECONDS
 from .record_waits import RecordWait
 from .serialization import Data, Headers
 
@@ -89,7 +89,7 @@ class Records:
             key=serialization.to_bytes("key", key),
             value=serialization.to_bytes("value", value),
             headers=serialization.to_headers(headers),
-            partition=_partition(partition),
+            partition=_validate_partition(partition),
         )
         with self._writer(topic) as writer:
             return writer.write(record)
@@ -174,7 +174,7 @@ class Records:
         from .loading import read_file
 
         options.text("topic", topic)
-        how = InputOptions(
+        file_options = InputOptions(
             format=format,
             key_field=key_field,
             key_separator=key_separator,
@@ -187,7 +187,7 @@ class Records:
             keep_partitions=keep_partitions,
             now_ms=self._broker_time_ms(),
         )
-        records = read_file(path, how)
+        records = read_file(path, file_options)
         with self._writer(topic) as writer:
             return writer.write_all(records)
 
@@ -222,8 +222,8 @@ class Records:
         options.text("topic", topic)
         level = _ISOLATION_LEVELS[options.choice("isolation", isolation, tuple(_ISOLATION_LEVELS))]
         options.flag("missing_ok", missing_ok)
-        with self._call() as brokers:
-            reader = TopicReader(brokers, topic, level, _partition(partition))
+        with self._open_client() as brokers:
+            reader = TopicReader(brokers, topic, level, _validate_partition(partition))
             if not brokers.retry(reader.read) and not missing_ok:
                 raise brokers.unknown_topic_error(topic, "create it with create_topic(), or pass missing_ok=True")
             return reader.all_records()
@@ -255,7 +255,7 @@ class Records:
         Example:
             (bill,) = cluster.wait_for_records("bills", where=lambda bill: bill.key == b"alice")
         """
-        with contextlib.closing(record_wait(self._connect, topic, count, where, timeout)) as wait:
+        with contextlib.closing(create_record_wait(self._connect, topic, count, where, timeout)) as wait:
             while (records := wait.step()) is None:
                 pass
             return records
@@ -269,7 +269,7 @@ class Records:
         Example:
             assert cluster.topics() == ["bills", "orders"]
         """
-        with self._call() as brokers:
+        with self._open_client() as brokers:
             return brokers.topic_names()
 
     def end_offsets(self, topic: str) -> dict[int, int]:
@@ -288,7 +288,7 @@ class Records:
             assert cluster.end_offsets("orders") == {0: 2, 1: 0, 2: 1}
         """
         options.text("topic", topic)
-        with self._call() as brokers:
+        with self._open_client() as brokers:
             ends = list_offsets(brokers, [(topic, number) for number in brokers.partitions(topic)], LATEST)
         return {number: end for (_, number), end in sorted(ends.items())}
 
@@ -308,8 +308,8 @@ class Records:
             assert cluster.committed("billing") == {("orders", 0): 2, ("orders", 2): 1}
         """
         options.text("group", group)
-        with self._call() as brokers:
-            return dict(sorted(_existing_group(brokers, group).offsets.items()))
+        with self._open_client() as brokers:
+            return dict(sorted(_read_existing_group(brokers, group).offsets.items()))
 
     def lag(self, group: str, topic: str | None = None) -> int:
         """Returns how far a consumer group is behind: the end offsets minus the committed offsets.
@@ -334,8 +334,8 @@ class Records:
         options.text("group", group)
         if topic is not None:
             options.text("topic", topic)
-        with self._call() as brokers:
-            state = _existing_group(brokers, group)
+        with self._open_client() as brokers:
+            state = _read_existing_group(brokers, group)
             topics = topics_of(state) if topic is None else {topic}
             progress = brokers.retry(lambda: read_progress(brokers, state, topics))
             if topic is not None and not progress:
@@ -343,11 +343,11 @@ class Records:
         return sum(partition.lag for partition in progress.values())
 
     @contextlib.contextmanager
-    def _call(self) -> Iterator[Brokers]:
+    def _open_client(self) -> Iterator[Brokers]:
         brokers = self._connect(CALL_SECONDS)
         try:
             yield brokers
-        except GaveUpError as error:
+        except RetryTimeoutError as error:
             raise ClusterTimeoutError(str(error)) from None
         finally:
             brokers.close()
@@ -357,7 +357,7 @@ class Records:
         """Lends a writer to one call. A concurrent call gets another one, and one that has failed is not kept."""
         # The child of a fork must not continue its parent's sequence numbers.
         key = (os.getpid(), topic)
-        with self._call() as brokers:
+        with self._open_client() as brokers:
             writer = self._writers.pop(key, None)
             if writer is None:
                 self._before_first_write(brokers, topic)
@@ -373,7 +373,7 @@ class Records:
         """Called before a write that may auto-create the topic."""
 
 
-def record_wait(
+def create_record_wait(
     connect: Callable[[float], Brokers],
     topic: str,
     count: int,
@@ -389,11 +389,11 @@ def record_wait(
     return RecordWait(connect(WAIT_RESPONSE_SECONDS), topic, count, where, seconds)
 
 
-def _partition(partition: int | None) -> int | None:
+def _validate_partition(partition: int | None) -> int | None:
     return None if partition is None else options.integer("partition", partition, 0, _INT32_MAX)
 
 
-def _existing_group(brokers: Brokers, group: str) -> GroupState:
+def _read_existing_group(brokers: Brokers, group: str) -> GroupState:
     state = read_group(brokers, group)
     if state.group.state != "Dead" or state.offsets:
         return state

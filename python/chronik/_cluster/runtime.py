@@ -16,11 +16,11 @@ from .._common import clock
 from .._kafka.client.brokers import Brokers
 from .._kafka.connection import credential_registry, limited_nodes
 from ..errors import ChronikError, ClusterStateError, InvalidValueError
-from . import auth, lifetime, logs, own_requests, settings
+from . import auth, internal_client, lifetime, logs, settings
 from .client_files import ClientFiles
 from .kafka_version import SETTING as KAFKA_VERSION
 from .options import Options
-from .steps import Steps
+from .steps import StepLog
 
 if TYPE_CHECKING:
     from .._history.events import EventLog, History
@@ -57,16 +57,16 @@ class Runtime:
         self.lock = threading.RLock()
         self.engine: _chronik.Cluster | None = None
         self.nodes: dict[int, Node] = {}
-        self.own_password = ""
-        self.was_disturbed = False
-        self.steps = Steps()
+        self.internal_password = ""
+        self.had_faults = False
+        self.steps = StepLog()
         self.interception_seeds: deque[str] = deque(maxlen=SEEDS_MAX)
         self.recordings: set[History] = set()
         self.history_logs: deque[EventLog] = deque(maxlen=TIMELINE_HISTORIES_MAX)
         self._pid = os.getpid()
-        self._log_user = object()
+        self._log_owner = object()
         self._stopped_engine: _chronik.Cluster | None = None
-        self._are_nodes_known = True
+        self._is_node_list_current = True
         self._client_files: ClientFiles | None = None
 
     # Lifecycle.
@@ -76,7 +76,7 @@ class Runtime:
         """False in the child of a fork, where the cluster belongs to the parent."""
         return os.getpid() == self._pid
 
-    def enter_process(self) -> None:
+    def adopt_after_fork(self) -> None:
         """Rejects a running cluster in the child of a fork, and lets the child adopt a stopped one."""
         if self.is_in_own_process:
             return
@@ -93,21 +93,21 @@ class Runtime:
         The caller holds :attr:`lock`, and calls :meth:`release_engine` after a failure.
         """
         self.options, ignored = settings.translate(self.options, has_snapshot=snapshot is not None)
-        lifetime.prepare()
-        logs.acquire(self._log_user)
+        lifetime.install_hooks()
+        logs.acquire(self._log_owner)
         # Set only now, because it refers to the cluster and so creates a reference cycle.
         self._make_node = make_node
         self.engine = engine = _chronik.Cluster.start(**self._secured_options()._asdict(), snapshot=snapshot)
-        self.was_disturbed = False
+        self.had_faults = False
         self.nodes = {}
         self.refresh_nodes(engine)
-        self._are_nodes_known = True
-        self.steps = Steps()  # a cluster that starts again has healthy links
+        self._is_node_list_current = True
+        self.steps = StepLog()  # a cluster that starts again has healthy links
         return engine, ignored
 
     def stop(self) -> None:
         """Stops the engine and waits for its threads. Does nothing if it is not running."""
-        self.enter_process()
+        self.adopt_after_fork()
         with self.lock:
             if self.engine is None:
                 return
@@ -123,13 +123,13 @@ class Runtime:
             self.engine, self._stopped_engine = None, engine
             engine.stop_in_background()
         for node in self.nodes.values():
-            credential_registry.forget(node.bootstrap_servers)
-            credential_registry.forget(node.pinned_bootstrap_servers)
+            credential_registry.unregister(node.bootstrap_servers)
+            credential_registry.unregister(node.pinned_bootstrap_servers)
             limited_nodes.addresses.difference_update((node.bootstrap_servers, node.pinned_bootstrap_servers))
         if self._client_files is not None:
             self._client_files.remove()
             self._client_files = None
-        logs.release(self._log_user)
+        logs.release(self._log_owner)
 
     def abandon(self) -> _chronik.Cluster | None:
         """Stops the engine without blocking, as a finalizer must. Returns the engine if this call stopped it."""
@@ -138,7 +138,7 @@ class Runtime:
             return None
         self.engine = None
         engine.stop_in_background()
-        logs.abandon(self._log_user)
+        logs.abandon(self._log_owner)
         return engine
 
     # Access to the brokers.
@@ -148,7 +148,7 @@ class Runtime:
         engine = self.engine
         if engine is None:
             raise ClusterStateError("the cluster is not running; call start() or use it in a with block")
-        if not self._are_nodes_known and self.is_in_own_process:
+        if not self._is_node_list_current and self.is_in_own_process:
             self.refresh_nodes(engine)
         return engine
 
@@ -168,8 +168,8 @@ class Runtime:
         """Returns the client for the test's own requests. The child of a fork can reach the nodes only by socket."""
         engine = self.running_engine()
         if not self.is_in_own_process:
-            return own_requests.over_sockets(self.bootstrap_servers(), timeout)
-        return own_requests.in_process(engine, timeout)
+            return internal_client.connect_over_sockets(self.bootstrap_servers(), timeout)
+        return internal_client.connect_in_process(engine, timeout)
 
     def broker_time_ms(self) -> int:
         """Returns the broker clock, or the system clock in the child of a fork."""
@@ -186,7 +186,7 @@ class Runtime:
         except ChronikError:
             raise
         except BaseException:
-            self._are_nodes_known = False
+            self._is_node_list_current = False
             raise
 
     def refresh_nodes(self, engine: _chronik.Cluster) -> None:
@@ -204,23 +204,25 @@ class Runtime:
     # Faults and the timeline.
 
     @contextmanager
-    def disturb(self, what: str, *nodes: int, lasts: bool = False, heals: bool = False) -> Iterator[_chronik.Cluster]:
+    def inject_fault(
+        self, description: str, *nodes: int, lasts: bool = False, heals: bool = False
+    ) -> Iterator[_chronik.Cluster]:
         """Yields the engine to inject a fault, and records the fault in the timeline and in the active histories.
 
         A link fault ``lasts`` until a later call ``heals`` the links.
         """
         engine = self.running_engine()
-        self.was_disturbed = True
+        self.had_faults = True
         for recording in list(self.recordings):
-            with recording.fault(what):
+            with recording.fault(description):
                 pass
-        with self.steps.fault(what, nodes, lasts=lasts, heals=heals):
+        with self.steps.fault(description, nodes, lasts=lasts, heals=heals):
             yield engine
 
     def begin_timeline(self) -> None:
         """Starts a new timeline, keeping only the current node states, leaders and link faults."""
         self.running_engine().begin_timeline()
-        self.steps = Steps(self.steps)
+        self.steps = StepLog(self.steps)
         self.interception_seeds = deque(self.steps.seed_lines(), maxlen=SEEDS_MAX)
         if release := self.options.config.get(KAFKA_VERSION):
             self.steps.add("mark", f"clients see Kafka {release}")
@@ -232,15 +234,15 @@ class Runtime:
         """Returns a temporary file that contains ``text``. It is deleted when the cluster stops."""
         with self.lock:
             self._client_files = self._client_files or ClientFiles()
-            return self._client_files.with_text(text)
+            return self._client_files.write_file(text)
 
     def _secured_options(self) -> Options:
         """Returns the options, with a superuser for chronik's own requests if clients must authenticate."""
         protocol = self.options.security
         if protocol in (None, "PLAINTEXT"):
             return self.options
-        self.own_password = secrets.token_hex()
-        config = auth.with_own_user(self.options.config, protocol, self.own_password)
+        self.internal_password = secrets.token_hex()
+        config = auth.with_internal_user(self.options.config, protocol, self.internal_password)
         return self.options._replace(config=config)
 
     def _internal_credentials(self, engine: _chronik.Cluster) -> credential_registry.Credentials | None:
@@ -251,9 +253,11 @@ class Runtime:
         context = None
         if protocol.endswith("SSL"):
             try:
-                certified = None if by_password else engine.client_certificate(auth.OWN_USER, "valid")
-                context = auth.ssl_context(engine.trusted_certificate(), certified)
+                certified_key = None if by_password else engine.client_certificate(auth.INTERNAL_USER, "valid")
+                context = auth.ssl_context(engine.trusted_certificate(), certified_key)
             except InvalidValueError:
                 # The cluster was given certificates, whose authority only the test knows.
-                context = auth.trusting_context()
-        return credential_registry.Credentials(auth.OWN_USER, self.own_password if by_password else None, context)
+                context = auth.unverified_ssl_context()
+        return credential_registry.Credentials(
+            auth.INTERNAL_USER, self.internal_password if by_password else None, context
+        )

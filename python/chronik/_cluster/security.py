@@ -7,7 +7,7 @@ from typing import Any, get_args
 
 from .._common.durations import Duration
 from .._common.suggestions import did_you_mean
-from .._kafka.protocol.security import BY_TOKEN, MECHANISMS
+from .._kafka.protocol.security import MECHANISMS, OAUTHBEARER
 from ..errors import InvalidValueError
 from . import auth, options
 from .auth import Acl
@@ -57,28 +57,28 @@ class Security(ClusterBase):
             consumer = KafkaConsumer("orders", **cluster.client_config("bob", client="kafka-python"))
         """
         engine = self._runtime.running_engine()
-        settings = self._client_library(user, client)
+        library = self._client_library(user, client)
         options.choice("mechanism", mechanism, MECHANISMS)
         options.choice("certificate", certificate, get_args(ClientCertificate))
         protocol = self._runtime.options.security or "PLAINTEXT"
-        logs_in = protocol.startswith("SASL_")
-        by_token = logs_in and mechanism == BY_TOKEN
-        by_password = logs_in and not by_token
+        uses_sasl = protocol.startswith("SASL_")
+        by_token = uses_sasl and mechanism == OAUTHBEARER
+        by_password = uses_sasl and not by_token
         if user is None:
             if by_password or (by_token and token is None) or self._requires_certificate():
                 example = next(iter(self._users), "alice")
                 raise InvalidValueError(
                     f"user is required, because the cluster authenticates clients (security={protocol!r}); "
-                    f"pass one, as in client_config({example!r}, client={settings!r})"
+                    f"pass one, as in client_config({example!r}, client={library!r})"
                 )
         elif by_password and user not in self._users:
             known = ", ".join(map(repr, self._users)) or "none"
             remedy = did_you_mean(str(user), self._users) or "; add the user with set_password()"
             raise InvalidValueError(f"user={user!r} has no password (users with a password: {known}){remedy}")
         is_encrypted = protocol.endswith("SSL")
-        certified = None
-        if is_encrypted and not logs_in and user is not None:
-            certified = engine.client_certificate(options.text("user", user), certificate)
+        certified_key = None
+        if is_encrypted and not uses_sasl and user is not None:
+            certified_key = engine.client_certificate(options.text("user", user), certificate)
         name = "ANONYMOUS" if user is None else user
         identity = auth.ClientIdentity(
             bootstrap_servers=self.bootstrap_servers,
@@ -87,12 +87,12 @@ class Security(ClusterBase):
             password=self._users[name] if by_password else None,
             token=(lambda: self.token(name) if token is None else token) if by_token else None,
             mechanism=mechanism,
-            authority=engine.trusted_certificate() if is_encrypted else None,
-            certified=certified,
+            ca_certificate=engine.trusted_certificate() if is_encrypted else None,
+            certified_key=certified_key,
             revocation_list=engine.revocation_list() if check_revocation else None,
-            file=self._runtime.client_file,
+            write_file=self._runtime.client_file,
         )
-        return auth.CLIENTS[settings](identity)
+        return auth.CLIENTS[library](identity)
 
     def _client_library(self, user: str | None, client: str | None) -> str:
         """Returns the requested library, and rejects the name of a library that was passed in place of the user."""
@@ -146,7 +146,7 @@ class Security(ClusterBase):
         """
         __tracebackhide__ = True  # pytest would show the password
         engine = self._runtime.running_engine()
-        checked = auth.users({user: password}) if password is not None else {}
+        checked = auth.validate_users({user: password}) if password is not None else {}
         engine.set_password(options.text("user", user), password)
         self._users = {name: known for name, known in self._users.items() if name != user} | checked
 

@@ -84,13 +84,13 @@ def _translate_variables(given: Mapping[str, str], warnings: list[str]) -> tuple
     for spelling, value in given.items():
         name = setting_name(spelling)
         if _VARIABLE.fullmatch(spelling) and not has_effect.get(_LISTENER_PREFIX.sub("", name)):
-            warnings.append(f"{spelling} has no effect in chronik; {_reason(spelling, has_effect)}")
+            warnings.append(f"{spelling} has no effect in chronik; {_no_effect_reason(spelling, has_effect)}")
         else:
             config[name], spellings[name] = value, spelling
     return config, spellings
 
 
-def _reason(variable: str, has_effect: Mapping[str, bool]) -> str:
+def _no_effect_reason(variable: str, has_effect: Mapping[str, bool]) -> str:
     import difflib
 
     if _LISTENER_PREFIX.sub("", setting_name(variable)) in has_effect:

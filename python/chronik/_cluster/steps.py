@@ -17,13 +17,13 @@ STEPS_MAX = 4096
 TEXT_CHARACTERS_MAX = 1000
 
 
-class Span:
+class FaultSpan:
     """A fault that lasts until the test ends it."""
 
     def __init__(self, text: str, seed_line: str | None) -> None:
         """The fault begins now. A random one has a ``seed_line`` for the report of a failed test."""
         self.seed_line = seed_line
-        self.text = _storable(text)
+        self.text = _sanitize_text(text)
         self.began_ns = clock.monotonic_ns()
         self.ended_ns: int | None = None
 
@@ -39,20 +39,20 @@ class Span:
         return {"kind": "fault", "at_us": at_us, "end_us": end_us, "text": self.text}
 
 
-def _storable(text: str) -> str:
+def _sanitize_text(text: str) -> str:
     # Python's texts may hold half a surrogate pair, JSON's may not.
     return text[:TEXT_CHARACTERS_MAX].encode(errors="replace").decode()
 
 
-class Steps:
+class StepLog:
     """The newest marks and faults since a timeline began."""
 
-    def __init__(self, earlier: Steps | None = None) -> None:
-        """The timeline begins now, with the faults of links that an ``earlier`` one leaves behind."""
+    def __init__(self, previous: StepLog | None = None) -> None:
+        """The timeline begins now, with the faults of links that an ``previous`` one leaves behind."""
         self.began_ns = clock.monotonic_ns()
         self._began_at = clock.unix_time()
-        self._events: deque[dict[str, Any]] = deque(earlier.lasting_events() if earlier else [], maxlen=STEPS_MAX)
-        self._spans: deque[Span] = deque(earlier.active_spans() if earlier else [], maxlen=STEPS_MAX)
+        self._events: deque[dict[str, Any]] = deque(previous.lasting_events() if previous else [], maxlen=STEPS_MAX)
+        self._spans: deque[FaultSpan] = deque(previous.active_spans() if previous else [], maxlen=STEPS_MAX)
         self._count = len(self._events) + len(self._spans)
 
     def lasting_events(self) -> list[dict[str, Any]]:
@@ -66,7 +66,7 @@ class Steps:
                 lasting.append(event | {"at_us": 0})
         return lasting
 
-    def active_spans(self) -> list[Span]:
+    def active_spans(self) -> list[FaultSpan]:
         """Returns the spans that have not ended."""
         return [span for span in list(self._spans) if span.ended_ns is None]
 
@@ -74,14 +74,14 @@ class Steps:
         """Notes an event of this moment; fields that are empty or false are left out."""
         at_us = (clock.monotonic_ns() - self.began_ns) // 1000
         given = {name: value for name, value in fields.items() if value}
-        event = {"kind": kind, "at_us": at_us, "text": _storable(text), **given}
+        event = {"kind": kind, "at_us": at_us, "text": _sanitize_text(text), **given}
         self._events.append(event)
         self._count += 1
         return event
 
-    def begin_span(self, text: str, seed_line: str | None = None) -> Span:
+    def begin_span(self, text: str, seed_line: str | None = None) -> FaultSpan:
         """Records a fault that lasts until the result is ended."""
-        span = Span(text, seed_line)
+        span = FaultSpan(text, seed_line)
         self._spans.append(span)
         self._count += 1
         return span
@@ -107,11 +107,11 @@ class Steps:
             event.update(kind="mark", text=f"{event['text']} failed: {type(error).__name__}")
             raise
 
-    def among(self, lines_of_nodes: str, logs: Mapping[int, Sequence[LogLine]]) -> str:
+    def merge_events(self, node_events: str, logs: Mapping[int, Sequence[LogLine]]) -> str:
         """All events as lines of JSON: those of the nodes, these, and the log lines since the beginning."""
         import json
 
-        first, _, others = lines_of_nodes.partition("\n")
+        first, _, others = node_events.partition("\n")
         events = [*self._events, *(span.event(self.began_ns) for span in list(self._spans))]
         header = json.loads(first) | {"unix_ms": round(self._began_at * 1000)}
         header["changes_left_out"] += self._count - len(events)

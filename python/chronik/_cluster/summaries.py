@@ -31,7 +31,7 @@ def printable(text: str) -> str:
 def last_records(records: Sequence[Record]) -> list[str]:
     """Returns a line for each of the newest records, oldest first."""
     newest = sorted(records, key=lambda record: (record.timestamp_ms, record.offset, record.partition))
-    return [_line(record) for record in newest[-RECORDS_SHOWN_MAX:]]
+    return [_format_record(record) for record in newest[-RECORDS_SHOWN_MAX:]]
 
 
 def offset_ranges(brokers: Brokers, partitions: Iterable[tuple[str, int]]) -> dict[str, dict[int, range]]:
@@ -55,19 +55,22 @@ def group_names(brokers: Brokers) -> list[str]:
     return sorted(names)
 
 
-def _line(record: Record) -> str:
+def _format_record(record: Record) -> str:
     parts = [f"partition {record.partition} offset {record.offset}:"]
     if record.key is not None:
-        parts.append(f"key={_field(record.key)}")
-    parts.append(f"value={_field(record.value)}")
+        parts.append(f"key={_format_field(record.key)}")
+    parts.append(f"value={_format_field(record.value)}")
     if record.headers:
-        shown = [f"{_field(name.encode())}: {_field(value)}" for name, value in record.headers[:_HEADERS_SHOWN_MAX]]
+        shown = [
+            f"{_format_field(name.encode())}: {_format_field(value)}"
+            for name, value in record.headers[:_HEADERS_SHOWN_MAX]
+        ]
         more = ["..."] if len(record.headers) > len(shown) else []
         parts.append(f"headers={{{', '.join(shown + more)}}}")
     return " ".join(parts)
 
 
-def _field(data: bytes | None) -> str:
+def _format_field(data: bytes | None) -> str:
     """Returns a Python literal: a string if the data is text, and otherwise bytes. Both escape control characters."""
     if data is None:
         return "None"

@@ -35,7 +35,7 @@ def events_of(cluster: Cluster) -> Events:
     lines = runtime.latest_engine().timeline_events()
     if lines is None:
         raise ClusterStateError("the cluster does not record a timeline; create it without timeline=False")
-    return Events(runtime.steps.among(lines, cluster.logs()), runtime.steps.began_ns)
+    return Events(runtime.steps.merge_events(lines, cluster.logs()), runtime.steps.began_ns)
 
 
 def write(

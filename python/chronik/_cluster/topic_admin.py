@@ -84,7 +84,7 @@ class TopicAdmin(ClusterBase):
         """
         with self._suggesting_topic(topic):
             return self._runtime.nodes[
-                self._runtime.running_engine().leader(options.text("topic", topic), _partition(partition))
+                self._runtime.running_engine().leader(options.text("topic", topic), _validate_partition(partition))
             ]
 
     def followers(self, topic: str, partition: int = 0) -> list[Node]:
@@ -105,7 +105,7 @@ class TopicAdmin(ClusterBase):
             cluster.isolate(cluster.followers("orders")[0])
         """
         with self._suggesting_topic(topic):
-            ids = self._runtime.running_engine().followers(options.text("topic", topic), _partition(partition))
+            ids = self._runtime.running_engine().followers(options.text("topic", topic), _validate_partition(partition))
         return [self._runtime.nodes[id] for id in ids]
 
     def controller(self) -> Node:
@@ -140,10 +140,10 @@ class TopicAdmin(ClusterBase):
         """
         to = self._node_id("node", node)
         with (
-            self._runtime.disturb(f"transfer of {topic}/{partition} to node {to}", to) as engine,
+            self._runtime.inject_fault(f"transfer of {topic}/{partition} to node {to}", to) as engine,
             self._suggesting_topic(topic),
         ):
-            engine.transfer_leader(options.text("topic", topic), _partition(partition), to)
+            engine.transfer_leader(options.text("topic", topic), _validate_partition(partition), to)
 
     @contextmanager
     def _suggesting_topic(self, topic: str) -> Iterator[None]:
@@ -157,5 +157,5 @@ class TopicAdmin(ClusterBase):
             raise NotFoundError(f"topic {topic!r} does not exist{suggestion}") from None
 
 
-def _partition(value: int) -> int:
+def _validate_partition(value: int) -> int:
     return options.integer("partition", value, 0, PARTITIONS_MAX)

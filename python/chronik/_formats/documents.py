@@ -20,56 +20,56 @@ def read_documents(lines: Iterator[Line]) -> Iterator[Line]:
 
     Only the whitespace between tokens is removed, so numbers and escapes stay as they were written.
     """
-    first_number, text = _whole(lines)
-    number, counted_to = first_number, 0
+    first_line, text = _join_lines(lines)
+    line_number, counted_to = first_line, 0
     try:
-        for start, end in _spans(text):
-            number, counted_to = number + text.count("\n", counted_to, start), start
-            yield number, _STRING_OR_WHITESPACE.sub(lambda token: token[1] or "", text[start:end])
+        for start, end in _record_spans(text):
+            line_number, counted_to = line_number + text.count("\n", counted_to, start), start
+            yield line_number, _STRING_OR_WHITESPACE.sub(lambda token: token[1] or "", text[start:end])
     except json.JSONDecodeError as error:
         cause = f"{error.msg.removesuffix(' at')} at column {error.colno}"
-        raise LineError(first_number + error.lineno - 1, f"this is not JSON ({cause}); {_REMEDY}") from None
+        raise LineError(first_line + error.lineno - 1, f"this is not JSON ({cause}); {_REMEDY}") from None
     except RecursionError:
-        raise LineError(number, f"this is not JSON (nested too deeply); {_REMEDY}") from None
+        raise LineError(line_number, f"this is not JSON (nested too deeply); {_REMEDY}") from None
 
 
-def _whole(lines: Iterator[Line]) -> tuple[int, str]:
-    first_number, parts, size = 0, [], 0
-    for number, line in lines:
-        first_number = first_number or number
+def _join_lines(lines: Iterator[Line]) -> tuple[int, str]:
+    first_line, parts, size = 0, [], 0
+    for line_number, line in lines:
+        first_line = first_line or line_number
         parts.append(line.rstrip("\r\n"))
         size += len(line)
         if size > limits.RECORD_BYTES_MAX:
             raise LineError(
-                number,
+                line_number,
                 f"a JSON document cannot be larger than {limits.RECORD_BYTES_MAX >> 20} MiB; "
                 "convert it to one value per line with `jq -c '.[]'`",
             )
-    return first_number, "\n".join(parts)
+    return first_line, "\n".join(parts)
 
 
-def _spans(text: str) -> Iterator[tuple[int, int]]:
+def _record_spans(text: str) -> Iterator[tuple[int, int]]:
     """Yields where each record begins and ends."""
-    at = _skip(text, 0)
-    while at < len(text):
-        if text[at] != "[":
-            end = _decode(text, at)[1]
-            yield at, end
-            at = _skip(text, end)
+    index = _skip_whitespace(text, 0)
+    while index < len(text):
+        if text[index] != "[":
+            end = _decode(text, index)[1]
+            yield index, end
+            index = _skip_whitespace(text, end)
             continue
-        at = _skip(text, at + 1)
-        has_more = not text.startswith("]", at)
+        index = _skip_whitespace(text, index + 1)
+        has_more = not text.startswith("]", index)
         while has_more:
-            end = _decode(text, at)[1]
-            yield at, end
-            at = _skip(text, end)
-            if has_more := text.startswith(",", at):
-                at = _skip(text, at + 1)
-            elif not text.startswith("]", at):
-                raise json.JSONDecodeError("Expecting ',' or ']'", text, at)
-        at = _skip(text, at + 1)
+            end = _decode(text, index)[1]
+            yield index, end
+            index = _skip_whitespace(text, end)
+            if has_more := text.startswith(",", index):
+                index = _skip_whitespace(text, index + 1)
+            elif not text.startswith("]", index):
+                raise json.JSONDecodeError("Expecting ',' or ']'", text, index)
+        index = _skip_whitespace(text, index + 1)
 
 
-def _skip(text: str, at: int) -> int:
-    whitespace = _WHITESPACE.match(text, at)
-    return whitespace.end() if whitespace else at
+def _skip_whitespace(text: str, index: int) -> int:
+    whitespace = _WHITESPACE.match(text, index)
+    return whitespace.end() if whitespace else index

@@ -20,11 +20,11 @@ _ENCODINGS = (
     (rb"([\t-~]\0){2}", "utf-16-le"),
     (rb"(\0[\t-~]){2}", "utf-16-be"),
 )
-_NO_TEXT = {
+_BINARY_SIGNATURES = {
     b"\x1f\x8b": "the input is compressed with gzip; pipe it through `gzip -dc`",
     b"PK\x03\x04": "the input is a spreadsheet or another ZIP archive; save it as CSV, or unpack it",
 }
-_MIXED_ENDS = "lines end with CR at first and with LF here; use one kind of line end"
+_MIXED_LINE_ENDINGS = "lines end with CR at first and with LF here; use one kind of line end"
 _SIGNATURE_BYTES = 4
 # No decoder gives half a surrogate pair, so it can mark bytes that are no text until their line is known.
 _UNDECODED = "\udcff"
@@ -34,9 +34,9 @@ codecs.register_error("chronik-mark", lambda error: (_UNDECODED, getattr(error, 
 class LineError(ChronikError):
     """A line that cannot be read."""
 
-    def __init__(self, number: int, cause: str) -> None:
+    def __init__(self, line_number: int, cause: str) -> None:
         """Lines count from 1."""
-        super().__init__(f"line {number}: {cause}")
+        super().__init__(f"line {line_number}: {cause}")
 
 
 def read_lines(
@@ -48,40 +48,44 @@ def read_lines(
         if not (chunk := next(chunks, b"")):
             break
         head += chunk
-    for signature, cause in _NO_TEXT.items():
+    for signature, cause in _BINARY_SIGNATURES.items():
         if head.startswith(signature):
             raise LineError(1, cause)
     encoding = next((name for start, name in _ENCODINGS if re.match(start, head)), encoding or "utf-8")
     try:
-        for number, line in _split(codecs.iterdecode(itertools.chain([head], chunks), encoding, "chronik-mark")):
+        for line_number, line in _split_lines(
+            codecs.iterdecode(itertools.chain([head], chunks), encoding, "chronik-mark")
+        ):
             if _UNDECODED in line:
-                raise LineError(number, f"the line is not valid {encoding.upper()}; {remedy}")
+                raise LineError(line_number, f"the line is not valid {encoding.upper()}; {remedy}")
             if "\0" in line:
-                raise LineError(number, f"the line contains a NUL character; remove it, or {remedy}")
+                raise LineError(line_number, f"the line contains a NUL character; remove it, or {remedy}")
             # Files that `cat` has joined have their byte-order marks in the middle.
-            yield number, line.lstrip("\ufeff")
+            yield line_number, line.lstrip("\ufeff")
     except UnicodeError as error:
         raise LineError(1, f"{error}; {remedy}") from None
 
 
-def _split(texts: Iterable[str]) -> Iterator[Line]:
-    number, rest, end = 1, "", ""
+def _split_lines(texts: Iterable[str]) -> Iterator[Line]:
+    line_number, pending, end = 1, "", ""
     for text in texts:
         # The first line says how lines end: where that is with a line feed, a lone carriage return is data.
-        if not end and (first := re.search(r"\n|\r(?=[^\r\n])", rest[-1:] + text)):
+        if not end and (first := re.search(r"\n|\r(?=[^\r\n])", pending[-1:] + text)):
             end = first[0]
-        rest += text
-        if end and end in rest[-len(text) - 1 :]:
-            *whole, rest = rest.split(end)
-            for line in whole:
+        pending += text
+        if end and end in pending[-len(text) - 1 :]:
+            *complete, pending = pending.split(end)
+            for line in complete:
                 if "\n" in line:
-                    raise LineError(number, _MIXED_ENDS)
-                yield number, line + end
-                number += 1
-        if len(rest) > limits.RECORD_BYTES_MAX:
-            raise LineError(number, f"the line exceeds {limits.RECORD_BYTES_MAX >> 20} MiB; use one line per record")
-    if "\n" in rest.rstrip():
-        raise LineError(number, _MIXED_ENDS)
+                    raise LineError(line_number, _MIXED_LINE_ENDINGS)
+                yield line_number, line + end
+                line_number += 1
+        if len(pending) > limits.RECORD_BYTES_MAX:
+            raise LineError(
+                line_number, f"the line exceeds {limits.RECORD_BYTES_MAX >> 20} MiB; use one line per record"
+            )
+    if "\n" in pending.rstrip():
+        raise LineError(line_number, _MIXED_LINE_ENDINGS)
     # DOS ends a file with Ctrl-Z.
-    if rest := rest.removesuffix("\x1a"):
-        yield number, rest
+    if pending := pending.removesuffix("\x1a"):
+        yield line_number, pending

@@ -9,11 +9,11 @@ from typing import Any
 from .._kafka.client.producer import Header, NewRecord
 from .._kafka.protocol.batch import Record
 from .._kafka.protocol.messages import FieldDict
-from .times import timestamp
+from .times import parse_timestamp
 
 # By these a line is known to come from `consume --json`.
-SIGNATURE = {"topic", "partition", "offset", "timestamp", "headers", "served_by"}
-_FIELDS = SIGNATURE | {"key", "key_base64", "value", "value_base64"}
+SIGNATURE_FIELDS = {"topic", "partition", "offset", "timestamp", "headers", "served_by"}
+_FIELDS = SIGNATURE_FIELDS | {"key", "key_base64", "value", "value_base64"}
 
 
 def to_json(topic: str, partition: int, node: int, record: Record) -> FieldDict:
@@ -23,14 +23,14 @@ def to_json(topic: str, partition: int, node: int, record: Record) -> FieldDict:
         "partition": partition,
         "offset": record.offset,
         "timestamp": record.timestamp_ms,
-        **_field("key", record.key),
-        **_field("value", record.value),
-        "headers": [{"name": name, **_field("value", value)} for name, value in record.headers],
+        **_encode_field("key", record.key),
+        **_encode_field("value", record.value),
+        "headers": [{"name": name, **_encode_field("value", value)} for name, value in record.headers],
         "served_by": node,
     }
 
 
-def _field(name: str, data: bytes | None) -> FieldDict:
+def _encode_field(name: str, data: bytes | None) -> FieldDict:
     if data is None:
         return {name: None}
     try:
@@ -48,25 +48,27 @@ def from_json(fields: Any, defaults: NewRecord, *, keep_partition: bool) -> NewR
         raise ValueError(f"unknown record field {min(unknown)!r}; expected one of {', '.join(sorted(_FIELDS))}")
     time = fields.get("timestamp", defaults.timestamp_ms)
     if type(time) is not int or not -1 <= time < 1 << 63:
-        time = timestamp(str(time))
+        time = parse_timestamp(str(time))
     partition = fields.get("partition") if keep_partition else defaults.partition
     if keep_partition and type(partition) is not int:
         raise ValueError('"partition" is not a number; set it, or omit --keep-partitions')
-    key = _bytes(fields, "key") if defaults.key is None else defaults.key
-    headers = _headers(fields.get("headers") or []) + defaults.headers
-    return NewRecord(defaults.number, time, key, _bytes(fields, "value"), headers, partition)
+    key = _decode_field(fields, "key") if defaults.key is None else defaults.key
+    headers = _parse_headers(fields.get("headers") or []) + defaults.headers
+    return NewRecord(defaults.number, time, key, _decode_field(fields, "value"), headers, partition)
 
 
-def _headers(given: Any) -> list[Header]:
-    if isinstance(given, dict):
-        given = [{"name": name, "value": value} for name, value in given.items()]
-    if not isinstance(given, list) or not all(isinstance(one, dict) and type(one.get("name")) is str for one in given):
+def _parse_headers(headers: Any) -> list[Header]:
+    if isinstance(headers, dict):
+        headers = [{"name": name, "value": value} for name, value in headers.items()]
+    if not isinstance(headers, list) or not all(
+        isinstance(one, dict) and type(one.get("name")) is str for one in headers
+    ):
         raise ValueError('"headers" is invalid; expected [{"name": "...", "value": "..."}]')
     # Encoding refuses half a surrogate pair while the line is still known.
-    return [(header["name"].encode().decode(), _bytes(header, "value")) for header in given]
+    return [(header["name"].encode().decode(), _decode_field(header, "value")) for header in headers]
 
 
-def _bytes(fields: FieldDict, name: str) -> bytes | None:
+def _decode_field(fields: FieldDict, name: str) -> bytes | None:
     if f"{name}_base64" not in fields:
         return as_bytes(fields.get(name))
     try:

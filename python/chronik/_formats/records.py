@@ -16,14 +16,14 @@ from ..errors import ChronikError
 from . import limits
 from .documents import read_documents
 from .lines import Line, LineError, read_lines
-from .record_json import SIGNATURE, as_bytes, from_json
+from .record_json import SIGNATURE_FIELDS, as_bytes, from_json
 from .tables import read_rows
-from .times import timestamp
+from .times import parse_timestamp
 
 FORMATS = ("lines", "jsonl", "json", "csv", "records", "raw")
-_BY_SUFFIX = {".csv": "csv", ".tsv": "csv", ".json": "json", ".jsonl": "jsonl", ".ndjson": "jsonl"}
+_FORMAT_BY_SUFFIX = {".csv": "csv", ".tsv": "csv", ".json": "json", ".jsonl": "jsonl", ".ndjson": "jsonl"}
 # The formats in which an option means something.
-_APPLIES = {
+_FORMATS_BY_OPTION = {
     "key_separator": ("lines",),
     "keep_empty": ("lines",),
     "key_field": ("jsonl", "json", "csv"),
@@ -65,14 +65,14 @@ def read_records(chunks: Iterable[bytes], path: str, options: InputOptions) -> I
     """The records of one file, each as soon as it is whole; LineError at the first that cannot be read."""
     if options.format == "raw":
         _check_options("raw", options)
-        yield _record(1, _whole(chunks), options)
+        yield _new_record(1, _read_all(chunks), options)
         return
     lines: Iterator[Line] = read_lines(chunks, options.encoding, _ENCODING_REMEDY)
     lines = itertools.islice(lines, options.skip_lines, None)
     first = next((line for line in lines if options.keep_empty or line[1].strip()), None)
     if first is None:
         return
-    format = options.format or _detect(path, first[1], options)
+    format = options.format or _detect_format(path, first[1], options)
     if format == "json" and options.format is None and _is_json(first[1]):
         # More values after a complete first line make the file JSON Lines, even if each of them is an array.
         second = next((line for line in lines if line[1].strip()), None)
@@ -86,7 +86,9 @@ def read_records(chunks: Iterable[bytes], path: str, options: InputOptions) -> I
     if format == "csv":
         items = read_rows(lines, options.delimiter, options.columns)
     else:
-        items = ((number, text.rstrip("\r\n")) for number, text in lines if options.keep_empty or text.strip())
+        items = (
+            (line_number, text.rstrip("\r\n")) for line_number, text in lines if options.keep_empty or text.strip()
+        )
     converters: dict[str, Callable[[int, Any, InputOptions], NewRecord]] = {
         "lines": _from_line,
         "jsonl": _from_json,
@@ -94,11 +96,11 @@ def read_records(chunks: Iterable[bytes], path: str, options: InputOptions) -> I
         "csv": _from_row,
         "records": _from_record,
     }
-    for number, item in items:
+    for line_number, item in items:
         try:
-            record = converters[format](number, item, options)
+            record = converters[format](line_number, item, options)
         except ValueError as error:
-            raise LineError(number, str(error)) from None
+            raise LineError(line_number, str(error)) from None
         yield record
 
 
@@ -107,14 +109,14 @@ def looks_like_header(record: NewRecord) -> bool:
     return bool(_HEADER_ROW.fullmatch((record.value or b"")[: limits.HEADER_ROW_BYTES_MAX].decode(errors="replace")))
 
 
-def _detect(path: str, first: str, options: InputOptions) -> str:
-    for option, formats in _APPLIES.items():
+def _detect_format(path: str, first: str, options: InputOptions) -> str:
+    for option, formats in _FORMATS_BY_OPTION.items():
         if len(formats) == 1 and getattr(options, option):
             return formats[0]
     with contextlib.suppress(ValueError):
-        if isinstance(fields := _parse(first), dict):
-            return "records" if fields.keys() >= SIGNATURE else "jsonl"
-    if format := _BY_SUFFIX.get(os.path.splitext(path)[1].lower()):
+        if isinstance(fields := _parse_json(first), dict):
+            return "records" if fields.keys() >= SIGNATURE_FIELDS else "jsonl"
+    if format := _FORMAT_BY_SUFFIX.get(os.path.splitext(path)[1].lower()):
         return format
     if re.match(r"\s*([\[{]\s*$|\[\s*\{)", first):
         return "json"
@@ -126,14 +128,14 @@ def _detect(path: str, first: str, options: InputOptions) -> str:
 
 def _is_json(text: str) -> bool:
     try:
-        _parse(text)
+        _parse_json(text)
     except ValueError:
         return False
     return True
 
 
 def _check_options(format: str, options: InputOptions) -> None:
-    for option, formats in _APPLIES.items():
+    for option, formats in _FORMATS_BY_OPTION.items():
         if getattr(options, option) and format not in formats:
             flag = option.replace("_", "-")
             raise InputOptionError(
@@ -141,7 +143,7 @@ def _check_options(format: str, options: InputOptions) -> None:
             )
 
 
-def _whole(chunks: Iterable[bytes]) -> bytes:
+def _read_all(chunks: Iterable[bytes]) -> bytes:
     data = bytearray()
     for chunk in chunks:
         data += chunk
@@ -150,39 +152,43 @@ def _whole(chunks: Iterable[bytes]) -> bytes:
     return bytes(data)
 
 
-def _record(number: int, value: bytes | None, options: InputOptions) -> NewRecord:
+def _new_record(line_number: int, value: bytes | None, options: InputOptions) -> NewRecord:
     timestamp_ms = options.now_ms if options.timestamp is None else options.timestamp
     if timestamp_ms is None:
         timestamp_ms = time.time_ns() // 1_000_000
-    return NewRecord(number, timestamp_ms, options.key, value, list(options.headers), options.partition)
+    return NewRecord(line_number, timestamp_ms, options.key, value, list(options.headers), options.partition)
 
 
-def _from_line(number: int, text: str, options: InputOptions) -> NewRecord:
+def _from_line(line_number: int, text: str, options: InputOptions) -> NewRecord:
     if not options.key_separator:
-        return _record(number, text.encode(), options)
+        return _new_record(line_number, text.encode(), options)
     key, separator, value = text.partition(options.key_separator)
     if not separator:
         raise ValueError(f"the key separator {options.key_separator!r} is missing; add it, or change --key-separator")
-    return _record(number, value.encode(), options)._replace(key=key.encode())
+    return _new_record(line_number, value.encode(), options)._replace(key=key.encode())
 
 
-def _from_json(number: int, text: str, options: InputOptions) -> NewRecord:
-    return _with_fields(_record(number, text.strip().encode(), options), _parse(text), options)
+def _from_json(line_number: int, text: str, options: InputOptions) -> NewRecord:
+    return _apply_key_and_timestamp(
+        _new_record(line_number, text.strip().encode(), options), _parse_json(text), options
+    )
 
 
-def _from_row(number: int, row: Any, options: InputOptions) -> NewRecord:
-    record = _with_fields(_record(number, as_bytes(row), options), row, options)
+def _from_row(line_number: int, row: Any, options: InputOptions) -> NewRecord:
+    record = _apply_key_and_timestamp(_new_record(line_number, as_bytes(row), options), row, options)
     if options.key_field and not record.key:
         raise ValueError(f"the key {options.key_field!r} is empty; set it, or remove the row")
     return record
 
 
-def _from_record(number: int, text: str, options: InputOptions) -> NewRecord:
-    record = from_json(_parse(text), _record(number, None, options), keep_partition=options.keep_partitions)
+def _from_record(line_number: int, text: str, options: InputOptions) -> NewRecord:
+    record = from_json(
+        _parse_json(text), _new_record(line_number, None, options), keep_partition=options.keep_partitions
+    )
     return record if options.timestamp is None else record._replace(timestamp_ms=options.timestamp)
 
 
-def _parse(text: str) -> Any:
+def _parse_json(text: str) -> Any:
     try:
         return json.loads(text)
     except json.JSONDecodeError as error:
@@ -195,11 +201,11 @@ def _parse(text: str) -> Any:
     )
 
 
-def _with_fields(record: NewRecord, fields: Any, options: InputOptions) -> NewRecord:
+def _apply_key_and_timestamp(record: NewRecord, fields: Any, options: InputOptions) -> NewRecord:
     if options.key_field:
         record = record._replace(key=as_bytes(_get_field(fields, options.key_field)))
     if options.timestamp_field:
-        record = record._replace(timestamp_ms=timestamp(str(_get_field(fields, options.timestamp_field))))
+        record = record._replace(timestamp_ms=parse_timestamp(str(_get_field(fields, options.timestamp_field))))
     return record
 
 
@@ -207,8 +213,8 @@ def _get_field(fields: Any, path: str) -> Any:
     for name in [path] if isinstance(fields, dict) and path in fields else path.split("."):
         if not isinstance(fields, dict):
             raise ValueError(f"expected an object with the field {path!r}; use one JSON object per line")
-        found = [name] if name in fields else [other for other in fields if other.lower() == name.lower()]
-        if len(found) != 1:
+        matches = [name] if name in fields else [other for other in fields if other.lower() == name.lower()]
+        if len(matches) != 1:
             raise ValueError(f"the field {path!r} is missing; add it, or use one of {', '.join(fields)[:200]}")
-        fields = fields[found[0]]
+        fields = fields[matches[0]]
     return fields

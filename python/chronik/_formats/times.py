@@ -16,7 +16,7 @@ _EXAMPLES = "2026-03-01, 2026-03-01T14:30:00Z, yesterday, 2h or @MILLISECONDS"
 POSITION_WORDS = ("beginning", "end", "today", "yesterday")
 
 
-def position(text: str) -> Position:
+def parse_position(text: str) -> Position:
     """What ``--from`` and its like take."""
     named = {"beginning": BEGINNING, "earliest": BEGINNING, "end": END, "latest": END}
     if text in named:
@@ -24,23 +24,23 @@ def position(text: str) -> Position:
     if re.fullmatch(r"-?\d+", text):
         return Position("before_end" if text.startswith("-") else "offset", abs(int(text)))
     try:
-        return Position("time", timestamp(text))
+        return Position("time", parse_timestamp(text))
     except ValueError:
         raise ValueError(
             f"cannot parse {text!r} as a position; use beginning, end, an offset, -10, {_EXAMPLES}"
         ) from None
 
 
-def timestamp(text: str) -> int:
+def parse_timestamp(text: str) -> int:
     """Milliseconds since 1970. A time without a zone is local."""
     with contextlib.suppress(ValueError, OverflowError):
-        seconds = _seconds(text.strip().lower())
+        seconds = _parse_epoch_seconds(text.strip().lower())
         if seconds is not None and seconds >= 0:
             return round(seconds * 1000)
     raise ValueError(f"cannot parse {text[:40]!r} as a time after 1970; use {_EXAMPLES}")
 
 
-def _seconds(text: str) -> float | None:
+def _parse_epoch_seconds(text: str) -> float | None:
     if text == "now":
         return time.time()
     # By their length seconds and milliseconds cannot be taken for each other.
@@ -61,7 +61,7 @@ def _seconds(text: str) -> float | None:
     return datetime.fromisoformat(f"{day}T{clock or '0:00':0>5}{second or ':00'}.{fraction[:3]:0<3}{zone}").timestamp()
 
 
-def local_time(timestamp_ms: int) -> str:
+def format_local_time(timestamp_ms: int) -> str:
     """A record's time for people; producers may put any number there."""
     with contextlib.suppress(ValueError, OverflowError, OSError):
         if timestamp_ms >= 0:

@@ -15,8 +15,8 @@ if TYPE_CHECKING:
     from .events import History, Operation
 
 ACKS_ALL = -1
-ISOLATIONS = ("read_uncommitted", "read_committed")
-SENT_AND_UNKNOWN = {7, 20}
+ISOLATION_LEVELS = ("read_uncommitted", "read_committed")
+INDETERMINATE_ERRORS = {7, 20}
 """Codes of Produce after which the batch may or may not stay."""
 
 
@@ -53,7 +53,7 @@ class RecordedConnection:
             raise
         if response.error_code == 0:
             operation.ok({"offset": response.base_offset})
-        elif response.error_code in SENT_AND_UNKNOWN:
+        elif response.error_code in INDETERMINATE_ERRORS:
             operation.info(response.error_code)
         else:
             operation.fail(response.error_code)
@@ -70,13 +70,13 @@ class RecordedConnection:
         max_bytes: int = 1 << 20,
     ) -> FetchResult:
         """Fetches one partition. A read without an answer says nothing, so it is not noted."""
-        args = {"offset": offset, "isolation": ISOLATIONS[isolation], "max_wait_ms": milliseconds(max_wait_ms)}
+        args = {"offset": offset, "isolation": ISOLATION_LEVELS[isolation], "max_wait_ms": milliseconds(max_wait_ms)}
         operation = self._begin("fetch", topic, partition, args)
         response = self._connection.fetch(
             topic, offset, partition=partition, max_wait_ms=max_wait_ms, isolation=isolation, max_bytes=max_bytes
         )
         operation.answered()
-        result = _fetched(response, offset)
+        result = _fetch_event_result(response, offset)
         if response.error_code == 0:
             operation.ok(result)
         else:
@@ -87,7 +87,7 @@ class RecordedConnection:
         self, topic: str, timestamp: int = LATEST, *, partition: int = 0, isolation: int = 0
     ) -> ListOffsetsResult:
         """Asks for an offset by time; -1 is the end, -2 the start."""
-        args = {"timestamp": timestamp, "isolation": ISOLATIONS[isolation]}
+        args = {"timestamp": timestamp, "isolation": ISOLATION_LEVELS[isolation]}
         operation = self._begin("list", topic, partition, args)
         response = self._connection.list_offsets(topic, timestamp, partition=partition, isolation=isolation)
         if response.error_code == 0:
@@ -104,12 +104,12 @@ class RecordedConnection:
         return self._history.begin(op, client=self._client, key=f"{topic}/{partition}", node=self._node, args=args)
 
 
-def position_after(response: FetchResult, offset: int) -> int:
+def next_position(response: FetchResult, offset: int) -> int:
     """Where a reader goes on that asked for this offset."""
     return max([offset, *(record.offset + 1 for record in response.records)])
 
 
-def _fetched(response: FetchResult, offset: int) -> dict[str, Any]:
+def _fetch_event_result(response: FetchResult, offset: int) -> dict[str, Any]:
     # A batch is fetched whole: what lies before the offset asked for is not what the reader wanted.
     records = [(record.offset, as_text(record.value)) for record in response.records if record.offset >= offset]
     result: dict[str, Any] = {

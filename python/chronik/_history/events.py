@@ -64,8 +64,8 @@ class EventLog:
             # A send without an answer may have left its records: whoever reads them is not to be called a liar.
             under_way = [dict(event) for event in self._sends_in_flight.values()]
         lines += [
-            _encode(event | {"t_ret_ns": None, "status": "info", "i": number})
-            for number, event in enumerate(under_way, start=len(lines))
+            _encode(event | {"t_ret_ns": None, "status": "info", "i": index})
+            for index, event in enumerate(under_way, start=len(lines))
         ]
         return "".join(line + "\n" for line in lines)
 
@@ -93,17 +93,17 @@ class Operation:
 
     def ok(self, result: Mapping[str, Any] | None = None) -> None:
         """Records that the request succeeded with the given result."""
-        self._end("ok", result, None)
+        self._complete("ok", result, None)
 
     def fail(self, error_code: int, result: Mapping[str, Any] | None = None) -> None:
         """Records that the request was rejected with a Kafka error code and had no effect."""
-        self._end("fail", result, error_code)
+        self._complete("fail", result, error_code)
 
     def info(self, error_code: int | None = None) -> None:
         """Records that the outcome is unknown: there was no response, or an error such as a timeout."""
-        self._end("info", None, error_code)
+        self._complete("info", None, error_code)
 
-    def _end(self, status: str, result: Mapping[str, Any] | None, error_code: int | None) -> None:
+    def _complete(self, status: str, result: Mapping[str, Any] | None, error_code: int | None) -> None:
         event = self._event
         event.setdefault("t_ret_ns", clock.monotonic_ns())
         event["result"] = result

@@ -8,26 +8,26 @@ from .._common import clock
 from .._kafka.connection.basic import Connection
 from .._kafka.protocol.messages import FetchResult
 from ..errors import AddressError, ClusterTimeoutError
-from .connections import RecordedConnection, position_after
-from .recording import PAUSE_SECONDS, READ_SECONDS, Client, Shared, Target
+from .connections import RecordedConnection, next_position
+from .recording import BACKOFF_SECONDS, READ_TIMEOUT_SECONDS, SharedState, Target, WorkloadClient
 
 LATEST, EARLIEST = -1, -2
 PROBE_BYTES = 4096
 SCAN_BYTES = 1 << 16
 FINAL_BYTES = 1 << 20
 TAIL_WAITS_MS = (0, 20, 300)
-BEHIND_MAX = 200
-READ_AGAIN_SECONDS = 60.0
+SEEK_BACK_OFFSETS_MAX = 200
+STALL_TIMEOUT_SECONDS = 60.0
 FINAL_WAIT_MS = 500
 
 
-class Reader(Client):
+class Reader(WorkloadClient):
     """Reads at one address, whoever leads, and goes on there when the node is cut off from all others.
 
     In the record it is two clients: a consumer, which goes on from where it was, and a probe, which does not.
     """
 
-    def __init__(self, shared: Shared, target: Target, seed: int) -> None:
+    def __init__(self, shared: SharedState, target: Target, seed: int) -> None:
         """A reader that is not started yet."""
         super().__init__(shared, f"reader-{target.node}{'-pinned' if target.pinned else ''}", seed)
         self._target = target
@@ -37,19 +37,19 @@ class Reader(Client):
         """One read of some kind."""
         partition = self.random.choice(self.shared.partitions)
         try:
-            self.random.choice((self._before_the_end, self._at_the_end, self._list, self._go_on))(partition)
+            self.random.choice((self._probe_last_record, self._probe_end, self._list_offsets, self._consume))(partition)
         except (AddressError, ClusterTimeoutError):
-            self.forget(self._target)
+            self.disconnect(self._target)
             raise
 
-    def _before_the_end(self, partition: int) -> None:
-        self._probe(partition, max(0, self.shared.end(partition) - 1), 0)
+    def _probe_last_record(self, partition: int) -> None:
+        self._probe(partition, max(0, self.shared.end_offset(partition) - 1), 0)
 
-    def _at_the_end(self, partition: int) -> None:
-        self._probe(partition, self.shared.end(partition), self.random.choice(TAIL_WAITS_MS))
+    def _probe_end(self, partition: int) -> None:
+        self._probe(partition, self.shared.end_offset(partition), self.random.choice(TAIL_WAITS_MS))
 
     def _probe(self, partition: int, offset: int, wait_ms: int) -> None:
-        response = self._recorded("-probe").fetch(
+        response = self._recorded_connection("-probe").fetch(
             self.shared.topic,
             offset,
             partition=partition,
@@ -59,77 +59,77 @@ class Reader(Client):
         )
         self._after_fetch(partition, response)
 
-    def _list(self, partition: int) -> None:
+    def _list_offsets(self, partition: int) -> None:
         timestamp = EARLIEST if self.random.random() < 0.1 else LATEST
-        response = self._recorded("-probe").list_offsets(
+        response = self._recorded_connection("-probe").list_offsets(
             self.shared.topic, timestamp, partition=partition, isolation=self.random.randint(0, 1)
         )
         if response.error_code == 0:
-            self.shared.prove_end(partition, response.offset)
-        self._after(response.error_code)
+            self.shared.observe_end_offset(partition, response.offset)
+        self._count_read(response.error_code)
 
-    def _go_on(self, partition: int) -> None:
+    def _consume(self, partition: int) -> None:
         """Reads on from where it was, as a consumer does."""
-        connection = self._recorded("")
+        connection = self._recorded_connection("")
         position = self._positions[partition]
         if position < 0 or self.random.random() < 0.02:
-            position = max(0, self.shared.end(partition) - self.random.randint(0, BEHIND_MAX))
+            position = max(0, self.shared.end_offset(partition) - self.random.randint(0, SEEK_BACK_OFFSETS_MAX))
             connection.assign(self.shared.topic, position, partition=partition)
             self._positions[partition] = position
         response = connection.fetch(self.shared.topic, position, partition=partition, max_bytes=SCAN_BYTES)
-        self._positions[partition] = position_after(response, position)
+        self._positions[partition] = next_position(response, position)
         self._after_fetch(partition, response)
 
-    def _recorded(self, suffix: str) -> RecordedConnection:
+    def _recorded_connection(self, suffix: str) -> RecordedConnection:
         connection = self.connection(self._target)
         return RecordedConnection(connection, self.shared.history, self.client + suffix, self._target.node)
 
     def _after_fetch(self, partition: int, response: FetchResult) -> None:
         if response.error_code == 0:
-            self.shared.prove_end(partition, response.high_watermark)
-        self._after(response.error_code)
+            self.shared.observe_end_offset(partition, response.high_watermark)
+        self._count_read(response.error_code)
 
-    def _after(self, error_code: int) -> None:
-        self.shared.count(f"{'refusals' if error_code else 'reads'} at {self._target.node}")
+    def _count_read(self, error_code: int) -> None:
+        self.shared.increment(f"{'refusals' if error_code else 'reads'} at {self._target.node}")
         if error_code:
-            self.pause()
+            self.back_off()
 
 
-def read_everything(shared: Shared, targets: Sequence[Target]) -> None:
+def run_final_reads(shared: SharedState, targets: Sequence[Target]) -> None:
     """The last phase: new clients read every partition at every node, up to the largest end anybody was told of."""
     shared.history.begin("phase", client="final", args={"name": "final"}).ok()
     for target in targets:
         for partition in shared.partitions:
-            _read_to_the_end(shared, target, partition)
+            _read_to_end(shared, target, partition)
 
 
-def _read_to_the_end(shared: Shared, target: Target, partition: int) -> None:
+def _read_to_end(shared: SharedState, target: Target, partition: int) -> None:
     client = f"final-{target.node}-{partition}"
     position, end = 0, shared.end(partition)
-    deadline = clock.monotonic() + READ_AGAIN_SECONDS
+    deadline = clock.monotonic() + STALL_TIMEOUT_SECONDS
     while position < end:
         if clock.monotonic() >= deadline:
             raise ClusterTimeoutError(
                 f"node {target.node} served {shared.topic}/{partition} only up to offset {position} for "
-                f"{READ_AGAIN_SECONDS} s after all faults ended, although clients had seen the end offset {end}"
+                f"{STALL_TIMEOUT_SECONDS} s after all faults ended, although clients had seen the end offset {end}"
             )
         try:
-            with Connection(target.address, timeout=READ_SECONDS, client_id=client) as plain:
+            with Connection(target.address, timeout=READ_TIMEOUT_SECONDS, client_id=client) as plain:
                 connection = RecordedConnection(plain, shared.history, client, target.node)
                 connection.assign(shared.topic, position, partition=partition)
-                while position < end and (reached := _read_on(shared, connection, partition, position)) > position:
+                while position < end and (reached := _fetch_next(shared, connection, partition, position)) > position:
                     # A long log takes long to read: only time without progress counts.
-                    position, deadline = reached, clock.monotonic() + READ_AGAIN_SECONDS
+                    position, deadline = reached, clock.monotonic() + STALL_TIMEOUT_SECONDS
         except (AddressError, ClusterTimeoutError):
-            clock.sleep(PAUSE_SECONDS)
+            clock.sleep(BACKOFF_SECONDS)
 
 
-def _read_on(shared: Shared, connection: RecordedConnection, partition: int, position: int) -> int:
+def _fetch_next(shared: SharedState, connection: RecordedConnection, partition: int, position: int) -> int:
     """The position after one more fetch."""
     response = connection.fetch(
         shared.topic, position, partition=partition, max_wait_ms=FINAL_WAIT_MS, max_bytes=FINAL_BYTES
     )
     if response.error_code:
-        clock.sleep(PAUSE_SECONDS)
+        clock.sleep(BACKOFF_SECONDS)
         return position
-    return position_after(response, position)
+    return next_position(response, position)

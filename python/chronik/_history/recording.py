@@ -25,14 +25,14 @@ from .events import History
 if TYPE_CHECKING:
     from ..node import Node
 
-READ_SECONDS = 15.0
+READ_TIMEOUT_SECONDS = 15.0
 """Longer than any read may take at a node that runs: its answer is wanted even when the node was frozen meanwhile."""
-WRITE_SECONDS = 1.5
+WRITE_TIMEOUT_SECONDS = 1.5
 """A writer that hears nothing for so long looks for another leader."""
-PENDING_SECONDS = 60.0
+DRAIN_SECONDS = 60.0
 STOP_SECONDS = 10.0
 """A client that was interrupted ends at once, unless it is about to connect to a host that does not answer."""
-PAUSE_SECONDS = 0.01
+BACKOFF_SECONDS = 0.01
 
 
 @dataclass(frozen=True)
@@ -44,7 +44,7 @@ class Target:
     pinned: bool = False
 
 
-class Shared:
+class SharedState:
     """What all clients of a recording know: the targets, the ends proved so far, and when to stop."""
 
     def __init__(self, history: History, targets: Sequence[Target], topic: str, partitions: int) -> None:
@@ -53,43 +53,43 @@ class Shared:
         self.targets = tuple(targets)
         self.topic = topic
         self.partitions = range(partitions)
-        self.ended = threading.Event()
-        self.given_up = threading.Event()
+        self.stop_requested = threading.Event()
+        self.abandoned = threading.Event()
         self._lock = threading.Lock()
         self._ends: Counter[int] = Counter()
         self._counts: Counter[str] = Counter()
-        self.problems: list[str] = []
+        self.failures: list[str] = []
 
-    def end(self, partition: int) -> int:
+    def end_offset(self, partition: int) -> int:
         """The largest end that anybody has been told of: what every later read must know."""
         return self._ends[partition]
 
-    def prove_end(self, partition: int, end: int) -> None:
+    def observe_end_offset(self, partition: int, end: int) -> None:
         """Somebody was told of this end."""
         with self._lock:
             self._ends[partition] = max(self._ends[partition], end)
 
-    def count(self, what: str) -> None:
+    def increment(self, what: str) -> None:
         """One more of these."""
         with self._lock:
             self._counts[what] += 1
 
-    def counted(self, what: str) -> int:
+    def counter(self, what: str) -> int:
         """How many of these there are."""
         return self._counts[what]
 
-    def problem(self, text: str) -> None:
+    def report_failure(self, text: str) -> None:
         """Something no checker sees, for example a client that died."""
         with self._lock:
-            self.problems.append(text)
+            self.failures.append(text)
 
 
-class Client(threading.Thread):
+class WorkloadClient(threading.Thread):
     """One client: steps, one after the other, until the recording ends. A lost connection is made anew."""
 
-    request_seconds = READ_SECONDS
+    request_timeout_seconds = READ_TIMEOUT_SECONDS
 
-    def __init__(self, shared: Shared, name: str, seed: int) -> None:
+    def __init__(self, shared: SharedState, name: str, seed: int) -> None:
         """A client that is not started yet."""
         super().__init__(name=f"chronik-history-{name}", daemon=True)
         self.shared = shared
@@ -102,14 +102,14 @@ class Client(threading.Thread):
     def run(self) -> None:
         """Steps until the end; what the cluster does to a step is no reason to stop."""
         try:
-            while not self.shared.ended.is_set():
+            while not self.shared.stop_requested.is_set():
                 try:
                     self.step()
                 except (AddressError, ClusterTimeoutError):
-                    self.pause()
+                    self.back_off()
         except Exception as error:
             # Its thread proves nothing any more, so whoever waits for the recording must hear of it.
-            self.shared.problem(f"client {self.client} failed: {error!r}")
+            self.shared.report_failure(f"client {self.client} failed: {error!r}")
         finally:
             self.close()
 
@@ -121,14 +121,14 @@ class Client(threading.Thread):
         """The connection to an address, made when there is none."""
         connection = self._connections.get(target.address)
         if connection is None:
-            connection = Connection(target.address, timeout=self.request_seconds, client_id=self.client)
+            connection = Connection(target.address, timeout=self.request_timeout_seconds, client_id=self.client)
             with self._connections_lock:
                 self._connections[target.address] = connection
-                if self.shared.given_up.is_set():
+                if self.shared.abandoned.is_set():
                     connection.abort()
         return connection
 
-    def forget(self, target: Target) -> None:
+    def disconnect(self, target: Target) -> None:
         """Closes the connection to an address: an answer may be missing on it."""
         with self._connections_lock:
             connection = self._connections.pop(target.address, None)
@@ -148,9 +148,9 @@ class Client(threading.Thread):
             for connection in self._connections.values():
                 connection.abort()
 
-    def pause(self) -> None:
+    def back_off(self) -> None:
         """Lets a moment pass after a failure."""
-        self.shared.given_up.wait(PAUSE_SECONDS)
+        self.shared.abandoned.wait(BACKOFF_SECONDS)
 
 
 class Recording(History):
@@ -193,17 +193,17 @@ class Recording(History):
         super().__init__()
         if not addresses:
             raise InvalidValueError("addresses={} is empty; pass addresses by node ID, such as {1: 'localhost:9092'}")
-        self._own = [Target(node, address) for node, address in addresses.items()]
-        self._pinned = [Target(node, address, pinned=True) for node, address in (pinned or {}).items()]
-        self._shared = Shared(self, self._own, topic, partitions)
-        clients: list[Client] = []
+        self._targets = [Target(node, address) for node, address in addresses.items()]
+        self._pinned_targets = [Target(node, address, pinned=True) for node, address in (pinned or {}).items()]
+        self._shared = SharedState(self, self._targets, topic, partitions)
+        clients: list[WorkloadClient] = []
         for number in range(writers):
             clients.append(IdempotentWriter(self._shared, f"idempotent-{number}", seed))
             clients.append(PlainWriter(self._shared, f"writer-{number}", seed))
-        for target in self._own + self._pinned:
+        for target in self._targets + self._pinned_targets:
             clients.append(Reader(self._shared, target, seed))
         self._clients = clients
-        self._conditions = Conditions(self, list(addresses), self._alive)
+        self._conditions = Conditions(self, list(addresses), self._check_alive)
         self._pid = os.getpid()
 
     def __enter__(self) -> Recording:
@@ -232,37 +232,37 @@ class Recording(History):
             ClusterTimeoutError: A request did not complete, or a node did not return all committed records.
             HistoryError: A client of the workload failed.
         """
-        from .readers import read_everything
+        from .readers import run_final_reads
 
-        self._shared.ended.set()
-        self._join(PENDING_SECONDS)
+        self._shared.stop_requested.set()
+        self._join(DRAIN_SECONDS)
         stuck = [client.client for client in self._clients if client.is_alive()]
         if stuck:
             self.abandon()
-            raise ClusterTimeoutError(f"{', '.join(stuck)}: a request is still pending after {PENDING_SECONDS} s")
-        if self._shared.problems:
-            raise HistoryError("; ".join(self._shared.problems))
-        read_everything(self._shared, self._own)
+            raise ClusterTimeoutError(f"{', '.join(stuck)}: a request is still pending after {DRAIN_SECONDS} s")
+        if self._shared.failures:
+            raise HistoryError("; ".join(self._shared.failures))
+        run_final_reads(self._shared, self._targets)
 
     def abandon(self) -> None:
         """Stops the clients without waiting for requests in flight."""
-        self._shared.ended.set()
-        self._shared.given_up.set()
+        self._shared.stop_requested.set()
+        self._shared.abandoned.set()
         for client in self._clients:
             client.interrupt()
         self._join(STOP_SECONDS)
 
     def writes(self) -> int:
         """Returns the number of writes that have been acknowledged."""
-        return self._shared.counted("writes")
+        return self._shared.counter("writes")
 
     def reads(self, node: Node | int) -> int:
         """Returns the number of reads that a node, given as a ``Node`` or an ID, has served."""
-        return self._shared.counted(f"reads at {_id(node)}")
+        return self._shared.counter(f"reads at {_node_id(node)}")
 
     def refusals(self, node: Node | int) -> int:
         """Returns the number of reads that a node has rejected, as it must without a confirmed log end."""
-        return self._shared.counted(f"refusals at {_id(node)}")
+        return self._shared.counter(f"refusals at {_node_id(node)}")
 
     def wait_for_writes(self, more: int, timeout: Duration = 30.0) -> None:
         """Waits until more writes have been acknowledged.
@@ -315,10 +315,10 @@ class Recording(History):
         """
         wait_for(*self._conditions.refusals(more, node, timeout))
 
-    def _alive(self) -> bool:
+    def _check_alive(self) -> bool:
         lifetime.check_process(self._pid)
-        if self._shared.problems:
-            raise HistoryError("; ".join(self._shared.problems))
+        if self._shared.failures:
+            raise HistoryError("; ".join(self._shared.failures))
         return True
 
     def _join(self, seconds: float) -> None:
@@ -330,33 +330,33 @@ class Recording(History):
 class Conditions:
     """The conditions that the blocking and the asynchronous waits of a recording poll."""
 
-    def __init__(self, recording: Recording, node_ids: list[int], alive: Callable[[], bool]) -> None:
-        """``alive`` returns True, or raises an error if the recording cannot make progress."""
+    def __init__(self, recording: Recording, node_ids: list[int], check_alive: Callable[[], bool]) -> None:
+        """``check_alive`` returns True, or raises an error if the recording cannot make progress."""
         self._recording = recording
         self._node_ids = node_ids
-        self._alive = alive
+        self._check_alive = check_alive
 
     def writes(self, more: int, timeout: Duration) -> Condition:
         """Returns the condition that more writes have been acknowledged."""
         goal = self._recording.writes() + more
         message = f"{more} more acknowledged writes"
-        return lambda: self._alive() and self._recording.writes() >= goal, timeout, message
+        return lambda: self._check_alive() and self._recording.writes() >= goal, timeout, message
 
     def reads(self, more: int, nodes: Iterable[Node | int] | None, timeout: Duration) -> Condition:
         """Returns the condition that each node has served more reads."""
-        ids = self._node_ids if nodes is None else [_id(node) for node in nodes]
+        ids = self._node_ids if nodes is None else [_node_id(node) for node in nodes]
         goals = {node: self._recording.reads(node) + more for node in ids}
 
         def are_served() -> bool:
-            return self._alive() and all(self._recording.reads(node) >= goal for node, goal in goals.items())
+            return self._check_alive() and all(self._recording.reads(node) >= goal for node, goal in goals.items())
 
         return are_served, timeout, f"{more} more reads at each of the nodes {ids}"
 
     def refusals(self, more: int, node: Node | int, timeout: Duration) -> Condition:
         """Returns the condition that a node has rejected more reads."""
         goal = self._recording.refusals(node) + more
-        message = f"{more} more rejected reads at node {_id(node)}"
-        return lambda: self._alive() and self._recording.refusals(node) >= goal, timeout, message
+        message = f"{more} more rejected reads at node {_node_id(node)}"
+        return lambda: self._check_alive() and self._recording.refusals(node) >= goal, timeout, message
 
 
 def conditions_of(recording: Recording) -> Conditions:
@@ -364,5 +364,5 @@ def conditions_of(recording: Recording) -> Conditions:
     return recording._conditions  # noqa: SLF001
 
 
-def _id(node: Node | int) -> int:
+def _node_id(node: Node | int) -> int:
     return node if isinstance(node, int) else node.id

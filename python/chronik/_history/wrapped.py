@@ -26,24 +26,24 @@ class RecordedProducer:
         self._history = history
         self._client = client
         config = producer.config
-        self._repeats = bool(config.get("retries")) and not config.get("enable_idempotence")
+        self._may_duplicate = bool(config.get("retries")) and not config.get("enable_idempotence")
         self._acks = -1 if config["acks"] == "all" else int(config["acks"])
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._producer, name)
 
     def send(
-        self, topic: str, value: bytes | None = None, *more: Any, partition: int | None = None, **named: Any
+        self, topic: str, value: bytes | None = None, *extra_args: Any, partition: int | None = None, **kwargs: Any
     ) -> Any:
         """Sends and notes one record; the partition must be named unless the topic has only one."""
         if partition is None:
             partition = self._only_partition(topic)
         args: dict[str, Any] = {"values": [as_text(value)], "acks": self._acks}
-        if self._repeats:
+        if self._may_duplicate:
             args["may_repeat"] = True
         operation = self._history.begin("send", client=self._client, key=f"{topic}/{partition}", args=args)
         try:
-            future = self._producer.send(topic, value, *more, partition=partition, **named)
+            future = self._producer.send(topic, value, *extra_args, partition=partition, **kwargs)
         except BaseException:
             operation.info()
             raise
@@ -81,7 +81,7 @@ class RecordedConsumer:
     def seek(self, partition: Any, offset: int) -> None:
         """Seeks; reading goes on there."""
         self._consumer.seek(partition, offset)
-        self._assign(partition, offset)
+        self._record_position(partition, offset)
 
     def seek_to_beginning(self, *partitions: Any) -> Any:
         """Seeks; reading goes on at the first record that comes."""
@@ -93,11 +93,11 @@ class RecordedConsumer:
         self._positions.clear()
         return self._consumer.seek_to_end(*partitions)
 
-    def poll(self, *args: Any, **named: Any) -> Any:
+    def poll(self, *args: Any, **kwargs: Any) -> Any:
         """Polls and notes what came."""
         started_ns = self._history.now()
-        polled = self._consumer.poll(*args, **named)
-        self._note(started_ns, polled)
+        polled = self._consumer.poll(*args, **kwargs)
+        self._record_fetches(started_ns, polled)
         return polled
 
     def __iter__(self) -> Iterator[Any]:
@@ -108,13 +108,13 @@ class RecordedConsumer:
 
         started_ns = self._history.now()
         record = next(self._consumer)
-        self._note(started_ns, {TopicPartition(record.topic, record.partition): [record]})
+        self._record_fetches(started_ns, {TopicPartition(record.topic, record.partition): [record]})
         return record
 
-    def _note(self, started_ns: int, polled: Mapping[Any, list[Any]]) -> None:
+    def _record_fetches(self, started_ns: int, polled: Mapping[Any, list[Any]]) -> None:
         for partition, records in polled.items():
             if partition not in self._positions:
-                self._assign(partition, records[0].offset)
+                self._record_position(partition, records[0].offset)
             operation = self._history.begin(
                 "fetch",
                 client=self._client,
@@ -125,7 +125,7 @@ class RecordedConsumer:
             operation.ok({"records": [(record.offset, as_text(record.value)) for record in records]})
             self._positions[partition] = records[-1].offset + 1
 
-    def _assign(self, partition: Any, offset: int) -> None:
+    def _record_position(self, partition: Any, offset: int) -> None:
         self._positions[partition] = offset
         key = f"{partition.topic}/{partition.partition}"
         self._history.begin("assign", client=self._client, key=key, args={"position": offset}).ok()

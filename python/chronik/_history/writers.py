@@ -5,38 +5,38 @@ from __future__ import annotations
 from .._kafka.protocol.batch import encode_batch
 from .._kafka.protocol.messages import ProducerIdentity
 from ..errors import AddressError, ClusterTimeoutError
-from .connections import ACKS_ALL, SENT_AND_UNKNOWN, RecordedConnection
+from .connections import ACKS_ALL, INDETERMINATE_ERRORS, RecordedConnection
 from .events import Operation
-from .recording import WRITE_SECONDS, Client, Shared, Target
+from .recording import WRITE_TIMEOUT_SECONDS, SharedState, Target, WorkloadClient
 
 REQUEST_TIMEOUT_MS = 1000
 IN_FLIGHT_MAX = 5
 """As many unanswered requests as an idempotent producer may have."""
 VALUES_MAX = 3
 ACKS_LEADER = 1
-LEADER_ACKS_SHARE = 0.05
+ACKS_LEADER_PROBABILITY = 0.05
 NO_IDENTITY = ProducerIdentity(0, -1, -1)
 OUT_OF_ORDER_SEQUENCE = 45
-RETRIABLE_ERRORS = {3, 5, 6, 19, 56} | SENT_AND_UNKNOWN
+RETRIABLE_ERRORS = {3, 5, 6, 19, 56} | INDETERMINATE_ERRORS
 """Codes after which the same batch is sent again."""
 
 
-class Writer(Client):
+class Writer(WorkloadClient):
     """What both writers share: fresh values, and the way to the leader."""
 
-    request_seconds = WRITE_SECONDS
+    request_timeout_seconds = WRITE_TIMEOUT_SECONDS
 
-    def __init__(self, shared: Shared, name: str, seed: int) -> None:
+    def __init__(self, shared: SharedState, name: str, seed: int) -> None:
         """A writer that is not started yet."""
         super().__init__(shared, name, seed)
         self._written = 0
         self._leaders: dict[int, Target] = {}
 
-    def values(self) -> list[str]:
+    def next_values(self) -> list[str]:
         """One to three values that nobody has written yet."""
         count = self.random.randint(1, VALUES_MAX)
         self._written += count
-        return [f"{self.client}:{self._written - later}" for later in reversed(range(count))]
+        return [f"{self.client}:{self._written - back}" for back in reversed(range(count))]
 
     def leader(self, partition: int) -> Target:
         """The leader as some node knows it; any node where none is known."""
@@ -50,28 +50,28 @@ class Writer(Client):
         """The leader was not where it was thought to be."""
         target = self._leaders.pop(partition, None)
         if target is not None:
-            self.forget(target)
+            self.disconnect(target)
 
     def _discover_leader(self, partition: int) -> Target:
         queried = self.random.choice(self.shared.targets)
         try:
             topics = self.connection(queried).metadata([self.shared.topic]).topics
         except (AddressError, ClusterTimeoutError):
-            self.forget(queried)
+            self.disconnect(queried)
             raise
         leaders = [part.leader for topic in topics for part in topic.partitions if part.index == partition]
         return next((target for target in self.shared.targets if target.node in leaders), queried)
 
-    def acknowledged(self, partition: int, end: int) -> None:
+    def on_acknowledged(self, partition: int, end: int) -> None:
         """A send succeeded, and everything below this end is known to be there."""
-        self.shared.prove_end(partition, end)
-        self.shared.count("writes")
+        self.shared.observe_end_offset(partition, end)
+        self.shared.increment("writes")
 
     def on_rejected(self, partition: int) -> None:
         """A send was refused: the leader may be elsewhere."""
-        self.shared.count("writes refused")
+        self.shared.increment("writes refused")
         self.invalidate_leader(partition)
-        self.pause()
+        self.back_off()
 
 
 class PlainWriter(Writer):
@@ -80,8 +80,8 @@ class PlainWriter(Writer):
     def step(self) -> None:
         """One send."""
         partition = self.random.choice(self.shared.partitions)
-        acks = ACKS_LEADER if self.random.random() < LEADER_ACKS_SHARE else ACKS_ALL
-        values = [value.encode() for value in self.values()]
+        acks = ACKS_LEADER if self.random.random() < ACKS_LEADER_PROBABILITY else ACKS_ALL
+        next_values = [value.encode() for value in self.next_values()]
         target = self.leader(partition)
         connection = RecordedConnection(self.connection(target), self.shared.history, self.client, target.node)
         try:
@@ -92,36 +92,36 @@ class PlainWriter(Writer):
             self.invalidate_leader(partition)
             raise
         if response.error_code == 0:
-            self.acknowledged(partition, response.base_offset + len(values) if acks == ACKS_ALL else 0)
+            self.on_acknowledged(partition, response.base_offset + len(values) if acks == ACKS_ALL else 0)
         else:
             self.on_rejected(partition)
 
 
-class Batch:
+class PendingBatch:
     """A batch of an idempotent producer, from its first sending to its acknowledgement: one send in the record."""
 
     def __init__(self, values: list[str], sequence: int, operation: Operation) -> None:
         """A batch that is about to be sent."""
         self.values = values
         self.sequence = sequence
-        self.is_settled = False
+        self.is_acknowledged = False
         self._operation = operation
 
-    def settle(self, result: dict[str, int]) -> None:
+    def acknowledge(self, result: dict[str, int]) -> None:
         """It was acknowledged."""
-        self.is_settled = True
+        self.is_acknowledged = True
         self._operation.ok(result)
 
-    def give_up(self) -> None:
+    def abandon(self) -> None:
         """Nobody asks for it any more."""
-        if not self.is_settled:
+        if not self.is_acknowledged:
             self._operation.info()
 
 
 class IdempotentWriter(Writer):
     """An idempotent producer: up to five batches under way, each sent again until it is acknowledged."""
 
-    def __init__(self, shared: Shared, name: str, seed: int) -> None:
+    def __init__(self, shared: SharedState, name: str, seed: int) -> None:
         """A writer that is not started yet."""
         super().__init__(shared, name, seed)
         self._identity = NO_IDENTITY
@@ -130,38 +130,38 @@ class IdempotentWriter(Writer):
     def step(self) -> None:
         """A few batches, sent and sent again until all are acknowledged."""
         if self._identity is NO_IDENTITY:
-            self._identify()
+            self._init_producer_id()
             return
         partition = self.random.choice(self.shared.partitions)
         batches = self._new_batches(partition)
         try:
-            while batches and not self.shared.given_up.is_set():
+            while batches and not self.shared.abandoned.is_set():
                 self._try_to_send(partition, batches)
-                batches = [batch for batch in batches if not batch.is_settled]
+                batches = [batch for batch in batches if not batch.is_acknowledged]
         finally:
             for batch in batches:
-                batch.give_up()
+                batch.abandon()
 
-    def _try_to_send(self, partition: int, batches: list[Batch]) -> None:
+    def _try_to_send(self, partition: int, batches: list[PendingBatch]) -> None:
         try:
             self._send(partition, batches)
         except (AddressError, ClusterTimeoutError):
             self.invalidate_leader(partition)
-            self.pause()
+            self.back_off()
 
-    def _identify(self) -> None:
+    def _init_producer_id(self) -> None:
         target = self.random.choice(self.shared.targets)
         try:
             identity = self.connection(target).init_producer_id()
         except (AddressError, ClusterTimeoutError):
-            self.forget(target)
+            self.disconnect(target)
             raise
         if identity.error_code == 0:
             self._identity = identity
         else:
-            self.pause()
+            self.back_off()
 
-    def _new_batches(self, partition: int) -> list[Batch]:
+    def _new_batches(self, partition: int) -> list[PendingBatch]:
         batches = []
         for _ in range(self.random.randint(1, IN_FLIGHT_MAX)):
             values, sequence = self.values(), self._sequences[partition]
@@ -174,35 +174,35 @@ class IdempotentWriter(Writer):
                 key=f"{self.shared.topic}/{partition}",
                 args={"values": values, "acks": ACKS_ALL, "producer": producer},
             )
-            batches.append(Batch(values, sequence, operation))
+            batches.append(PendingBatch(values, sequence, operation))
         return batches
 
-    def _send(self, partition: int, batches: list[Batch]) -> None:
+    def _send(self, partition: int, batches: list[PendingBatch]) -> None:
         """Sends all batches at once, and settles those that are acknowledged."""
         connection = self.connection(self.leader(partition))
-        sent = [
+        correlation_ids = [
             connection.start_produce(
                 self.shared.topic, self._encode(batch), partition=partition, timeout_ms=REQUEST_TIMEOUT_MS
             )
             for batch in batches
         ]
-        is_first = True
-        for batch, correlation in zip(batches, sent, strict=True):
-            response = connection.finish_produce(correlation)
+        all_acknowledged = True
+        for batch, correlation_id in zip(batches, correlation_ids, strict=True):
+            response = connection.finish_produce(correlation_id)
             if response.error_code == 0:
-                batch.settle({"offset": response.base_offset})
-                self.acknowledged(partition, response.base_offset + len(batch.values))
+                batch.acknowledge({"offset": response.base_offset})
+                self.on_acknowledged(partition, response.base_offset + len(batch.values))
                 continue
             # Behind a batch that was refused the next one is out of order; the first one never is.
             if response.error_code not in RETRIABLE_ERRORS and (
-                is_first or response.error_code != OUT_OF_ORDER_SEQUENCE
+                all_acknowledged or response.error_code != OUT_OF_ORDER_SEQUENCE
             ):
                 raise IdempotenceBrokenError(self.client, batch.sequence, response.error_code)
-            is_first = False
-        if not is_first:
+            all_acknowledged = False
+        if not all_acknowledged:
             self.on_rejected(partition)
 
-    def _encode(self, batch: Batch) -> bytes:
+    def _encode(self, batch: PendingBatch) -> bytes:
         identity = self._identity
         return encode_batch(
             [value.encode() for value in batch.values],

@@ -25,22 +25,22 @@ class SettingsError(ChronikError):
     """A client property is invalid or missing, or names a file that cannot be used."""
 
 
-class GaveUpError(ChronikError):
+class RetryTimeoutError(ChronikError):
     """A retriable error persisted until the timeout."""
 
 
-def check(code: int, doing: str, message: str | None = None) -> None:
+def raise_for_error(code: int, action: str, message: str | None = None) -> None:
     """Raises KafkaError unless the code is 0. ``message`` is the broker's error message."""
     if code != 0:
-        raise kafka_error(code, doing, message)
+        raise kafka_error(code, action, message)
 
 
-def kafka_error(code: int, doing: str, message: str | None = None) -> KafkaError:
+def kafka_error(code: int, action: str, message: str | None = None) -> KafkaError:
     """The error for a code of a broker."""
     detail = f" ({message.rstrip('.')})" if message else ""
-    return KafkaError(f"{doing}: {_chronik.error_name(code)}{detail}", code)
+    return KafkaError(f"{action}: {_chronik.error_name(code)}{detail}", code)
 
 
-def name_of(error: BaseException) -> str:
+def kafka_error_name(error: BaseException) -> str:
     """Returns Kafka's name of an error, or an empty string if it did not come from a broker."""
     return _chronik.error_name(error.code) if isinstance(error, KafkaError) else ""

@@ -3,13 +3,13 @@
 # How long one broker may be silent before another is asked.
 RESPONSE_TIMEOUT_SECONDS = 10.0
 # The timeout for information that the caller can do without.
-OPTIONAL_SECONDS = 2.0
+BEST_EFFORT_SECONDS = 2.0
 # How long a new topic may take to appear in the metadata.
-CREATION_SECONDS = 3.0
+TOPIC_CREATION_SECONDS = 3.0
 BACKOFF_SECONDS_MIN = 0.02
 BACKOFF_SECONDS_MAX = 1.0
 # How often a consumer looks for new partitions.
-METADATA_SECONDS = 5.0
+METADATA_REFRESH_SECONDS = 5.0
 
 # Half of what Kafka allows a batch by default.
 BATCH_BYTES = 512 << 10

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from .._cluster import summaries
 from .._cluster.base import runtime_of
-from .._cluster.own_requests import WAIT_RESPONSE_SECONDS
+from .._cluster.internal_client import WAIT_RESPONSE_SECONDS
 from .._cluster.summaries import counted, printable
 from .._cluster.timeline import events_of
 from .._common import clock
@@ -66,8 +66,10 @@ class DataReport:
             used = {
                 part["topic"] for event in self._requests for part in event.get("partitions", ()) if "topic" in part
             }
-            names = _used_first(partitions, used)
-            lines = _each(names, TOPICS_MAX, "topic", brokers, lambda name: _topic(brokers, name, partitions[name]))
+            names = _sort_used_first(partitions, used)
+            lines = _describe_each(
+                names, TOPICS_MAX, "topic", brokers, lambda name: _describe_topic(brokers, name, partitions[name])
+            )
         return lines or ["no topics"]
 
     def groups(self) -> list[str]:
@@ -75,14 +77,16 @@ class DataReport:
         if self._is_unavailable:
             return []
         with contextlib.closing(runtime_of(self._cluster).connect(WAIT_RESPONSE_SECONDS)) as brokers:
-            names = _used_first(summaries.group_names(brokers), {event.get("group", "") for event in self._requests})
-            return _each(names, GROUPS_MAX, "group", brokers, lambda name: _group(brokers, name))
+            names = _sort_used_first(
+                summaries.group_names(brokers), {event.get("group", "") for event in self._requests}
+            )
+            return _describe_each(names, GROUPS_MAX, "group", brokers, lambda name: _describe_group(brokers, name))
 
     def client_errors(self) -> list[str]:
         """Returns the errors that clients received, with their counts, in the order in which they first occurred."""
         counts = Counter(error for request in self._requests for error in _errors_of(request))
         lines = [f"{count} x {error}" for error, count in counts.items()]
-        return _limited(lines, ERRORS_MAX, "other error")
+        return _truncate_lines(lines, ERRORS_MAX, "other error")
 
     def seeds(self) -> list[str]:
         """Returns the seed of each interception with a probability, which reproduces its choices."""
@@ -97,12 +101,12 @@ class DataReport:
         return sorted((event for event in events if event["kind"] == "request"), key=lambda event: event["at_us"])
 
 
-def _used_first(names: Iterable[str], used: set[str]) -> list[str]:
+def _sort_used_first(names: Iterable[str], used: set[str]) -> list[str]:
     """A cluster that lasts for a session also holds the topics and groups of earlier tests."""
     return sorted(names, key=lambda name: (name not in used, name))
 
 
-def _each(
+def _describe_each(
     names: Sequence[str], limit: int, noun: str, brokers: Brokers, describe: Callable[[str], list[str]]
 ) -> list[str]:
     deadline = clock.monotonic() + SECTION_SECONDS
@@ -117,12 +121,13 @@ def _each(
     return lines
 
 
-def _topic(brokers: Brokers, name: str, partitions: list[tuple[str, int]]) -> list[str]:
+def _describe_topic(brokers: Brokers, name: str, partitions: list[tuple[str, int]]) -> list[str]:
     ranges = summaries.offset_ranges(brokers, partitions)[name]
     size = sum(map(len, ranges.values()))
     is_complete = size <= COUNTED_OFFSETS_MAX
     starts = {
-        number: max(held.start, 0 if is_complete else held.stop - TAIL_OFFSETS) for number, held in ranges.items()
+        number: max(offsets.start, 0 if is_complete else offsets.stop - TAIL_OFFSETS)
+        for number, offsets in ranges.items()
     }
     reader = TopicReader(brokers, name, starts=starts)
     reader.read()
@@ -131,11 +136,11 @@ def _topic(brokers: Brokers, name: str, partitions: list[tuple[str, int]]) -> li
     where = f" in {len(ranges)} partitions" if len(ranges) > 1 else ""
     hidden = ", not counting those behind an open transaction" if reader.has_open_transaction else ""
     shown = summaries.last_records(records)
-    which = f"; the last {len(shown)}:" if shown and (len(shown) < len(records) or not is_complete) else ""
-    return [f"{name}: {count}{where}{hidden}{which}", *(f"  {line}" for line in shown)]
+    suffix = f"; the last {len(shown)}:" if shown and (len(shown) < len(records) or not is_complete) else ""
+    return [f"{name}: {count}{where}{hidden}{suffix}", *(f"  {line}" for line in shown)]
 
 
-def _group(brokers: Brokers, name: str) -> list[str]:
+def _describe_group(brokers: Brokers, name: str) -> list[str]:
     with coordinator_of(brokers, name) as coordinator:
         state = read_group_at(coordinator, name)
     progress = read_progress(brokers, state, topics_of(state))
@@ -148,7 +153,7 @@ def _group(brokers: Brokers, name: str) -> list[str]:
     lines = [*(f"topic {topic!r} does not exist" for topic in absent), *lines]
     total = sum(partition.lag for partition in progress.values())
     title = f"{printable(name)}: {state.group.state}, {counted(len(state.group.members), 'member')}, lag {total:,}"
-    return [title, *(f"  {line}" for line in _limited(lines, PARTITIONS_MAX, "other partition"))]
+    return [title, *(f"  {line}" for line in _truncate_lines(lines, PARTITIONS_MAX, "other partition"))]
 
 
 def _errors_of(request: Event) -> Iterator[str]:
@@ -156,9 +161,9 @@ def _errors_of(request: Event) -> Iterator[str]:
     partitions = request.get("partitions", ())
     found = dict.fromkeys((part["error"], part.get("topic")) for part in partitions if "error" in part)
     closed = request.get("closed", _ABANDONED)
-    whole = request.get("error") or (None if closed == _ABANDONED else f"no response ({closed})")
-    if whole and not found:
-        found = dict.fromkeys((whole, part.get("topic")) for part in partitions or [{}])
+    request_error = request.get("error") or (None if closed == _ABANDONED else f"no response ({closed})")
+    if request_error and not found:
+        found = dict.fromkeys((request_error, part.get("topic")) for part in partitions or [{}])
     for error, topic in found:
         if (request["api"], error) not in _ROUTINE_ERRORS:
             subjects = {"client": request.get("client"), "topic": topic, "group": request.get("group")}
@@ -166,5 +171,5 @@ def _errors_of(request: Event) -> Iterator[str]:
             yield printable(f"{request['api']} {error}: {about}")
 
 
-def _limited(lines: list[str], limit: int, noun: str) -> list[str]:
+def _truncate_lines(lines: list[str], limit: int, noun: str) -> list[str]:
     return lines if len(lines) <= limit else [*lines[:limit], f"and {counted(len(lines) - limit, noun)}"]

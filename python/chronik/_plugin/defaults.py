@@ -15,7 +15,7 @@ from .._cluster.settings import LISTENER_SETTINGS, setting_name
 __tracebackhide__ = True
 
 
-def lines_of(config: pytest.Config, arguments: Namespace, name: str) -> list[str]:
+def read_list_option(config: pytest.Config, arguments: Namespace, name: str) -> list[str]:
     """Returns the entries of an ini option, followed by those of its command-line option."""
     try:
         return [*config.getini(name), *(getattr(arguments, name) or ())]
@@ -27,8 +27,8 @@ def with_defaults(
     config: pytest.Config, arguments: Namespace, options: dict[str, Any], *, is_session: bool = False
 ) -> dict[str, Any]:
     """Adds the defaults to the options of a cluster. Settings and topics in ``options`` take precedence."""
-    settings = launch.parse_settings("chronik_config", lines_of(config, arguments, "chronik_config"))
-    topics = launch.parse_topics("chronik_topics", lines_of(config, arguments, "chronik_topics"))
+    settings = launch.parse_settings("chronik_config", read_list_option(config, arguments, "chronik_config"))
+    topics = launch.parse_topics("chronik_topics", read_list_option(config, arguments, "chronik_topics"))
     merged = dict(options)
     given = options.get("config") or {}
     # A value of another type is left for Cluster to reject.

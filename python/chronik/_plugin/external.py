@@ -10,7 +10,7 @@ from typing import Any, NoReturn
 
 import pytest
 
-from .._cluster import group_waits, options, own_requests
+from .._cluster import group_waits, internal_client, options
 from .._cluster.records import Records
 from .._common import clock
 from .._common.durations import Duration
@@ -64,7 +64,7 @@ class ExternalCluster(Records):
 
     def __init__(self, bootstrap_servers: str) -> None:
         self.bootstrap_servers = bootstrap_servers
-        self._made: set[str] = set()
+        self._topics_to_delete: set[str] = set()
         self._writers = {}
 
     def __getattr__(self, name: str) -> Any:
@@ -88,11 +88,11 @@ class ExternalCluster(Records):
 
     def leader(self, topic: str, partition: int = 0) -> ExternalNode:
         """The leader Metadata names."""
-        return self.node(self._partition(topic, partition)[0])
+        return self.node(self._leader_and_replicas(topic, partition)[0])
 
     def followers(self, topic: str, partition: int = 0) -> list[ExternalNode]:
         """The other replicas Metadata names."""
-        leader, replicas = self._partition(topic, partition)
+        leader, replicas = self._leader_and_replicas(topic, partition)
         return [self.node(id) for id in replicas if id != leader]
 
     def create_topic(
@@ -103,7 +103,7 @@ class ExternalCluster(Records):
         config: Mapping[str, options.ConfigValue] | None = None,
     ) -> None:
         """Creates a topic and waits until it has leaders."""
-        self.will_delete(name)
+        self.track_topic(name)
         factor = min(3, len(self.nodes)) if replication_factor is None else replication_factor
         with Connection(self.controller().bootstrap_servers) as connection:
             connection.create_topic(name, partitions, factor, options.config("config", config))
@@ -111,18 +111,18 @@ class ExternalCluster(Records):
 
     def delete_topic(self, name: str) -> None:
         """Deletes a topic."""
-        self._made.discard(name)
+        self._topics_to_delete.discard(name)
         self._writers.clear()
         with Connection(self.controller().bootstrap_servers) as connection:
             connection.delete_topic(name)
 
-    def will_delete(self, name: str) -> None:
+    def track_topic(self, name: str) -> None:
         """The topic may be made by the test and is to be deleted after it."""
-        self._made.add(name)
+        self._topics_to_delete.add(name)
 
-    def delete_made(self) -> None:
+    def delete_tracked_topics(self) -> None:
         """Deletes the topics made through this object."""
-        for name in sorted(self._made):
+        for name in sorted(self._topics_to_delete):
             try:
                 self.delete_topic(name)
             except KafkaError as error:
@@ -138,30 +138,30 @@ class ExternalCluster(Records):
 
     def wait_for_group(self, group: str, topic: str | None = None, timeout: Duration = 30) -> None:
         """As :meth:`chronik.Cluster.wait_for_group`."""
-        group_waits.committed_everything(self._connect, group, topic, timeout).run()
+        group_waits.create_commit_wait(self._connect, group, topic, timeout).run()
 
     def wait_for_members(self, group: str, count: int = 1, topic: str | None = None, timeout: Duration = 30) -> None:
         """As :meth:`chronik.Cluster.wait_for_members`."""
-        group_waits.has_members(self._connect, group, count, topic, timeout).run()
+        group_waits.create_members_wait(self._connect, group, count, topic, timeout).run()
 
     def __repr__(self) -> str:
         return f"<foreign Kafka cluster at {self.bootstrap_servers}>"
 
     def _connect(self, timeout: float) -> Brokers:
-        return own_requests.over_sockets(self.bootstrap_servers, timeout)
+        return internal_client.connect_over_sockets(self.bootstrap_servers, timeout)
 
     def _broker_time_ms(self) -> int:
         return int(clock.unix_time() * 1000)
 
     def _before_first_write(self, brokers: Brokers, topic: str) -> None:
         if brokers.retry(lambda: brokers.find_topic(topic)) is None:
-            self.will_delete(topic)
+            self.track_topic(topic)
 
     def _metadata(self, topics: list[str]) -> MetadataResult:
         with Connection(self.bootstrap_servers) as connection:
             return connection.metadata(topics)
 
-    def _partition(self, topic: str, partition: int) -> tuple[int, tuple[int, ...]]:
+    def _leader_and_replicas(self, topic: str, partition: int) -> tuple[int, tuple[int, ...]]:
         for found in self._metadata([topic]).topics:
             for info in found.partitions:
                 if info.index == partition and info.leader >= 0:

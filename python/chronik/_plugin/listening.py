@@ -19,7 +19,7 @@ from ..cluster import Cluster
 from ..errors import AddressError, ChronikError, ChronikWarning, ClusterStateError
 from ..node import Node
 from . import pool
-from .defaults import lines_of, with_defaults
+from .defaults import read_list_option, with_defaults
 from .external import ExternalCluster, ExternalNode
 
 # pytest shows the arguments of frames that are not hidden, and settings may contain passwords.
@@ -28,7 +28,7 @@ __tracebackhide__ = True
 _ADDRESS_VARIABLE: Final = "PYTEST_CHRONIK_CONTROLLER_CLUSTER"
 
 
-def _unavailable(kind: type, name: str) -> NoReturn:
+def _raise_unavailable(kind: type, name: str) -> NoReturn:
     if name.startswith("_") or not hasattr(kind, name):
         raise AttributeError(name)
     raise ClusterStateError(
@@ -44,14 +44,14 @@ class SharedNode(ExternalNode):
         vars(self).update(vars(node))
 
     def __getattr__(self, name: str) -> Any:
-        _unavailable(Node, name)
+        _raise_unavailable(Node, name)
 
 
 class SharedCluster(ExternalCluster):
     """The controller's cluster, as a worker sees it. A test that needs more than the Kafka protocol fails."""
 
     def __getattr__(self, name: str) -> Any:
-        _unavailable(Cluster, name)
+        _raise_unavailable(Cluster, name)
 
     @property
     def nodes(self) -> list[ExternalNode]:
@@ -67,10 +67,10 @@ class SharedCluster(ExternalCluster):
             password=None,
             mechanism="PLAIN",
             token=None,
-            authority=None,
-            certified=None,
+            ca_certificate=None,
+            certified_key=None,
             revocation_list=None,
-            file=Path,
+            write_file=Path,
         )
         library = choice("client", "confluent-kafka" if client is None else client, tuple(auth.CLIENTS))
         return auth.CLIENTS[library](identity)
@@ -85,7 +85,7 @@ def start(config: pytest.Config, arguments: Namespace, listen: str) -> Cluster |
     The variables stay set after the session, like the cluster, because ``atexit`` handlers may read them.
     """
     try:
-        templates = launch.parse_variables("chronik_env", lines_of(config, arguments, "chronik_env"))
+        templates = launch.parse_variables("chronik_env", read_list_option(config, arguments, "chronik_env"))
         options = with_defaults(config, arguments, launch.parse_listen("chronik_listen", listen), is_session=True)
         cluster = _find_or_start(config, arguments, options)
     except AddressError as error:

@@ -6,7 +6,7 @@ import contextlib
 from typing import Final
 
 from .._cluster.base import runtime_of
-from .._cluster.own_requests import WAIT_RESPONSE_SECONDS
+from .._cluster.internal_client import WAIT_RESPONSE_SECONDS
 from .._cluster.summaries import printable
 from .._kafka.connection.groups import describe_group, list_groups
 from ..cluster import Cluster
@@ -26,7 +26,7 @@ def members_of(cluster: Cluster) -> list[str]:
     ):
         for node in cluster.nodes:
             address = brokers.address_of({"node_id": node.id, "host": node.host, "port": node.port})
-            with contextlib.suppress(*tolerated), brokers.at(address) as connection:
+            with contextlib.suppress(*tolerated), brokers.connection_to(address) as connection:
                 for group in list_groups(connection):
                     lines += [
                         f"group {group!r}: client {member.client_id!r}, member {printable(member.member_id)}"

@@ -27,11 +27,11 @@ if TYPE_CHECKING:
 __tracebackhide__ = True
 
 IDLE_MAX: Final = 4
-ASIDE_MAX: Final = 16
-LEFT_BEHIND_MAX: Final = 20
+QUARANTINED_MAX: Final = 16
+LEAKED_MEMBERS_MAX: Final = 20
 # How long the broker may take to notice that a client has closed its connections.
 CLOSING_SECONDS: Final = 0.005
-LEFT_RUNNING_MAX: Final = 2 * ASIDE_MAX
+LEFT_RUNNING_MAX: Final = 2 * QUARANTINED_MAX
 
 # Clusters that run until the process exits, so that clients can be flushed and closed in `atexit` handlers.
 _left_running: deque[Cluster] = deque()
@@ -42,62 +42,62 @@ class Pool:
 
     def __init__(self) -> None:
         self._idle: OrderedDict[str, Cluster] = OrderedDict()
-        self._aside: deque[Cluster] = deque()
-        self.left_behind: deque[str] = deque(maxlen=LEFT_BEHIND_MAX)
+        self._quarantined: deque[Cluster] = deque()
+        self.leaked_members: deque[str] = deque(maxlen=LEAKED_MEMBERS_MAX)
         """Members of consumer groups that outlived their test, each with the test."""
 
-    def lend(self, options: Mapping[str, Any]) -> Cluster:
+    def acquire(self, options: Mapping[str, Any]) -> Cluster:
         """Returns a running cluster in its initial state."""
-        idle = self._idle.pop(_key(options), None)
+        idle = self._idle.pop(_pool_key(options), None)
         # In the child of a fork, the idle clusters belong to the parent.
         if idle is None or not runtime_of(idle).is_in_own_process:
             return start(**options)
         runtime_of(idle).begin_timeline()
         return idle
 
-    def give_back(self, cluster: Cluster, options: Mapping[str, Any], test: str) -> None:
+    def release(self, cluster: Cluster, options: Mapping[str, Any], test: str) -> None:
         """Resets the cluster for the next test, unless clients or faults of this test could affect that test."""
         if not cluster.is_running:
             return
         has_clients = _has_clients(cluster)
         if has_clients:
-            self.left_behind += [f"{test}: {member}" for member in members_of(cluster)]
+            self.leaked_members += [f"{test}: {member}" for member in members_of(cluster)]
         if options.get("data_dir") is not None:
             _delete_topics(cluster)
         if _has_fixed_resources(cluster):
             # The next test may need the same files or ports with other options.
             cluster.stop()
         elif has_clients:
-            self._set_aside(cluster)
-        elif runtime_of(cluster).was_disturbed or _key(options) in self._idle:
+            self._quarantine(cluster)
+        elif runtime_of(cluster).had_faults or _pool_key(options) in self._idle:
             # Starting a new cluster is as cheap as repairing this one.
             cluster.stop()
         else:
-            self._keep(cluster, _key(options))
+            self._reset_for_reuse(cluster, _pool_key(options))
 
     def close(self) -> None:
         """Stops all clusters that have no clients."""
         while self._idle:
             self._idle.popitem()[1].stop()
-        while self._aside:
-            stop_unless_in_use(self._aside.pop())
+        while self._quarantined:
+            stop_unless_in_use(self._quarantined.pop())
 
-    def _keep(self, cluster: Cluster, key: str) -> None:
+    def _reset_for_reuse(self, cluster: Cluster, key: str) -> None:
         try:
             cluster.reset()
         except ChronikError:
             # A reset restarts the nodes, and another process may have taken one of their ports.
             cluster.stop()
             return
-        runtime_of(cluster).was_disturbed = False
+        runtime_of(cluster).had_faults = False
         self._idle[key] = cluster
         while len(self._idle) > IDLE_MAX:
             self._idle.popitem(last=False)[1].stop()
 
-    def _set_aside(self, cluster: Cluster) -> None:
-        self._aside.append(cluster)
-        while len(self._aside) > ASIDE_MAX:
-            self._aside.popleft().stop()
+    def _quarantine(self, cluster: Cluster) -> None:
+        self._quarantined.append(cluster)
+        while len(self._quarantined) > QUARANTINED_MAX:
+            self._quarantined.popleft().stop()
 
 
 def start(*, snapshot: str | os.PathLike[str] | None = None, **options: Any) -> Cluster:
@@ -132,17 +132,17 @@ def leave_running(cluster: Cluster) -> None:
     """Keeps a cluster running until the process exits, or until ``stop_left_running`` is called."""
     _left_running.append(cluster)
     while len(_left_running) > LEFT_RUNNING_MAX:
-        _stop_own(_left_running.popleft())
+        _stop_if_owned(_left_running.popleft())
 
 
 def stop_left_running() -> None:
     """Frees the fixed ports and data directories of earlier session clusters, before a new one starts."""
     for cluster in list(filter(_has_fixed_resources, _left_running)):
         _left_running.remove(cluster)
-        _stop_own(cluster)
+        _stop_if_owned(cluster)
 
 
-def _stop_own(cluster: Cluster) -> None:
+def _stop_if_owned(cluster: Cluster) -> None:
     # In the child of a fork, the cluster belongs to the parent.
     if runtime_of(cluster).is_in_own_process:
         cluster.stop()
@@ -163,7 +163,7 @@ def create_missing_topics(cluster: Cluster | ExternalCluster, topics: object) ->
         initial_topics.create([topic for topic in requested if topic.name not in existing], cluster.create_topic)
 
 
-def _key(options: Mapping[str, Any]) -> str:
+def _pool_key(options: Mapping[str, Any]) -> str:
     return repr(sorted(options.items()))
 
 

@@ -34,7 +34,7 @@ Section = tuple[str, str]
 
 
 def add_sections(
-    item: pytest.Item, report: pytest.TestReport, watches: Sequence[Watch], timelines: Timelines | None
+    item: pytest.Item, report: pytest.TestReport, watches: Sequence[ClusterWatch], timelines: Timelines | None
 ) -> None:
     """Adds to a report, in this order: the test's data, the timelines, and the state and logs of the nodes."""
     start = len(report.sections)
@@ -69,14 +69,14 @@ def section(title: str, lines: Callable[[], Sequence[str]]) -> list[Section]:
     return [(title, text)] if text else []
 
 
-class Watch:
+class ClusterWatch:
     """A cluster lent to a test, and which errors in its logs are allowed."""
 
-    def __init__(self, cluster: Cluster, allowed: Sequence[str], left_behind: Collection[str] = ()) -> None:
+    def __init__(self, cluster: Cluster, allowed: Sequence[str], leaked_members: Collection[str] = ()) -> None:
         self.cluster = cluster
-        self._always_allowed = _compiled(allowed)
+        self._always_allowed = _compile_patterns(allowed)
         self._allowed: list[re.Pattern[str]] = []
-        self._left_behind = left_behind
+        self._leaked_members = leaked_members
         self._errors_since_ms = self._shown_since_ms = int(clock.unix_time() * 1000)
         self._seen: set[tuple[int, LogLine]] = set()
 
@@ -85,7 +85,7 @@ class Watch:
         # What the test before allows may be logged after its end.
         for id, lines in self._logs(self._errors_since_ms).items():
             self._seen.update((id, line) for line in lines if line.level == "ERROR" and self._is_allowed(line))
-        self._allowed = _compiled(allowed)
+        self._allowed = _compile_patterns(allowed)
         self._shown_since_ms = at_ms
 
     def new_errors(self) -> list[str]:
@@ -113,15 +113,15 @@ class Watch:
 
     def cluster_sections(self) -> list[Section]:
         """Returns the sections that show the state and the logs of the nodes."""
-        sections = section("chronik cluster", self._state)
-        sections += section("chronik members left behind by earlier tests", lambda: list(self._left_behind))
+        sections = section("chronik cluster", self._state_lines)
+        sections += section("chronik members left behind by earlier tests", lambda: list(self._leaked_members))
         for id, lines in self._logs(self._shown_since_ms).items():
             sections += section(f"chronik node {id} log", functools.partial(_log_lines, lines))
         return sections
 
-    def _state(self) -> list[str]:
+    def _state_lines(self) -> list[str]:
         members = members_of(self.cluster) if self.cluster.is_running else []
-        return [repr(self.cluster), *self._counters(), *members]
+        return [repr(self.cluster), *self._counter_lines(), *members]
 
     def _logs(self, since_ms: int) -> dict[int, list[LogLine]]:
         try:
@@ -134,7 +134,7 @@ class Watch:
     def _is_allowed(self, line: LogLine) -> bool:
         return any(pattern.search(str(line)) for pattern in [*self._always_allowed, *self._allowed])
 
-    def _counters(self) -> list[str]:
+    def _counter_lines(self) -> list[str]:
         if not self.cluster.is_running:
             return []
         lines = []
@@ -150,16 +150,16 @@ class Watch:
         return lines
 
 
-def _compiled(patterns: Sequence[str]) -> list[re.Pattern[str]]:
+def _compile_patterns(patterns: Sequence[str]) -> list[re.Pattern[str]]:
     return [re.compile(pattern) for pattern in patterns]
 
 
 def _log_lines(lines: Sequence[LogLine]) -> list[str]:
     shown = lines[-LINES_PER_NODE_MAX:]
     omitted = [f"({len(lines) - len(shown)} earlier lines left out)"] if len(lines) > len(shown) else []
-    return [*omitted, *map(_stamped, shown)] or ["(no lines)"]
+    return [*omitted, *map(_format_with_time, shown)] or ["(no lines)"]
 
 
-def _stamped(line: LogLine) -> str:
+def _format_with_time(line: LogLine) -> str:
     at = time.strftime("%H:%M:%S", time.localtime(line.at_ms / 1000))
     return f"{at}.{line.at_ms % 1000:03d} {line}"

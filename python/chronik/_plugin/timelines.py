@@ -33,32 +33,32 @@ class Timelines:
         self._config = config
         self._always = always
         # Weak, so that a cluster that is dropped stops as it does without the plugin. A traceback keeps it alive.
-        self._of_test: deque[weakref.ref[Cluster]] = deque(maxlen=CLUSTERS_PER_TEST_MAX)
-        self._of_fixtures: weakref.WeakKeyDictionary[Cluster, str] = weakref.WeakKeyDictionary()
-        self._kept: deque[Cluster] = deque(maxlen=CLUSTERS_PER_TEST_MAX)
+        self._test_clusters: deque[weakref.ref[Cluster]] = deque(maxlen=CLUSTERS_PER_TEST_MAX)
+        self._fixture_clusters: weakref.WeakKeyDictionary[Cluster, str] = weakref.WeakKeyDictionary()
+        self._strong_references: deque[Cluster] = deque(maxlen=CLUSTERS_PER_TEST_MAX)
         self._notes: list[timeline.Note] = []
         self._has_failed = False
 
     def begin(self, item: pytest.Item) -> None:
         """Another test is set up."""
-        self._of_test.clear()
-        self._kept.clear()
+        self._test_clusters.clear()
+        self._strong_references.clear()
         self._notes = []
         self._has_failed = False
-        for cluster, fixture in list(self._of_fixtures.items()):
+        for cluster, fixture in list(self._fixture_clusters.items()):
             if fixture in getattr(item, "fixturenames", ()) and cluster.is_running:
                 self.add(cluster)
                 self._notes = [(clock.monotonic_ns(), {"kind": "mark", "text": f"{item.name} starts"})]
 
     def add(self, cluster: Cluster, fixture: str | None = None) -> None:
         """The test uses this cluster, and so do later ones that use the fixture."""
-        if not runtime_of(cluster).options.timeline or weakref.ref(cluster) in list(self._of_test):
+        if not runtime_of(cluster).options.timeline or weakref.ref(cluster) in list(self._test_clusters):
             return
-        self._of_test.append(weakref.ref(cluster))
+        self._test_clusters.append(weakref.ref(cluster))
         if self._always:
-            self._kept.append(cluster)
+            self._strong_references.append(cluster)
         if fixture is not None:
-            self._of_fixtures[cluster] = fixture
+            self._fixture_clusters[cluster] = fixture
 
     def report(self, item: pytest.Item, report: pytest.TestReport) -> None:
         """Writes the files that this outcome calls for, and names them in the report."""
@@ -66,9 +66,9 @@ class Timelines:
         if self._has_failed or not should_write:
             return
         self._has_failed = report.failed
-        clusters = [cluster for known in list(self._of_test) if (cluster := known()) is not None]
+        clusters = [cluster for reference in list(self._test_clusters) if (cluster := reference()) is not None]
         if report.failed and clusters:
-            self._notes.append((clock.monotonic_ns(), _failure(report)))
+            self._notes.append((clock.monotonic_ns(), _failure_event(report)))
         # After its teardown a cluster is no longer as the test left it.
         has_state = report.failed and report.when != "teardown"
         is_snapshot_enabled = self._config.getoption("chronik_snapshot") or self._config.getini("chronik_snapshot")
@@ -126,7 +126,7 @@ def _file_stem(test: str) -> str:
     return f"{readable}-{hashlib.sha256(test.encode(errors='backslashreplace')).hexdigest()[:8]}"
 
 
-def _failure(report: pytest.TestReport) -> dict[str, str]:
+def _failure_event(report: pytest.TestReport) -> dict[str, str]:
     details = _without_colours(report.longreprtext)
     crash = getattr(report.longrepr, "reprcrash", None)
     headline = _without_colours(getattr(crash, "message", details)).partition("\n")[0][:HEADLINE_MAX]

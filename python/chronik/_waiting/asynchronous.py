@@ -16,7 +16,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 from .._common import clock
 from .._common.durations import Duration
 from . import trio_calls
-from .blocking import checked_timeout, is_met, pauses, timeout_error
+from .blocking import checked_timeout, is_met, poll_intervals, timeout_error
 from .predicates import RequireAwait
 from .threads import start_call
 
@@ -27,7 +27,7 @@ S = TypeVar("S")
 S_co = TypeVar("S_co", covariant=True)
 
 
-class Twin(Generic[S_co]):
+class AsyncWrapper(Generic[S_co]):
     """The asynchronous counterpart of an object whose methods block."""
 
     _blocking: S_co
@@ -35,11 +35,11 @@ class Twin(Generic[S_co]):
 
 def as_coroutine(
     method: Callable[Concatenate[S, P], T],
-) -> Callable[Concatenate[Twin[S], P], Coroutine[Any, Any, T]]:
-    """Turns a blocking method into a coroutine method of the ``Twin``, with the same signature and docstring."""
+) -> Callable[Concatenate[AsyncWrapper[S], P], Coroutine[Any, Any, T]]:
+    """Turns a blocking method into a coroutine method of the ``AsyncWrapper``, with the same signature and docstring."""
 
     @functools.wraps(method)
-    async def run(self: Twin[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    async def run(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
         return await on_thread(method, self._blocking, *args, **kwargs)
 
     return run
@@ -48,7 +48,7 @@ def as_coroutine(
 async def on_thread(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
     """Calls a function on a new thread and waits for its result. If the caller is cancelled, the call continues."""
     call = functools.partial(function, *args, **kwargs)
-    return await (trio_calls.on_thread(call) if trio_calls.is_running() else _begun(call))
+    return await (trio_calls.on_thread(call) if trio_calls.is_running() else _start_on_thread(call))
 
 
 async def sleep(seconds: float) -> None:
@@ -56,7 +56,7 @@ async def sleep(seconds: float) -> None:
     await on_thread(clock.sleep, seconds)
 
 
-def _begun(function: Callable[[], T]) -> asyncio.Future[T]:
+def _start_on_thread(function: Callable[[], T]) -> asyncio.Future[T]:
     """Starts a call on a new thread. The result is not a task, because a loop that shuts down cancels all tasks."""
     loop = asyncio.get_running_loop()
     outcome: asyncio.Future[T] = loop.create_future()
@@ -77,20 +77,20 @@ def _begun(function: Callable[[], T]) -> asyncio.Future[T]:
     return outcome
 
 
-async def to_its_end(function: Callable[[], T], undo: Callable[[], object] | None = None) -> T:
+async def run_to_completion(function: Callable[[], T], undo: Callable[[], object] | None = None) -> T:
     """Like ``on_thread``, but a cancelled caller waits until the call has finished, and then undoes it."""
     if trio_calls.is_running():
-        return await trio_calls.to_its_end(function, undo)
-    call = _begun(function)
-    cancelled = await _outlast(call)
+        return await trio_calls.run_to_completion(function, undo)
+    call = _start_on_thread(function)
+    cancelled = await _wait_despite_cancellation(call)
     if cancelled is None:
         return call.result()
     if call.exception() is None and undo is not None:
-        await _outlast(_begun(undo))
+        await _wait_despite_cancellation(_start_on_thread(undo))
     raise cancelled
 
 
-async def _outlast(call: asyncio.Future[T]) -> asyncio.CancelledError | None:
+async def _wait_despite_cancellation(call: asyncio.Future[T]) -> asyncio.CancelledError | None:
     """Waits for the call despite cancellation, and returns the cancellation if there was one."""
     cancelled = None
     while not call.done():
@@ -107,7 +107,7 @@ async def wait_for(
     """Like ``blocking.wait_for``, but awaits the predicate's result if it is awaitable."""
     seconds = checked_timeout(predicate, timeout)
     deadline = clock.monotonic() + seconds
-    for pause in pauses():
+    for pause in poll_intervals():
         with RequireAwait("pass an async function that awaits the call, because a lambda cannot"):
             is_done = await _evaluate(predicate)
         if is_done:

@@ -21,7 +21,7 @@ Condition: TypeAlias = tuple[Callable[[], object], Duration, str]
 """The arguments of ``wait_for``: the predicate, the timeout, and a description of what is awaited."""
 
 
-def pauses() -> Iterator[float]:
+def poll_intervals() -> Iterator[float]:
     """Yields the seconds to sleep between two attempts."""
     pause = _PAUSE_FIRST_SECONDS
     while True:
@@ -76,9 +76,9 @@ def wait_for(predicate: Callable[[], object], timeout: Duration = 5.0, message: 
     """
     seconds = checked_timeout(predicate, timeout)
     deadline = clock.monotonic() + seconds
-    for pause in pauses():
+    for pause in poll_intervals():
         with RequireAwait(_USE_ASYNC_CLUSTER):
-            is_done = is_met(_not_awaitable(predicate()))
+            is_done = is_met(_reject_awaitable(predicate()))
         if is_done:
             return
         if clock.monotonic() >= deadline:
@@ -86,7 +86,7 @@ def wait_for(predicate: Callable[[], object], timeout: Duration = 5.0, message: 
         clock.sleep(pause)
 
 
-def _not_awaitable(outcome: object) -> object:
+def _reject_awaitable(outcome: object) -> object:
     if not isinstance(outcome, Awaitable):
         return outcome
     if isinstance(outcome, Coroutine):

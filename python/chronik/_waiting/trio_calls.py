@@ -1,4 +1,4 @@
-"""The counterparts of ``asynchronous.on_thread`` and ``asynchronous.to_its_end`` for programs that run on trio."""
+"""The counterparts of ``asynchronous.on_thread`` and ``asynchronous.run_to_completion`` for programs that run on trio."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ async def on_thread(function: Callable[[], T]) -> T:
     return call.result()
 
 
-async def to_its_end(function: Callable[[], T], undo: Callable[[], object] | None) -> T:
+async def run_to_completion(function: Callable[[], T], undo: Callable[[], object] | None) -> T:
     """Like ``on_thread``, but a cancelled caller waits until the call has finished, and then undoes it."""
     trio = _trio()
     call = _Call(function)

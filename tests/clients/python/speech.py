@@ -12,14 +12,14 @@ MEMBER_POLL_MS = 50
 HEARTBEAT_MS = 200
 
 
-def say(event: str, **fields: Any) -> None:
+def report(event: str, **fields: Any) -> None:
     """One line of JSON."""
     print(json.dumps({"event": event, **fields}), flush=True)
 
 
 def report_record(record: Any) -> None:
     """A record of kafka-python or aiokafka."""
-    say("record", partition=record.partition, offset=record.offset, value=record.value.decode())
+    report("record", partition=record.partition, offset=record.offset, value=record.value.decode())
 
 
 def arguments() -> tuple[str, dict[str, str]]:

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NoReturn
 
-from speech import say
+from speech import report
 
 ATTEMPT_SECONDS = 45
 
@@ -43,7 +43,7 @@ def run_attempts(folder: str, topics: str, attempt: Callable[[str, dict[str, Any
 
 def give_up(error: str) -> NoReturn:
     """Ends an attempt, from whichever thread."""
-    say("refused", error=error)
+    report("refused", error=error)
     os._exit(0)
 
 

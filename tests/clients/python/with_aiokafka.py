@@ -9,7 +9,7 @@ from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, ConsumerRebalanceListen
 from aiokafka.abc import AbstractTokenProvider
 from aiokafka.admin import AIOKafkaAdminClient, NewPartitions, NewTopic
 from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
-from speech import HEARTBEAT_MS, MEMBER_POLL_MS, TRANSACTIONS, arguments, input_ended, report_record, say
+from speech import HEARTBEAT_MS, MEMBER_POLL_MS, TRANSACTIONS, arguments, input_ended, report, report_record
 from users import keywords, run_attempts
 
 
@@ -21,7 +21,7 @@ async def produce(bootstrap: str, topic: str, partitions: str, values: str, **se
         ]
         for future in sent:
             written = await future
-            say("produced", partition=written.partition, offset=written.offset)
+            report("produced", partition=written.partition, offset=written.offset)
 
 
 async def read(
@@ -51,17 +51,17 @@ async def member(bootstrap: str, topic: str, group: str) -> None:
                     report_record(record)
             if polled:
                 await consumer.commit()
-                say("committed")
+                report("committed")
 
 
 class Listener(ConsumerRebalanceListener):
     """Says what is assigned after every rebalance."""
 
     def on_partitions_revoked(self, revoked: Any) -> None:
-        say("assigned", partitions=[])
+        report("assigned", partitions=[])
 
     def on_partitions_assigned(self, assigned: Any) -> None:
-        say("assigned", partitions=[partition.partition for partition in assigned])
+        report("assigned", partitions=[partition.partition for partition in assigned])
 
 
 def group_consumer(bootstrap: str, group: str, **options: Any) -> AIOKafkaConsumer:
@@ -82,7 +82,7 @@ async def transact(bootstrap: str, topic: str, id: str) -> None:
             for number in range(2):
                 await producer.send_and_wait(topic, f"{name}-{number}".encode(), partition=0)
             await (producer.commit_transaction() if is_kept else producer.abort_transaction())
-            say("ended", how="commit" if is_kept else "abort")
+            report("ended", how="commit" if is_kept else "abort")
 
 
 async def copy(bootstrap: str, topic: str, target: str, group: str, id: str, count: str, end: str) -> None:
@@ -101,7 +101,7 @@ async def copy(bootstrap: str, topic: str, target: str, group: str, id: str, cou
             await producer.send_offsets_to_transaction({TopicPartition(topic, 0): records[-1].offset + 1}, group)
             await (producer.commit_transaction() if end == "commit" else producer.abort_transaction())
             remaining -= len(records)
-            say("copied", count=len(records))
+            report("copied", count=len(records))
 
 
 async def admin(bootstrap: str, topic: str) -> None:
@@ -110,18 +110,18 @@ async def admin(bootstrap: str, topic: str) -> None:
     await client.create_topics(
         [NewTopic(topic, num_partitions=2, replication_factor=3, topic_configs={"retention.ms": "60000"})]
     )
-    say("created")
-    say("listed", found=topic in await client.list_topics())
-    say("config", value=await retention(client, topic))
+    report("created")
+    report("listed", found=topic in await client.list_topics())
+    report("config", value=await retention(client, topic))
     await client.alter_configs([ConfigResource(ConfigResourceType.TOPIC, topic, configs={"retention.ms": "120000"})])
-    say("altered")
-    say("config", value=await retention(client, topic))
+    report("altered")
+    report("config", value=await retention(client, topic))
     await client.create_partitions({topic: NewPartitions(4)})
-    say("grown")
-    say("partitions", count=len((await client.describe_topics([topic]))[0]["partitions"]))
+    report("grown")
+    report("partitions", count=len((await client.describe_topics([topic]))[0]["partitions"]))
     await client.delete_topics([topic])
-    say("deleted")
-    say("listed", found=topic in await client.list_topics())
+    report("deleted")
+    report("listed", found=topic in await client.list_topics())
     await client.close()
 
 

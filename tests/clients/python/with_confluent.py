@@ -16,7 +16,7 @@ from confluent_kafka.admin import (
     NewTopic,
     ResourceType,
 )
-from speech import HEARTBEAT_MS, MEMBER_POLL_MS, TRANSACTIONS, arguments, input_ended, say
+from speech import HEARTBEAT_MS, MEMBER_POLL_MS, TRANSACTIONS, arguments, input_ended, report
 from users import give_up, run_attempts
 
 PROTOCOL = os.environ.get("GROUP_PROTOCOL", "classic")
@@ -37,7 +37,7 @@ def produce(bootstrap: str, topic: str, partitions: str, values: str, **security
         producer.produce(topic, value.encode(), partition=number % int(partitions), on_delivery=on_delivery)
     producer.flush(30)
     for value in names:
-        say("produced", partition=written[value].partition(), offset=written[value].offset())
+        report("produced", partition=written[value].partition(), offset=written[value].offset())
 
 
 def read(
@@ -70,7 +70,7 @@ def poll(consumer: Consumer) -> list[Message]:
 
 def report_records(messages: list[Message]) -> list[Message]:
     for message in messages:
-        say("record", partition=message.partition(), offset=message.offset(), value=message.value().decode())
+        report("record", partition=message.partition(), offset=message.offset(), value=message.value().decode())
     return messages
 
 
@@ -82,11 +82,11 @@ def member(bootstrap: str, topic: str, group: str) -> None:
     while not ended.is_set():
         if report_records(poll(consumer)):
             consumer.commit(asynchronous=False)
-            say("committed")
+            report("committed")
         now_assigned = sorted(partition.partition for partition in consumer.assignment())
         if now_assigned != assigned:
             assigned = now_assigned
-            say("assigned", partitions=assigned)
+            report("assigned", partitions=assigned)
     consumer.close()
 
 
@@ -118,13 +118,13 @@ def share(bootstrap: str, topic: str, group: str, release: str = "") -> None:
             value, deliveries = message.value().decode(), message.delivery_count()
             accepted = deliveries > 1 or not release or not value.endswith(release)
             consumer.acknowledge(message, AcknowledgeType.ACCEPT if accepted else AcknowledgeType.RELEASE)
-            place = {"partition": message.partition(), "offset": message.offset()}
-            say("record", **place, value=value, deliveries=deliveries, accepted=accepted)
+            position = {"partition": message.partition(), "offset": message.offset()}
+            report("record", **position, value=value, deliveries=deliveries, accepted=accepted)
         if messages:
             for error in consumer.commit_sync(timeout=30).values():
                 if error is not None:
                     raise error
-            say("committed")
+            report("committed")
     consumer.close()
 
 
@@ -137,7 +137,7 @@ def transact(bootstrap: str, topic: str, id: str) -> None:
             producer.produce(topic, f"{name}-{number}".encode(), partition=0)
         producer.flush(30)
         end_transaction(producer, is_kept)
-        say("ended", how="commit" if is_kept else "abort")
+        report("ended", how="commit" if is_kept else "abort")
 
 
 def end_transaction(producer: Producer, is_kept: bool) -> None:
@@ -164,7 +164,7 @@ def copy(bootstrap: str, topic: str, target: str, group: str, id: str, count: st
         producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata(), 30)
         end_transaction(producer, end == "commit")
         remaining -= len(messages)
-        say("copied", count=len(messages))
+        report("copied", count=len(messages))
     consumer.close()
 
 
@@ -175,26 +175,26 @@ def admin(bootstrap: str, topic: str) -> None:
             [NewTopic(topic, num_partitions=2, replication_factor=3, config={"retention.ms": "60000"})]
         )
     )
-    say("created")
-    say("listed", found=topic in client.list_topics(timeout=30).topics)
-    say("config", value=retention(client, topic))
+    report("created")
+    report("listed", found=topic in client.list_topics(timeout=30).topics)
+    report("config", value=retention(client, topic))
     entry = ConfigEntry("retention.ms", "120000", incremental_operation=AlterConfigOpType.SET)
     resource = ConfigResource(ResourceType.TOPIC, topic, incremental_configs=[entry])
     wait(client.incremental_alter_configs([resource]))
-    say("altered")
-    say("config", value=retention(client, topic))
+    report("altered")
+    report("config", value=retention(client, topic))
     wait(client.create_partitions([NewPartitions(topic, 4)]))
-    say("grown")
-    say("partitions", count=len(client.list_topics(timeout=30).topics[topic].partitions))
+    report("grown")
+    report("partitions", count=len(client.list_topics(timeout=30).topics[topic].partitions))
     wait(client.delete_topics([topic]))
-    say("deleted")
-    say("listed", found=topic in client.list_topics(timeout=30).topics)
+    report("deleted")
+    report("listed", found=topic in client.list_topics(timeout=30).topics)
 
 
 def wait(futures: dict[Any, Any]) -> Any:
     """Waits for all answers of the admin client; the last one."""
-    answers = [future.result(30) for future in futures.values()]
-    return answers[-1]
+    results = [future.result(30) for future in futures.values()]
+    return results[-1]
 
 
 def retention(client: AdminClient, topic: str) -> str:

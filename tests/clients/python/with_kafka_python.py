@@ -14,7 +14,7 @@ from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import ConfigResource, ConfigResourceType, NewPartitions, NewTopic
 from kafka.consumer.subscription_state import ConsumerRebalanceListener
 from kafka.structs import OffsetAndMetadata
-from speech import HEARTBEAT_MS, TRANSACTIONS, arguments, input_ended, report_record, say
+from speech import HEARTBEAT_MS, TRANSACTIONS, arguments, input_ended, report, report_record
 from users import keywords, run_attempts
 
 IS_OLD = kafka.__version__.startswith("2.")
@@ -35,7 +35,7 @@ def produce(bootstrap: str, topic: str, partitions: str, values: str, **security
     ]
     for future in sent:
         written = future.get(timeout=30)
-        say("produced", partition=written.partition, offset=written.offset)
+        report("produced", partition=written.partition, offset=written.offset)
     producer.close()
 
 
@@ -63,7 +63,7 @@ def member(bootstrap: str, topic: str, group: str) -> None:
                 report_record(record)
         if polled:
             consumer.commit()
-            say("committed")
+            report("committed")
     consumer.close()
 
 
@@ -74,10 +74,10 @@ class Listener(ConsumerRebalanceListener):
         self._consumer = consumer
 
     def on_partitions_revoked(self, revoked: Any) -> None:
-        say("assigned", partitions=[])
+        report("assigned", partitions=[])
 
     def on_partitions_assigned(self, assigned: Any) -> None:
-        say("assigned", partitions=[partition.partition for partition in self._consumer.assignment()])
+        report("assigned", partitions=[partition.partition for partition in self._consumer.assignment()])
 
 
 def group_consumer(bootstrap: str, group: str, **options: Any) -> KafkaConsumer:
@@ -100,7 +100,7 @@ def transact(bootstrap: str, topic: str, id: str) -> None:
             producer.send(topic, f"{name}-{number}".encode(), partition=0)
         producer.flush()
         end_transaction(producer, is_kept)
-        say("ended", how="commit" if is_kept else "abort")
+        report("ended", how="commit" if is_kept else "abort")
     producer.close()
 
 
@@ -136,7 +136,7 @@ def copy(bootstrap: str, topic: str, target: str, group: str, id: str, count: st
         else:
             producer.abort_transaction()
         remaining -= len(records)
-        say("copied", count=len(records))
+        report("copied", count=len(records))
     producer.close()
     consumer.close()
 
@@ -146,18 +146,18 @@ def admin(bootstrap: str, topic: str) -> None:
     client.create_topics(
         [NewTopic(topic, num_partitions=2, replication_factor=3, topic_configs={"retention.ms": "60000"})]
     )
-    say("created")
-    say("listed", found=topic in client.list_topics())
-    say("config", value=retention(client, topic))
+    report("created")
+    report("listed", found=topic in client.list_topics())
+    report("config", value=retention(client, topic))
     client.alter_configs([ConfigResource(ConfigResourceType.TOPIC, topic, configs={"retention.ms": "120000"})])
-    say("altered")
-    say("config", value=retention(client, topic))
+    report("altered")
+    report("config", value=retention(client, topic))
     client.create_partitions({topic: NewPartitions(4)})
-    say("grown")
-    say("partitions", count=len(client.describe_topics([topic])[0]["partitions"]))
+    report("grown")
+    report("partitions", count=len(client.describe_topics([topic])[0]["partitions"]))
     client.delete_topics([topic])
-    say("deleted")
-    say("listed", found=topic in client.list_topics())
+    report("deleted")
+    report("listed", found=topic in client.list_topics())
     client.close()
 
 

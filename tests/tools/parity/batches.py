@@ -50,12 +50,12 @@ def batch(
 
 def headers(data: bytes | None) -> list[dict[str, Any]]:
     """The headers of all batches that a Fetch brought."""
-    found, at = [], 0
+    found, position = [], 0
     data = bytes(data or b"")
-    while at + HEADER.size <= len(data):
-        fields = dict(zip(FIELDS, HEADER.unpack_from(data, at), strict=True))
-        end = at + LENGTH_FROM + fields["length"]
-        fields["checksum_fits"] = crc32c(data[at + CHECKED_FROM : end]) == fields["crc"]
+    while position + HEADER.size <= len(data):
+        fields = dict(zip(FIELDS, HEADER.unpack_from(data, position), strict=True))
+        end = position + LENGTH_FROM + fields["length"]
+        fields["checksum_fits"] = crc32c(data[position + CHECKED_FROM : end]) == fields["crc"]
         found.append(fields)
-        at = end
+        position = end
     return found

@@ -62,7 +62,7 @@ class Broker:
         """Sends a frame and returns that of the answer, without its length."""
         try:
             self.send(frame)
-            return self._exactly(struct.unpack(">i", self._exactly(4))[0])
+            return self._read_exactly(struct.unpack(">i", self._read_exactly(4))[0])
         except OSError:
             self.close()
             raise
@@ -81,7 +81,7 @@ class Broker:
         """False once it was noticed that the broker has closed the connection."""
         return self._socket is not None
 
-    def _exactly(self, length: int) -> bytes:
+    def _read_exactly(self, length: int) -> bytes:
         assert self._socket is not None
         data = b""
         while len(data) < length:

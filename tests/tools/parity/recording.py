@@ -16,14 +16,14 @@ def read(area: str) -> dict[str, Any]:
     return json.loads((FOLDER / f"{area}.json").read_text())
 
 
-def write(area: str, answers: dict[str, Any]) -> None:
+def write(area: str, results: dict[str, Any]) -> None:
     FOLDER.mkdir(exist_ok=True)
-    (FOLDER / f"{area}.json").write_text(_lines(answers) + "\n")
+    (FOLDER / f"{area}.json").write_text(_lines(results) + "\n")
 
 
-def as_json(answers: dict[str, Any]) -> dict[str, Any]:
+def as_json(results: dict[str, Any]) -> dict[str, Any]:
     """Answers as a file would return them: tuples are lists, keys are text."""
-    return json.loads(json.dumps(answers))
+    return json.loads(json.dumps(results))
 
 
 def _lines(value: Any, indent: str = "", used: int = 0) -> str:

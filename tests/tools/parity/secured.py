@@ -99,19 +99,19 @@ def acl(operation: Operation, resource: Resource, name: str = "kafka-cluster", *
     return of | {"operation": operation, "permission_type": ALLOW, "host": "*"} | fields
 
 
-def grant(broker: Broker, name: str, *rights: dict[str, Any]) -> None:
+def grant(broker: Broker, name: str, *acls: dict[str, Any]) -> None:
     """Returns when the user has them."""
-    if rights:
-        response = broker.ask(CreateAclsRequest, creations=[{"principal": f"User:{name}"} | one for one in rights])
+    if acls:
+        response = broker.ask(CreateAclsRequest, creations=[{"principal": f"User:{name}"} | one for one in acls])
         assert {code(one) for one in response.results} == {"NONE"}, response
     broker.settle()
 
 
-def user(broker: Broker, *rights: dict[str, Any], stem: str = "user") -> Session:
+def user(broker: Broker, *acls: dict[str, Any], stem: str = "user") -> Session:
     """The connection of a new user who has these rights and no others."""
     name = broker.name(stem)
     _upsert(broker, credential(name))
-    grant(broker, name, *rights)
+    grant(broker, name, *acls)
     return Session(listener(broker), name, SHA_256, *scram(name, PASSWORD))
 
 

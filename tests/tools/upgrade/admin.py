@@ -74,8 +74,8 @@ class Admin:
         for topic in (name, f"{name}-deleted"):
             connection.create_topic(topic, 1, 2, **TIMEOUT)
         succeed(connection, "DeleteTopics", 3, topic_names=[f"{name}-deleted"], **TIMEOUT)
-        more = {"name": name, "count": 2, "assignments": None}
-        succeed(connection, "CreatePartitions", 1, topics=[more], **TIMEOUT)
+        new_partitions = {"name": name, "count": 2, "assignments": None}
+        succeed(connection, "CreatePartitions", 1, topics=[new_partitions], **TIMEOUT)
         move = {"name": name, "partitions": [{"partition_index": 0, "replicas": list(NODES)}]}
         succeed(connection, "AlterPartitionReassignments", 0, topics=[move], **TIMEOUT)
         tolerated = (ELECTION_NOT_NEEDED, PREFERRED_LEADER_NOT_AVAILABLE)

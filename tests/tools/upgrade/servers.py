@@ -45,7 +45,7 @@ class Servers:
             process.kill()
             process.wait()
         for address in self.addresses.values():
-            credential_registry.forget(address)
+            credential_registry.unregister(address)
 
     def client_settings(self) -> dict[str, str]:
         """The settings of a librdkafka client."""

@@ -15,7 +15,7 @@ from .. import limits
 from ..connection.in_process import InProcessConnection
 from ..connection.negotiated import NegotiatedConnection
 from ..connection.settings import Settings
-from ..exceptions import check
+from ..exceptions import raise_for_error
 from ..protocol.messages import FieldDict
 from .retry import Backoff
 
@@ -38,17 +38,17 @@ class Brokers:
         # Both as the last Metadata answer had them.
         self.nodes: dict[int, FieldDict] = {}
         self.controller = -1
-        self._idle: dict[str, BrokerConnection] = {}
-        self._failed: set[str] = set()
+        self._connections: dict[str, BrokerConnection] = {}
+        self._failed_addresses: set[str] = set()
 
     def close(self) -> None:
         """Closes the connections."""
-        while self._idle:
-            self._idle.popitem()[1].close()
+        while self._connections:
+            self._connections.popitem()[1].close()
 
     def abort(self) -> None:
         """Makes the requests that other threads are waiting for fail."""
-        for connection in list(self._idle.values()):
+        for connection in list(self._connections.values()):
             if isinstance(connection, NegotiatedConnection):
                 connection.abort()
 
@@ -63,29 +63,29 @@ class Brokers:
         return f"{broker['host']}:{broker['port']}"
 
     @contextlib.contextmanager
-    def at(self, address: str) -> Iterator[BrokerConnection]:
+    def connection_to(self, address: str) -> Iterator[BrokerConnection]:
         """Lends the connection to an address. One that fails is not used again: an answer may still be on its way."""
         try:
-            if address not in self._idle:
-                self._idle[address] = self._connect(address)
-            yield self._idle[address]
-            self._failed.discard(address)
+            if address not in self._connections:
+                self._connections[address] = self._connect(address)
+            yield self._connections[address]
+            self._failed_addresses.discard(address)
         except KafkaError:
             raise
         except BaseException:
-            self._failed.add(address)
-            if address in self._idle:
-                self._idle.pop(address).close()
+            self._failed_addresses.add(address)
+            if address in self._connections:
+                self._connections.pop(address).close()
             raise
 
     def request(self, node: int, api: str, /, **fields: object) -> FieldDict:
         """One request to one node."""
-        with self.at(self.address(node)) as connection:
+        with self.connection_to(self.address(node)) as connection:
             return connection.request(api, **fields)
 
     def request_while(self, work: Callable[[], None], node: int, api: str, /, **fields: object) -> FieldDict:
         """Like ``request``, but calls ``work`` while the broker serves the request."""
-        with self.at(self.address(node)) as connection:
+        with self.connection_to(self.address(node)) as connection:
             version = connection.version(api)
             # Its type depends on the kind of connection.
             pending: Any = connection.start(api, version, **fields)
@@ -95,10 +95,10 @@ class Brokers:
     def request_any(self, api: str, /, **fields: object) -> FieldDict:
         """One request to the first broker that answers."""
         failures = []
-        known = dict.fromkeys([*self._idle, *self.settings.servers, *map(self.address, self.nodes)])
-        for address in sorted(known, key=lambda address: address in self._failed):
+        known = dict.fromkeys([*self._connections, *self.settings.servers, *map(self.address, self.nodes)])
+        for address in sorted(known, key=lambda address: address in self._failed_addresses):
             try:
-                with self.at(address) as connection:
+                with self.connection_to(address) as connection:
                     return connection.request(api, **fields)
             except (AddressError, ClusterTimeoutError) as error:
                 failures.append(error)
@@ -115,8 +115,8 @@ class Brokers:
         self.metadata([])
         if self.controller not in self.nodes:
             raise AddressError("the cluster has no controller")
-        with self.at(self.address(self.controller)) as connection:
-            connection.timeout = self.settings.timeout + limits.OPTIONAL_SECONDS
+        with self.connection_to(self.address(self.controller)) as connection:
+            connection.timeout = self.settings.timeout + limits.BEST_EFFORT_SECONDS
             response = connection.request(api, timeout_ms=int(self.settings.timeout * 1000), **fields)
             connection.timeout = self.settings.response_timeout
             return response
@@ -136,8 +136,8 @@ class Brokers:
 
     def metadata(self, topics: Iterable[str] | None = None, *, create: bool = False) -> FieldDict:
         """The cluster with these topics, or with all."""
-        named = None if topics is None else [{"name": topic} for topic in topics]
-        response = self.request_any("Metadata", topics=named, allow_auto_topic_creation=create)
+        requested = None if topics is None else [{"name": topic} for topic in topics]
+        response = self.request_any("Metadata", topics=requested, allow_auto_topic_creation=create)
         self.nodes = {broker["node_id"]: broker for broker in response["brokers"]} or self.nodes
         self.controller = response["controller_id"]
         return response
@@ -153,7 +153,7 @@ class Brokers:
     def find_topic(self, topic: str, *, create: bool = False) -> FieldDict | None:
         """Returns the metadata of a topic, or None if it does not exist. Makes a single attempt."""
         (found,) = self.metadata([topic], create=create)["topics"]
-        return found if _exists(found) else None
+        return found if _topic_exists(found) else None
 
     def leaders(self, topics: Iterable[str] | None = None) -> dict[tuple[str, int], int]:
         """Returns the leader of each partition, or -1, for those of the topics that exist. Makes a single attempt.
@@ -163,7 +163,7 @@ class Brokers:
         return {
             (topic["name"], partition["partition_index"]): partition["leader_id"]
             for topic in self.metadata(topics)["topics"]
-            if _exists(topic) and (topics is not None or not topic["is_internal"])
+            if _topic_exists(topic) and (topics is not None or not topic["is_internal"])
             for partition in topic["partitions"]
         }
 
@@ -191,32 +191,32 @@ class Brokers:
         """Pauses before the next lookup of a missing topic. The Kafka protocol has no request that waits for one."""
         clock.sleep(min(seconds, limits.BACKOFF_SECONDS_MIN))
 
-    def new_partitions(self, topic: str, *, create: bool = False) -> dict[int, FieldDict]:
+    def wait_for_partitions(self, topic: str, *, create: bool = False) -> dict[int, FieldDict]:
         """Those of a topic that is being made, which Kafka's brokers deny for a moment."""
-        backoff = self.backoff(limits.CREATION_SECONDS)
+        backoff = self.backoff(limits.TOPIC_CREATION_SECONDS)
         while True:
             try:
                 return self.partitions(topic, create=create)
             except NotFoundError as error:
-                if self.is_linearizable or backoff.is_over():
+                if self.is_linearizable or backoff.is_expired():
                     raise
                 backoff.wait(ClusterTimeoutError(str(error)))
 
     def partitions_to_write(self, topic: str) -> dict[int, FieldDict]:
         """Returns at least the ``leader_id`` of each partition. Creates the topic if the cluster auto-creates it."""
-        return self.new_partitions(topic, create=True)
+        return self.wait_for_partitions(topic, create=True)
 
     def _connect(self, address: str) -> BrokerConnection:
         return NegotiatedConnection(address, self.settings)
 
 
-def _exists(topic: FieldDict) -> bool:
+def _topic_exists(topic: FieldDict) -> bool:
     """Whether a topic in a Metadata response exists. Raises KafkaError if the broker reports another error."""
     error = _chronik.error_name(topic["error_code"]) if topic["error_code"] else None
     if error == "UNKNOWN_TOPIC_OR_PARTITION":
         return False
     remedy = _TOPIC_NAME_RULE if error == "INVALID_TOPIC_EXCEPTION" else None
-    check(topic["error_code"], f"looking up topic {topic['name']!r}", remedy)
+    raise_for_error(topic["error_code"], f"looking up topic {topic['name']!r}", remedy)
     return True
 
 

@@ -13,7 +13,7 @@ from ..._common import clock
 from ...errors import ChronikError, ClusterTimeoutError, DecodeError, NotFoundError
 from .. import limits
 from ..connection.negotiated import NegotiatedConnection
-from ..exceptions import check, kafka_error
+from ..exceptions import kafka_error, raise_for_error
 from ..protocol.batch import Record, decode_records
 from ..protocol.messages import EARLIEST, FieldDict
 from .brokers import Brokers
@@ -21,7 +21,7 @@ from .offsets import list_offsets
 from .retry import Backoff
 
 # Of a batch: base offset, length, magic, attributes, last offset delta, producer id, number of records.
-_HEADER = struct.Struct(">qi4xb4xhi16xq6xi")
+_BATCH_HEADER = struct.Struct(">qi4xb4xhi16xq6xi")
 # Base offset and length, which the length does not count.
 _LOG_OVERHEAD = 12
 _TRANSACTIONAL, _CONTROL = 0x10, 0x20
@@ -29,7 +29,7 @@ _TRANSACTIONAL, _CONTROL = 0x10, 0x20
 NO_END = 1 << 63
 
 
-class Served(NamedTuple):
+class FetchedBatch(NamedTuple):
     """Records of one batch, and who served them."""
 
     partition: int
@@ -46,11 +46,11 @@ class Cursor:
     end: int
     # Since the first of the failures in a row, and when to fetch again.
     backoff: Backoff | None = None
-    due: float = 0.0
+    next_fetch_at: float = 0.0
 
 
-class _Fetch(NamedTuple):
-    correlation: int
+class _InFlightFetch(NamedTuple):
+    correlation_id: int
     partitions: list[int]
     deadline: float
 
@@ -59,24 +59,29 @@ class Consumer:
     """Holds one answer at a time, and one batch of it decoded."""
 
     def __init__(
-        self, brokers: Brokers, topic: str, at: str | None, isolation: int, notify: Callable[[str], None]
+        self, brokers: Brokers, topic: str, replica_selector: str | None, isolation: int, notify: Callable[[str], None]
     ) -> None:
         """``at`` is a rack or the id of a node. Nothing is read before there are ``cursors``.
 
         ``notify`` receives a message when the consumer skips deleted records or falls back to a leader.
         """
-        self._brokers, self._topic, self._at, self._isolation = brokers, topic, at, isolation
+        self._brokers, self._topic, self._replica_selector, self._isolation = (
+            brokers,
+            topic,
+            replica_selector,
+            isolation,
+        )
         self._notify = notify
         self.cursors: dict[int, Cursor] = {}
         # Not those of `brokers`, whose requests would wait behind a fetch.
         self._connections: dict[int, NegotiatedConnection] = {}
-        self._fetches: dict[int, _Fetch] = {}
-        self._has_told_of_leader = False
-        self._refresh()
-        if at is not None and not any(map(self._is_chosen, brokers.nodes)):
+        self._fetches: dict[int, _InFlightFetch] = {}
+        self._has_reported_fallback = False
+        self._refresh_metadata()
+        if replica_selector is not None and not any(map(self._is_selected, brokers.nodes)):
             racks = sorted({node["rack"] for node in brokers.nodes.values() if node["rack"]})
             allowed = ", ".join([*racks, *map(str, sorted(brokers.nodes))])
-            raise NotFoundError(f"no running node has the rack or ID {at!r}; expected one of {allowed}")
+            raise NotFoundError(f"no running node has the rack or ID {replica_selector!r}; expected one of {allowed}")
 
     def close(self) -> None:
         """Closes the connections."""
@@ -87,10 +92,10 @@ class Consumer:
         """Whether every partition is read to its end."""
         return all(cursor.offset >= cursor.end for cursor in self.cursors.values())
 
-    def poll(self) -> Iterator[Served]:
+    def poll(self) -> Iterator[FetchedBatch]:
         """The batches of the answers that come next. A cursor moves when its batch has been taken."""
         if clock.monotonic() >= self._refresh_due:
-            self._refresh()
+            self._refresh_metadata()
         self._start_fetches()
         with selectors.DefaultSelector() as selector:
             for node in self._fetches:
@@ -102,62 +107,62 @@ class Consumer:
         for node, fetch in list(self._fetches.items()):
             if node in ready:
                 for result in self._finish_fetch(node):
-                    yield from self._take(node, result)
+                    yield from self._process_partition(node, result)
             elif now >= fetch.deadline:
                 self._disconnect(node, fetch.partitions, ClusterTimeoutError(f"node {node} did not respond to a fetch"))
 
-    def _refresh(self) -> None:
+    def _refresh_metadata(self) -> None:
         # Once reading has begun, a broker that denies the topic may only be behind with its metadata.
-        get_partitions = self._brokers.new_partitions if self.cursors else self._brokers.partitions
+        get_partitions = self._brokers.wait_for_partitions if self.cursors else self._brokers.partitions
         self.partitions = get_partitions(self._topic)
-        self._refresh_due = clock.monotonic() + limits.METADATA_SECONDS
+        self._refresh_due = clock.monotonic() + limits.METADATA_REFRESH_SECONDS
 
-    def _is_chosen(self, node: int) -> bool:
+    def _is_selected(self, node: int) -> bool:
         nodes = self._brokers.nodes
         # Racks may be named by numbers, too.
-        is_rack = any(other["rack"] == self._at for other in nodes.values())
-        return node in nodes and self._at == (nodes[node]["rack"] if is_rack else str(node))
+        is_rack = any(other["rack"] == self._replica_selector for other in nodes.values())
+        return node in nodes and self._replica_selector == (nodes[node]["rack"] if is_rack else str(node))
 
-    def _leader(self, number: int) -> int:
-        return int(self.partitions.get(number, {}).get("leader_id", -1))
+    def _leader(self, partition_id: int) -> int:
+        return int(self.partitions.get(partition_id, {}).get("leader_id", -1))
 
-    def _replica(self, number: int) -> int:
-        if self._at is not None and number in self.partitions:
-            for node in (*self.partitions[number]["isr_nodes"], *self.partitions[number]["replica_nodes"]):
-                if self._is_chosen(node):
+    def _select_replica(self, partition_id: int) -> int:
+        if self._replica_selector is not None and partition_id in self.partitions:
+            for node in (*self.partitions[partition_id]["isr_nodes"], *self.partitions[partition_id]["replica_nodes"]):
+                if self._is_selected(node):
                     return int(node)
-            if not self._has_told_of_leader:
-                self._has_told_of_leader = True
+            if not self._has_reported_fallback:
+                self._has_reported_fallback = True
                 self._notify(
-                    f"{self._topic}/{number} has no running replica at {self._at}; leaders serve such partitions"
+                    f"{self._topic}/{partition_id} has no running replica at {self._replica_selector}; leaders serve such partitions"
                 )
-        return self._leader(number)
+        return self._leader(partition_id)
 
     def _start_fetches(self) -> None:
-        busy = {number for fetch in self._fetches.values() for number in fetch.partitions}
+        busy = {partition_id for fetch in self._fetches.values() for partition_id in fetch.partitions}
         by_node: dict[int, list[int]] = {}
-        for number, cursor in self.cursors.items():
-            if cursor.offset < cursor.end and number not in busy and cursor.due <= clock.monotonic():
-                by_node.setdefault(self._replica(number), []).append(number)
+        for partition_id, cursor in self.cursors.items():
+            if cursor.offset < cursor.end and partition_id not in busy and cursor.next_fetch_at <= clock.monotonic():
+                by_node.setdefault(self._select_replica(partition_id), []).append(partition_id)
         for node in by_node.keys() - self._fetches.keys():
             try:
                 self._start_fetch(node, by_node[node])
             except ChronikError as error:
                 self._disconnect(node, by_node[node], error)
 
-    def _start_fetch(self, node: int, numbers: list[int]) -> None:
+    def _start_fetch(self, node: int, partition_ids: list[int]) -> None:
         if node not in self._connections:
             self._connections[node] = NegotiatedConnection(self._brokers.address(node), self._brokers.settings)
         connection = self._connections[node]
         partitions = [
             {
-                "partition": number,
-                "fetch_offset": self.cursors[number].offset,
+                "partition": partition_id,
+                "fetch_offset": self.cursors[partition_id].offset,
                 "partition_max_bytes": limits.FETCH_PARTITION_BYTES,
             }
-            for number in numbers
+            for partition_id in partition_ids
         ]
-        correlation = connection.start(
+        correlation_id = connection.start(
             "Fetch",
             connection.version("Fetch"),
             max_wait_ms=limits.FETCH_WAIT_MS,
@@ -166,80 +171,90 @@ class Consumer:
             isolation_level=self._isolation,
             topics=[{"topic": self._topic, "partitions": partitions}],
         )
-        self._fetches[node] = _Fetch(correlation, numbers, clock.monotonic() + limits.RESPONSE_TIMEOUT_SECONDS)
+        self._fetches[node] = _InFlightFetch(
+            correlation_id, partition_ids, clock.monotonic() + limits.RESPONSE_TIMEOUT_SECONDS
+        )
 
     def _finish_fetch(self, node: int) -> list[FieldDict]:
         fetch, connection = self._fetches.pop(node), self._connections[node]
         try:
-            response = connection.finish("Fetch", connection.version("Fetch"), fetch.correlation)
-            check(response.get("error_code", 0), f"reading {self._topic} at node {node}")
+            response = connection.finish("Fetch", connection.version("Fetch"), fetch.correlation_id)
+            raise_for_error(response.get("error_code", 0), f"reading {self._topic} at node {node}")
         except ChronikError as error:
             self._disconnect(node, fetch.partitions, error)
             return []
         # Over a quota the broker reads nothing from the connection for that long (KIP-219).
-        for number in fetch.partitions:
-            self.cursors[number].due = clock.monotonic() + response["throttle_time_ms"] / 1000
+        for partition_id in fetch.partitions:
+            self.cursors[partition_id].next_fetch_at = clock.monotonic() + response["throttle_time_ms"] / 1000
         return [result for topic in response["responses"] for result in topic["partitions"]]
 
-    def _take(self, node: int, result: FieldDict) -> Iterator[Served]:
-        number, code = result["partition_index"], result["error_code"]
-        cursor = self.cursors[number]
+    def _process_partition(self, node: int, result: FieldDict) -> Iterator[FetchedBatch]:
+        partition_id, code = result["partition_index"], result["error_code"]
+        cursor = self.cursors[partition_id]
         is_behind = cursor.end != NO_END and not result["records"] and result["high_watermark"] <= cursor.offset
         if _chronik.error_name(code) == "OFFSET_OUT_OF_RANGE" or (code == 0 and is_behind):
-            self._recover(node, number)
+            self._handle_missing_offset(node, partition_id)
         elif code != 0:
-            self._fail(number, kafka_error(code, f"reading {self._topic}/{number} at node {node}"))
+            self._schedule_retry(
+                partition_id, kafka_error(code, f"reading {self._topic}/{partition_id} at node {node}")
+            )
         else:
             cursor.backoff = None
-            for records, after in decode_batches(self._topic, result, self._brokers.settings.hints.unreadable_batch):
+            for records, next_offset in decode_batches(
+                self._topic, result, self._brokers.settings.hints.unreadable_batch
+            ):
                 if in_range := [record for record in records if cursor.offset <= record.offset < cursor.end]:
-                    yield Served(number, node, node != self._leader(number), in_range)
-                cursor.offset = min(max(cursor.offset, after), cursor.end)
+                    yield FetchedBatch(partition_id, node, node != self._leader(partition_id), in_range)
+                cursor.offset = min(max(cursor.offset, next_offset), cursor.end)
                 # An answer is filled in the order of the request, so who had a turn goes last.
-                self.cursors[number] = self.cursors.pop(number)
+                self.cursors[partition_id] = self.cursors.pop(partition_id)
 
-    def _recover(self, node: int, number: int) -> None:
+    def _handle_missing_offset(self, node: int, partition_id: int) -> None:
         """Goes on after an offset that a replica does not have: no longer, or not yet."""
-        cursor, name = self.cursors[number], f"{self._topic}/{number}"
-        (start,) = list_offsets(self._brokers, [(self._topic, number)], EARLIEST).values()
+        cursor, name = self.cursors[partition_id], f"{self._topic}/{partition_id}"
+        (start,) = list_offsets(self._brokers, [(self._topic, partition_id)], EARLIEST).values()
         if cursor.offset < start:
             self._notify(f"offsets {cursor.offset} to {start - 1} of {name} were deleted before they were read")
             cursor.offset = start
         else:
-            self._fail(number, ClusterTimeoutError(f"{name} ends before offset {cursor.offset} at node {node}"))
+            self._schedule_retry(
+                partition_id, ClusterTimeoutError(f"{name} ends before offset {cursor.offset} at node {node}")
+            )
 
-    def _disconnect(self, node: int, numbers: list[int], error: ChronikError) -> None:
+    def _disconnect(self, node: int, partition_ids: list[int], error: ChronikError) -> None:
         self._fetches.pop(node, None)
         if node in self._connections:
             self._connections.pop(node).close()
-        for number in numbers:
-            self._fail(number, error)
+        for partition_id in partition_ids:
+            self._schedule_retry(partition_id, error)
 
-    def _fail(self, number: int, error: ChronikError) -> None:
-        cursor = self.cursors[number]
+    def _schedule_retry(self, partition_id: int, error: ChronikError) -> None:
+        cursor = self.cursors[partition_id]
         cursor.backoff = cursor.backoff or self._brokers.backoff()
-        cursor.due = clock.monotonic() + cursor.backoff.pause_after(error)
-        self._refresh_due = min(self._refresh_due, cursor.due)
+        cursor.next_fetch_at = clock.monotonic() + cursor.backoff.next_delay(error)
+        self._refresh_due = min(self._refresh_due, cursor.next_fetch_at)
 
 
 def decode_batches(topic: str, result: FieldDict, remedy: str) -> Iterator[tuple[list[Record], int]]:
     """The records of each whole batch, none of a marker or an aborted transaction, and the offset after it."""
-    data, at = result["records"] or b"", 0
-    coming = sorted(
+    data, position = result["records"] or b"", 0
+    upcoming_aborts = sorted(
         ((one["first_offset"], one["producer_id"]) for one in result["aborted_transactions"] or ()), reverse=True
     )
-    aborted = set()
-    while at + _HEADER.size <= len(data):
-        base, length, magic, attributes, last_delta, producer, count = _HEADER.unpack_from(data, at)
+    aborted_producers = set()
+    while position + _BATCH_HEADER.size <= len(data):
+        base, length, magic, attributes, last_delta, producer, count = _BATCH_HEADER.unpack_from(data, position)
         if magic != 2 or length <= 0:
             raise DecodeError(f"the batch at offset {base} is corrupt or older than Kafka 0.11; {remedy}")
-        start, at = at, at + _LOG_OVERHEAD + length
-        if at > len(data):
+        start, position = position, position + _LOG_OVERHEAD + length
+        if position > len(data):
             return
-        while coming and coming[-1][0] <= base + last_delta:
-            aborted.add(coming.pop()[1])
+        while upcoming_aborts and upcoming_aborts[-1][0] <= base + last_delta:
+            aborted_producers.add(upcoming_aborts.pop()[1])
         if attributes & _CONTROL:
-            aborted.discard(producer)
-        is_hidden = attributes & _CONTROL or (attributes & _TRANSACTIONAL and producer in aborted)
-        records = [] if is_hidden or count == 0 else decode_records(data[start:at], topic, result["partition_index"])
+            aborted_producers.discard(producer)
+        is_hidden = attributes & _CONTROL or (attributes & _TRANSACTIONAL and producer in aborted_producers)
+        records = (
+            [] if is_hidden or count == 0 else decode_records(data[start:position], topic, result["partition_index"])
+        )
         yield records, base + last_delta + 1

@@ -8,7 +8,7 @@ from typing import NamedTuple, TypeVar
 
 from ...errors import ChronikError
 from ..connection.groups import Group, committed_offsets, describe_group, describe_share_group
-from ..exceptions import check
+from ..exceptions import raise_for_error
 from .brokers import BrokerConnection, Brokers
 from .offsets import Offsets, group_by_topic
 
@@ -32,13 +32,13 @@ class GroupState(NamedTuple):
 def group_names(brokers: Brokers, node: int) -> list[str]:
     """The groups that a node coordinates."""
     response = brokers.request(node, "ListGroups")
-    check(response["error_code"], f"listing the groups of node {node}")
+    raise_for_error(response["error_code"], f"listing the groups of node {node}")
     return [group["group_id"] for group in response["groups"]]
 
 
 def read_group(brokers: Brokers, name: str) -> GroupState:
     """A group of any type; one that does not exist is ``Dead``."""
-    return _at_coordinator(brokers, name, lambda connection: read_group_at(connection, name))
+    return _retry_at_coordinator(brokers, name, lambda connection: read_group_at(connection, name))
 
 
 def read_group_at(connection: BrokerConnection, name: str) -> GroupState:
@@ -49,7 +49,7 @@ def read_group_at(connection: BrokerConnection, name: str) -> GroupState:
     if group.type != "share":
         return GroupState(group, committed_offsets(connection, name), {})
     (response,) = connection.request("DescribeShareGroupOffsets", groups=[{"group_id": name}])["groups"]
-    check(response["error_code"], f"reading the offsets of group {name!r}", response["error_message"])
+    raise_for_error(response["error_code"], f"reading the offsets of group {name!r}", response["error_message"])
     found = {
         (topic["topic_name"], partition["partition_index"]): partition
         for topic in response["topics"]
@@ -62,22 +62,22 @@ def read_group_at(connection: BrokerConnection, name: str) -> GroupState:
 
 def commit(brokers: Brokers, group: Group, offsets: Offsets) -> None:
     """Sets offsets of a group without members."""
-    doing = f"committing offsets of group {group.name!r}"
+    action = f"committing offsets of group {group.name!r}"
 
     def send(connection: BrokerConnection) -> None:
         if group.type == "share":
             topics = group_by_topic(((key, {"start_offset": offset}) for key, offset in offsets.items()), "topic_name")
             response = connection.request("AlterShareGroupOffsets", group_id=group.name, topics=topics)
-            check(response["error_code"], doing, response["error_message"])
+            raise_for_error(response["error_code"], action, response["error_message"])
             results = response["responses"]
         else:
             topics = group_by_topic((key, {"committed_offset": offset}) for key, offset in offsets.items())
             results = connection.request("OffsetCommit", group_id=group.name, topics=topics)["topics"]
         for topic in results:
             for partition in topic["partitions"]:
-                check(partition["error_code"], doing)
+                raise_for_error(partition["error_code"], action)
 
-    _at_coordinator(brokers, group.name, send)
+    _retry_at_coordinator(brokers, group.name, send)
 
 
 def delete_group(brokers: Brokers, name: str) -> None:
@@ -85,19 +85,19 @@ def delete_group(brokers: Brokers, name: str) -> None:
 
     def send(connection: BrokerConnection) -> None:
         (result,) = connection.request("DeleteGroups", groups_names=[name])["results"]
-        check(result["error_code"], f"deleting group {name!r}")
+        raise_for_error(result["error_code"], f"deleting group {name!r}")
 
-    _at_coordinator(brokers, name, send)
+    _retry_at_coordinator(brokers, name, send)
 
 
 def coordinator_of(brokers: Brokers, name: str) -> AbstractContextManager[BrokerConnection]:
     """Finds the coordinator of a group in a single attempt, and lends the connection to it."""
     found = brokers.request_any("FindCoordinator", key=name)
-    check(found["error_code"], f"looking for the coordinator of group {name!r}")
-    return brokers.at(brokers.address_of(found))
+    raise_for_error(found["error_code"], f"looking for the coordinator of group {name!r}")
+    return brokers.connection_to(brokers.address_of(found))
 
 
-def _at_coordinator(brokers: Brokers, name: str, send: Callable[[BrokerConnection], T]) -> T:
+def _retry_at_coordinator(brokers: Brokers, name: str, send: Callable[[BrokerConnection], T]) -> T:
     def attempt() -> T:
         with coordinator_of(brokers, name) as connection:
             return send(connection)

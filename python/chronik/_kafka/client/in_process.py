@@ -39,7 +39,7 @@ class InProcessBrokers(Brokers):
         leaders = self._engine.known_leaders(topic)
         if leaders is None:
             return super().partitions_to_write(topic)
-        return {number: {"leader_id": leader} for number, leader in enumerate(leaders)}
+        return {partition_id: {"leader_id": leader} for partition_id, leader in enumerate(leaders)}
 
     def address(self, node: int) -> str:
         """Returns the node id as text. No Metadata is needed for that."""

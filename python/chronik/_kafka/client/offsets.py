@@ -8,7 +8,7 @@ from typing import Literal, NamedTuple
 
 from ...errors import AddressError, ChronikError, KafkaError
 from .. import limits
-from ..exceptions import GaveUpError, kafka_error
+from ..exceptions import RetryTimeoutError, kafka_error
 from ..protocol.messages import EARLIEST, LATEST, FieldDict
 from .brokers import Brokers
 
@@ -53,19 +53,19 @@ def try_list_offsets(
     return found
 
 
-def known_offsets(brokers: Brokers, partitions: Collection[TopicPartition], timestamp: int) -> Offsets:
+def list_available_offsets(brokers: Brokers, partitions: Collection[TopicPartition], timestamp: int) -> Offsets:
     """Like ``list_offsets``, but leaves out the partitions whose offsets are not available within a short timeout."""
     found: Offsets = {}
-    with contextlib.suppress(GaveUpError, KafkaError):
-        brokers.retry(lambda: _query_leaders(brokers, partitions, timestamp, 0, found), limits.OPTIONAL_SECONDS)
+    with contextlib.suppress(RetryTimeoutError, KafkaError):
+        brokers.retry(lambda: _query_leaders(brokers, partitions, timestamp, 0, found), limits.BEST_EFFORT_SECONDS)
     return found
 
 
-def resolve(
+def resolve_position(
     brokers: Brokers, partitions: Collection[TopicPartition], position: Position, isolation: int = 0
 ) -> Offsets:
     """The offset that a position has in each partition, or the nearest that its log has."""
-    starts, ends = (list_offsets(brokers, partitions, edge, isolation) for edge in (EARLIEST, LATEST))
+    starts, ends = (list_offsets(brokers, partitions, timestamp, isolation) for timestamp in (EARLIEST, LATEST))
     if position.kind == "time":
         found = list_offsets(brokers, partitions, position.value, isolation)
         offsets = {key: ends[key] if offset < 0 else offset for key, offset in found.items()}
@@ -90,11 +90,11 @@ def _query_leaders(
     for key in missing:
         by_leader.setdefault(leaders.get(key, -1), []).append(key)
     failure: ChronikError | None = None
-    for leader, led in by_leader.items():
+    for leader, keys in by_leader.items():
         if leader < 0:
-            failure = AddressError(f"{'/'.join(map(str, min(led)))} has no leader")
+            failure = AddressError(f"{'/'.join(map(str, min(keys)))} has no leader")
             continue
-        topics = group_by_topic((key, {"timestamp": timestamp}) for key in led)
+        topics = group_by_topic((key, {"timestamp": timestamp}) for key in keys)
         try:
             response = brokers.request(leader, "ListOffsets", isolation_level=isolation, topics=topics)
         except ChronikError as error:
@@ -102,10 +102,10 @@ def _query_leaders(
             continue
         for topic in response["topics"]:
             for partition in topic["partitions"]:
-                name, number = topic["name"], partition["partition_index"]
+                name, partition_id = topic["name"], partition["partition_index"]
                 if partition["error_code"]:
-                    failure = kafka_error(partition["error_code"], f"looking up an offset of {name}/{number}")
+                    failure = kafka_error(partition["error_code"], f"looking up an offset of {name}/{partition_id}")
                 else:
-                    found[name, number] = partition["offset"]
+                    found[name, partition_id] = partition["offset"]
     if failure is not None:
         raise failure

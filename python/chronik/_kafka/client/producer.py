@@ -12,7 +12,7 @@ from typing import NamedTuple
 from ... import _chronik
 from ...errors import ChronikError
 from .. import limits
-from ..exceptions import check, kafka_error
+from ..exceptions import kafka_error, raise_for_error
 from ..protocol.messages import FieldDict
 from .brokers import Brokers, require_partitions
 from .retry import is_retriable
@@ -20,8 +20,8 @@ from .retry import is_retriable
 Header = tuple[str, bytes | None]
 # At most what a record takes beside its content.
 RECORD_OVERHEAD = 32
-_SEQUENCES = 1 << 31
-_UNKNOWN_SEQUENCE = ("UNKNOWN_PRODUCER_ID", "OUT_OF_ORDER_SEQUENCE_NUMBER")
+_SEQUENCE_MODULUS = 1 << 31
+_SEQUENCE_ERRORS = ("UNKNOWN_PRODUCER_ID", "OUT_OF_ORDER_SEQUENCE_NUMBER")
 
 
 class NewRecord(NamedTuple):
@@ -36,7 +36,7 @@ class NewRecord(NamedTuple):
 
 
 @dataclass
-class Columns:
+class ColumnBatch:
     """Records without headers that share a timestamp, stored as one list per field to avoid an object per record."""
 
     numbers: Sequence[int]
@@ -47,21 +47,21 @@ class Columns:
     def __len__(self) -> int:
         return len(self.values)
 
-    def __getitem__(self, part: slice) -> Columns:
-        return Columns(self.numbers[part], self.timestamp_ms, self.keys[part], self.values[part])
+    def __getitem__(self, part: slice) -> ColumnBatch:
+        return ColumnBatch(self.numbers[part], self.timestamp_ms, self.keys[part], self.values[part])
 
 
-Batch = list[NewRecord] | Columns
+Batch = list[NewRecord] | ColumnBatch
 
 
 @dataclass
-class _Queue:
+class _PartitionQueue:
     """The batches of a partition. Only the first is ever on its way, and it is sent again as it was."""
 
     identity: tuple[int, int]
     sequence: int = 0
     batches: deque[Batch] = field(default_factory=deque)
-    last_bytes: int = 0
+    last_batch_bytes: int = 0
 
 
 def murmur2(key: bytes) -> int:
@@ -87,12 +87,12 @@ class Producer:
     def __init__(self, brokers: Brokers, topic: str, compression: str) -> None:
         """Looks the topic up; brokers that make topics for producers make it."""
         self._brokers, self._topic, self._compression = brokers, topic, compression
-        self._partitions = brokers.new_partitions(topic, create=True)
+        self._partitions = brokers.wait_for_partitions(topic, create=True)
         # Stays, so that a key keeps its partition within one run.
-        self._count = len(self._partitions)
-        identity = brokers.retry(self._new_identity)
-        self._queues: dict[int, _Queue] = defaultdict(lambda: _Queue(identity))
-        self._keyless = random.randrange(self._count)
+        self._partition_count = len(self._partitions)
+        identity = brokers.retry(self._init_producer_id)
+        self._queues: dict[int, _PartitionQueue] = defaultdict(lambda: _PartitionQueue(identity))
+        self._keyless_cursor = random.randrange(self._partition_count)
         self._pending_bytes = 0
         # How many records are acknowledged, and by partition how many were sent without a final answer.
         self.written = 0
@@ -101,20 +101,22 @@ class Producer:
     def send(self, record: NewRecord) -> None:
         """Takes a record; waits while too many are held."""
         if record.partition is None:
-            partition = self._keyless_partition() if record.key is None else murmur2(record.key) % self._count
+            partition = (
+                self._choose_keyless_partition() if record.key is None else murmur2(record.key) % self._partition_count
+            )
         else:
             partition = record.partition
-            require_partitions(self._topic, [partition], self._count)
+            require_partitions(self._topic, [partition], self._partition_count)
         size = RECORD_OVERHEAD + len(record.key or b"") + len(record.value or b"")
         for name, value in record.headers:
             size += RECORD_OVERHEAD + len(name) + len(value or b"")
         queue = self._queues[partition]
         batch = queue.batches[-1] if queue.batches else None
-        if not isinstance(batch, list) or queue.last_bytes + size > limits.BATCH_BYTES:
+        if not isinstance(batch, list) or queue.last_batch_bytes + size > limits.BATCH_BYTES:
             queue.batches.append(batch := [])
-            queue.last_bytes = 0
+            queue.last_batch_bytes = 0
         batch.append(record)
-        queue.last_bytes += size
+        queue.last_batch_bytes += size
         self._pending_bytes += size
         if self._pending_bytes >= limits.PENDING_BYTES_MAX:
             self.flush()
@@ -122,27 +124,31 @@ class Producer:
     def flush(self) -> None:
         """Returns when all that is held is acknowledged."""
         backoff = self._brokers.backoff()
-        while waiting := [number for number, queue in self._queues.items() if queue.batches]:
+        while waiting := [partition_id for partition_id, queue in self._queues.items() if queue.batches]:
             by_leader = defaultdict(list)
-            for number in waiting:
-                by_leader[self._partitions.get(number, {}).get("leader_id", -1)].append(number)
-            failures = [failure for leader, led in by_leader.items() for failure in self._write(leader, led)]
+            for partition_id in waiting:
+                by_leader[self._partitions.get(partition_id, {}).get("leader_id", -1)].append(partition_id)
+            failures = [
+                failure
+                for leader, partitions in by_leader.items()
+                for failure in self._send_batches(leader, partitions)
+            ]
             if failures:
                 # One that is final comes first.
                 backoff.wait(min(failures, key=is_retriable))
-                self._partitions = self._brokers.new_partitions(self._topic)
+                self._partitions = self._brokers.wait_for_partitions(self._topic)
             else:
                 backoff = self._brokers.backoff()
         if self._pending_bytes:
             self._on_flushed()
         self._pending_bytes = 0
 
-    def _keyless_partition(self) -> int:
-        return self._keyless
+    def _choose_keyless_partition(self) -> int:
+        return self._keyless_cursor
 
     def _on_flushed(self) -> None:
         """Records without a key stay with one partition until a flush, which fills the batches (KIP-480)."""
-        self._keyless = (self._keyless + 1) % self._count
+        self._keyless_cursor = (self._keyless_cursor + 1) % self._partition_count
 
     def _while_waiting(self) -> None:
         """Called after each Produce request is sent, before its response is awaited."""
@@ -150,12 +156,14 @@ class Producer:
     def _on_acknowledged(self, batch: Batch, result: FieldDict) -> None:
         """Called with each batch that is written, and its part of the Produce response."""
 
-    def _write(self, leader: int, partitions: list[int]) -> list[ChronikError]:
-        data = [{"index": number, "records": self._encode(self._queues[number])} for number in partitions]
+    def _send_batches(self, leader: int, partitions: list[int]) -> list[ChronikError]:
+        data = [
+            {"index": partition_id, "records": self._encode(self._queues[partition_id])} for partition_id in partitions
+        ]
         # The broker gives up before the connection does, and so can say why.
         timeout_ms = int(self._brokers.settings.response_timeout * 1000 / 2)
-        repeated = set(self.uncertain)
-        self.uncertain |= {number: len(self._queues[number].batches[0]) for number in partitions}
+        retried = set(self.uncertain)
+        self.uncertain |= {partition_id: len(self._queues[partition_id].batches[0]) for partition_id in partitions}
         try:
             topics = [{"name": self._topic, "partition_data": data}]
             response = self._brokers.request_while(
@@ -165,50 +173,50 @@ class Producer:
             return [error]
         failures = []
         for result in response["responses"][0]["partition_responses"]:
-            failure = self._settle(result, is_repeated=result["index"] in repeated)
-            if failure is None or not (is_retriable(failure) or result["index"] in repeated):
+            failure = self._handle_result(result, is_retry=result["index"] in retried)
+            if failure is None or not (is_retriable(failure) or result["index"] in retried):
                 del self.uncertain[result["index"]]
             if failure is not None:
                 failures.append(failure)
         return failures
 
-    def _encode(self, queue: _Queue) -> bytes:
+    def _encode(self, queue: _PartitionQueue) -> bytes:
         batch = queue.batches[0]
         producer = (*queue.identity, queue.sequence if self._brokers.settings.is_idempotent else -1)
-        if isinstance(batch, Columns):
+        if isinstance(batch, ColumnBatch):
             return _chronik.encode_columns(batch.keys, batch.values, producer, batch.timestamp_ms)
         records = [(record.timestamp_ms, record.key, record.value, record.headers) for record in batch]
         return _chronik.encode_records(records, producer, self._compression)
 
-    def _settle(self, result: FieldDict, *, is_repeated: bool) -> ChronikError | None:
+    def _handle_result(self, result: FieldDict, *, is_retry: bool) -> ChronikError | None:
         queue = self._queues[result["index"]]
         batch, error = queue.batches[0], _chronik.error_name(result["error_code"])
         if result["error_code"] == 0 or error == "DUPLICATE_SEQUENCE_NUMBER":
             queue.batches.popleft()
-            queue.sequence = (queue.sequence + len(batch)) % _SEQUENCES
+            queue.sequence = (queue.sequence + len(batch)) % _SEQUENCE_MODULUS
             self.written += len(batch)
             self._on_acknowledged(batch, result)
         elif error in ("MESSAGE_TOO_LARGE", "RECORD_LIST_TOO_LARGE") and len(batch) > 1:
             queue.batches[0] = batch[len(batch) // 2 :]
             queue.batches.appendleft(batch[: len(batch) // 2])
-        elif error == "UNKNOWN_PRODUCER_ID" and queue.sequence > 0 and not is_repeated:
+        elif error == "UNKNOWN_PRODUCER_ID" and queue.sequence > 0 and not is_retry:
             # The broker has forgotten a producer that was idle for long.
-            queue.identity, queue.sequence = self._brokers.retry(self._new_identity), 0
-        elif error in _UNKNOWN_SEQUENCE and queue.sequence > 0 and self._outlives_broker_state:
+            queue.identity, queue.sequence = self._brokers.retry(self._init_producer_id), 0
+        elif error in _SEQUENCE_ERRORS and queue.sequence > 0 and self._outlives_broker_state:
             # The batch is not in the log, or the broker would have recognized it as a duplicate.
-            queue.identity, queue.sequence = self._brokers.retry(self._new_identity), 0
+            queue.identity, queue.sequence = self._brokers.retry(self._init_producer_id), 0
         else:
-            numbers = batch.numbers if isinstance(batch, Columns) else [record.number for record in batch]
-            culprit = (result.get("record_errors") or [{}])[0]
-            unit, first = self._brokers.settings.hints.record_unit, numbers[culprit.get("batch_index", 0)]
-            which = f"{unit} {first}" if culprit or len(batch) == 1 else f"{unit}s {first} to {numbers[-1]}"
-            message = culprit.get("batch_index_error_message") or result.get("error_message")
-            return kafka_error(result["error_code"], f"writing {which} to {self._topic}/{result['index']}", message)
+            numbers = batch.numbers if isinstance(batch, ColumnBatch) else [record.number for record in batch]
+            record_error = (result.get("record_errors") or [{}])[0]
+            unit, first = self._brokers.settings.hints.record_unit, numbers[record_error.get("batch_index", 0)]
+            subject = f"{unit} {first}" if record_error or len(batch) == 1 else f"{unit}s {first} to {numbers[-1]}"
+            message = record_error.get("batch_index_error_message") or result.get("error_message")
+            return kafka_error(result["error_code"], f"writing {subject} to {self._topic}/{result['index']}", message)
         return None
 
-    def _new_identity(self) -> tuple[int, int]:
+    def _init_producer_id(self) -> tuple[int, int]:
         if not self._brokers.settings.is_idempotent:
             return -1, -1
         response = self._brokers.request_any("InitProducerId", transaction_timeout_ms=60_000)
-        check(response["error_code"], f"asking for a producer id to write to topic {self._topic!r}")
+        raise_for_error(response["error_code"], f"asking for a producer id to write to topic {self._topic!r}")
         return response["producer_id"], response["producer_epoch"]

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from .. import limits
-from ..exceptions import check
+from ..exceptions import raise_for_error
 from ..protocol.batch import end_of_markers
 from ..protocol.messages import EARLIEST, LATEST
 from .brokers import Brokers
@@ -30,7 +30,7 @@ def topics_of(state: GroupState) -> set[str]:
 def read_progress(brokers: Brokers, state: GroupState, topics: Iterable[str]) -> dict[TopicPartition, Progress]:
     """Returns the progress in each partition of the topics, in order. Topics that do not exist are omitted."""
     leaders = brokers.leaders(topics)
-    starts, ends = (try_list_offsets(brokers, leaders, edge) for edge in (EARLIEST, LATEST))
+    starts, ends = (try_list_offsets(brokers, leaders, timestamp) for timestamp in (EARLIEST, LATEST))
     progress = {}
     for key, end in sorted(ends.items()):
         committed = state.offsets.get(key)
@@ -44,11 +44,11 @@ def read_progress(brokers: Brokers, state: GroupState, topics: Iterable[str]) ->
 
 def _has_only_markers(brokers: Brokers, leader: int, key: TopicPartition, position: int, end: int) -> bool:
     """Some clients commit the offset after their last record, and never see the marker that ends its transaction."""
-    topic, number = key
-    partition = {"partition": number, "fetch_offset": position, "partition_max_bytes": limits.MARKER_FETCH_BYTES}
+    topic, partition_id = key
+    partition = {"partition": partition_id, "fetch_offset": position, "partition_max_bytes": limits.MARKER_FETCH_BYTES}
     response = brokers.request(
         leader, "Fetch", max_bytes=limits.FETCH_BYTES, topics=[{"topic": topic, "partitions": [partition]}]
     )
-    check(response.get("error_code", 0), f"reading {topic}/{number}")
+    raise_for_error(response.get("error_code", 0), f"reading {topic}/{partition_id}")
     results = [result for topic in response["responses"] for result in topic["partitions"]]
     return any(end_of_markers(result["records"] or b"") == end for result in results)

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from ... import _chronik
 from ...errors import AddressError, ClusterTimeoutError
 from .. import limits
-from ..exceptions import check
+from ..exceptions import raise_for_error
 from ..protocol.batch import Record
 from ..protocol.messages import EARLIEST, LATEST, READ_COMMITTED, FieldDict
 from .brokers import Brokers, require_partitions
@@ -52,11 +52,11 @@ class TopicReader:
         if self._partition is not None:
             require_partitions(self._topic, [self._partition], len(topic["partitions"]))
         for partition in topic["partitions"]:
-            number = partition["partition_index"]
-            if self._partition in (None, number):
+            partition_id = partition["partition_index"]
+            if self._partition in (None, partition_id):
                 if partition["leader_id"] < 0:
-                    raise AddressError(f"{self._topic}/{number} has no leader")
-                self._leaders.setdefault(partition["leader_id"], []).append(number)
+                    raise AddressError(f"{self._topic}/{partition_id} has no leader")
+                self._leaders.setdefault(partition["leader_id"], []).append(partition_id)
         ends = self._confirmed_ends()
         for leader, unread in self._leaders.items():
             self._read_from(leader, unread, ends)
@@ -69,10 +69,10 @@ class TopicReader:
             return
         # The responses are discarded, so they are kept as small as a broker makes them: one batch.
         fetches = {
-            leader: self._fetch(partitions, 1) | {"min_bytes": 1, "max_wait_ms": round(seconds * 1000)}
+            leader: self._fetch_request(partitions, 1) | {"min_bytes": 1, "max_wait_ms": round(seconds * 1000)}
             for leader, partitions in self._leaders.items()
         }
-        self._brokers.wait_for_any("Fetch", fetches, seconds + limits.OPTIONAL_SECONDS)
+        self._brokers.wait_for_any("Fetch", fetches, seconds + limits.BEST_EFFORT_SECONDS)
 
     def _confirmed_ends(self) -> dict[int, int]:
         """Returns the end offsets, unless those in Fetch responses can be trusted.
@@ -81,61 +81,73 @@ class TopicReader:
         """
         if self._brokers.is_linearizable:
             return {}
-        requested = [(self._topic, number) for partitions in self._leaders.values() for number in partitions]
+        requested = [
+            (self._topic, partition_id) for partitions in self._leaders.values() for partition_id in partitions
+        ]
         ends = try_list_offsets(self._brokers, requested, LATEST, self._isolation)
-        return {number: end for (_, number), end in ends.items()}
+        return {partition_id: end for (_, partition_id), end in ends.items()}
 
     def _read_from(self, leader: int, unread: list[int], ends: dict[int, int]) -> None:
         while unread:
-            response = self._brokers.request(leader, "Fetch", **self._fetch(unread, limits.FETCH_PARTITION_BYTES))
-            check(response.get("error_code", 0), f"reading topic {self._topic!r} at node {leader}")
+            response = self._brokers.request(
+                leader, "Fetch", **self._fetch_request(unread, limits.FETCH_PARTITION_BYTES)
+            )
+            raise_for_error(response.get("error_code", 0), f"reading topic {self._topic!r} at node {leader}")
             results = [result for topic in response["responses"] for result in topic["partitions"]]
             if len(results) < len(unread):
                 # A broker omits the partitions when the client is over its quota.
                 raise ClusterTimeoutError(f"node {leader} throttled a fetch of topic {self._topic!r}")
             is_exhausted = not any(result["records"] or result["error_code"] for result in results)
             for result in results:
-                self._take(result, ends, is_exhausted=is_exhausted)
-            unread = [number for number in unread if number not in ends or self._offsets[number] < ends[number]]
+                self._process_partition(result, ends, is_exhausted=is_exhausted)
+            unread = [
+                partition_id
+                for partition_id in unread
+                if partition_id not in ends or self._offsets[partition_id] < ends[partition_id]
+            ]
 
-    def _take(self, result: FieldDict, ends: dict[int, int], *, is_exhausted: bool) -> None:
-        number = result["partition_index"]
-        offset = self._offsets.setdefault(number, 0)
+    def _process_partition(self, result: FieldDict, ends: dict[int, int], *, is_exhausted: bool) -> None:
+        partition_id = result["partition_index"]
+        offset = self._offsets.setdefault(partition_id, 0)
         if result["error_code"]:
             if _chronik.error_name(result["error_code"]) == "OFFSET_OUT_OF_RANGE":
-                self._move_to_log_start(number)
+                self._move_to_log_start(partition_id)
                 return
-            check(result["error_code"], f"reading {self._topic}/{number}")
+            raise_for_error(result["error_code"], f"reading {self._topic}/{partition_id}")
         reported = result["last_stable_offset" if self._isolation == READ_COMMITTED else "high_watermark"]
         self.has_open_transaction |= result["last_stable_offset"] < result["high_watermark"]
         # The first end is kept, so that a busy producer cannot prolong the read.
-        end = ends.setdefault(number, reported)
-        records = self.records.setdefault(number, [])
-        for batch, after in decode_batches(self._topic, result, self._brokers.settings.hints.unreadable_batch):
+        end = ends.setdefault(partition_id, reported)
+        records = self.records.setdefault(partition_id, [])
+        for batch, next_offset in decode_batches(self._topic, result, self._brokers.settings.hints.unreadable_batch):
             if batch and batch[0].offset < offset:
                 records += [record for record in batch if record.offset >= offset]
             else:
                 records += batch
-            offset = self._offsets[number] = max(offset, after)
+            offset = self._offsets[partition_id] = max(offset, next_offset)
         if is_exhausted and offset < end:
             if reported < end:
-                raise ClusterTimeoutError(f"the leader of {self._topic}/{number} has not reached offset {end}")
+                raise ClusterTimeoutError(f"the leader of {self._topic}/{partition_id} has not reached offset {end}")
             # Compaction has removed the remaining records.
-            self._offsets[number] = end
+            self._offsets[partition_id] = end
 
-    def _move_to_log_start(self, number: int) -> None:
-        (start,) = try_list_offsets(self._brokers, [(self._topic, number)], EARLIEST).values()
-        if start == self._offsets[number]:
-            raise ClusterTimeoutError(f"{self._topic}/{number} rejects its own log start offset {start}")
-        if start < self._offsets[number]:
+    def _move_to_log_start(self, partition_id: int) -> None:
+        (start,) = try_list_offsets(self._brokers, [(self._topic, partition_id)], EARLIEST).values()
+        if start == self._offsets[partition_id]:
+            raise ClusterTimeoutError(f"{self._topic}/{partition_id} rejects its own log start offset {start}")
+        if start < self._offsets[partition_id]:
             # The log was truncated, for example by restoring a snapshot.
-            self.records[number] = []
-        self._offsets[number] = start
+            self.records[partition_id] = []
+        self._offsets[partition_id] = start
 
-    def _fetch(self, partitions: Iterable[int], max_bytes: int) -> FieldDict:
+    def _fetch_request(self, partitions: Iterable[int], max_bytes: int) -> FieldDict:
         requested = [
-            {"partition": number, "fetch_offset": self._offsets.get(number, 0), "partition_max_bytes": max_bytes}
-            for number in partitions
+            {
+                "partition": partition_id,
+                "fetch_offset": self._offsets.get(partition_id, 0),
+                "partition_max_bytes": max_bytes,
+            }
+            for partition_id in partitions
         ]
         topics = [{"topic": self._topic, "partitions": requested}]
         return {"max_bytes": limits.FETCH_BYTES, "isolation_level": self._isolation, "topics": topics}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from ..._common import clock
 from ...errors import AddressError, ChronikError, ClusterTimeoutError
 from .. import limits
-from ..exceptions import GaveUpError, name_of
+from ..exceptions import RetryTimeoutError, kafka_error_name
 
 _RETRIABLE = {
     "BROKER_NOT_AVAILABLE",
@@ -32,7 +32,7 @@ _RETRIABLE = {
 
 def is_retriable(error: ChronikError) -> bool:
     """Whether asking again may succeed."""
-    return isinstance(error, AddressError | ClusterTimeoutError) or name_of(error) in _RETRIABLE
+    return isinstance(error, AddressError | ClusterTimeoutError) or kafka_error_name(error) in _RETRIABLE
 
 
 class Backoff:
@@ -43,21 +43,21 @@ class Backoff:
         self._seconds = seconds
         self._remedy = remedy
         self._deadline = clock.monotonic() + seconds
-        self._pause = limits.BACKOFF_SECONDS_MIN
+        self._delay = limits.BACKOFF_SECONDS_MIN
 
-    def is_over(self) -> bool:
+    def is_expired(self) -> bool:
         """Whether the deadline has passed."""
         return clock.monotonic() >= self._deadline
 
-    def pause_after(self, error: ChronikError) -> float:
+    def next_delay(self, error: ChronikError) -> float:
         """The seconds until the next attempt; raises where there is to be none."""
         if not is_retriable(error):
             raise error
-        if self.is_over():
-            raise GaveUpError(f"{error}; gave up after {self._seconds:g} s: {self._remedy}")
-        pause, self._pause = self._pause, min(2 * self._pause, limits.BACKOFF_SECONDS_MAX)
-        return pause
+        if self.is_expired():
+            raise RetryTimeoutError(f"{error}; gave up after {self._seconds:g} s: {self._remedy}")
+        delay, self._delay = self._delay, min(2 * self._delay, limits.BACKOFF_SECONDS_MAX)
+        return delay
 
     def wait(self, error: ChronikError) -> None:
         """Sleeps until the next attempt; raises where there is to be none."""
-        clock.sleep(self.pause_after(error))
+        clock.sleep(self.next_delay(error))

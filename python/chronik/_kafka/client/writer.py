@@ -9,7 +9,7 @@ from .. import limits
 from ..protocol.batch import Record, records_from_columns
 from ..protocol.messages import FieldDict
 from .brokers import Brokers
-from .producer import RECORD_OVERHEAD, Batch, Columns, NewRecord, Producer, murmur2
+from .producer import RECORD_OVERHEAD, Batch, ColumnBatch, NewRecord, Producer, murmur2
 
 # The share of `BATCH_BYTES` that a batch is sized for, so that it rarely has to be measured twice.
 _BATCH_FILL = 0.9
@@ -26,7 +26,7 @@ class TopicWriter(Producer):
     def __init__(self, brokers: Brokers, topic: str) -> None:
         """Looks up the topic, creating it if the cluster auto-creates topics, and requests a producer id."""
         super().__init__(brokers, topic, "none")
-        self._keyless = 0
+        self._keyless_cursor = 0
         # The partition, records, base offset and log append time of each batch; None if the call returns no records.
         self._acknowledged: list[tuple[int, Batch, int, int]] | None = None
         self._results: list[Record] = []
@@ -35,7 +35,7 @@ class TopicWriter(Producer):
         """Prepares for another call, over other connections. The topic may have changed in the meantime."""
         self._brokers = brokers
         self._partitions = brokers.partitions_to_write(self._topic)
-        self._count = len(self._partitions)
+        self._partition_count = len(self._partitions)
 
     def write(self, record: NewRecord) -> Record:
         """Writes one record, and returns it after the acknowledgement."""
@@ -62,7 +62,7 @@ class TopicWriter(Producer):
         # The placeholder remains only until each position has received its own record.
         records = self._results = [Record(-1, None, None, -1)] * len(values)
         for partition, columns in self._distribute(keys, values, now_ms):
-            self._queues[partition].batches.extend(_split(columns))
+            self._queues[partition].batches.extend(_split_into_batches(columns))
         self.flush()
         self._while_waiting()
         self._acknowledged, self._results = None, []
@@ -72,7 +72,7 @@ class TopicWriter(Producer):
         """Builds the records of the batches acknowledged so far, while the brokers replicate the next ones."""
         while self._acknowledged:
             partition, batch, offset, append_time_ms = self._acknowledged.pop()
-            assert isinstance(batch, Columns), "write() has a single batch, so nothing is sent after its response"
+            assert isinstance(batch, ColumnBatch), "write() has a single batch, so nothing is sent after its response"
             timestamp_ms = batch.timestamp_ms if append_time_ms < 0 else append_time_ms
             written = records_from_columns(self._topic, partition, offset, timestamp_ms, batch.keys, batch.values)
             if isinstance(numbers := batch.numbers, range):
@@ -83,24 +83,32 @@ class TopicWriter(Producer):
 
     def _distribute(
         self, keys: list[bytes | None] | None, values: list[bytes | None], now_ms: int
-    ) -> Iterator[tuple[int, Columns]]:
-        if keys is None or self._count == 1:
+    ) -> Iterator[tuple[int, ColumnBatch]]:
+        if keys is None or self._partition_count == 1:
             # Slices, because a loop over the records would take longer than the brokers do.
-            whole = Columns(range(len(values)), now_ms, keys or [None] * len(values), values)
-            for index in range(min(self._count, len(values))):
-                yield (self._keyless + index) % self._count, whole[index :: self._count]
-            self._keyless = (self._keyless + len(values)) % self._count
+            columns = ColumnBatch(range(len(values)), now_ms, keys or [None] * len(values), values)
+            for index in range(min(self._partition_count, len(values))):
+                yield (self._keyless_cursor + index) % self._partition_count, columns[index :: self._partition_count]
+            self._keyless_cursor = (self._keyless_cursor + len(values)) % self._partition_count
             return
-        known = {key: murmur2(key) % self._count for key in set(keys) if key is not None}
+        partition_by_key = {key: murmur2(key) % self._partition_count for key in set(keys) if key is not None}
         by_partition = defaultdict(list)
         for number, key in enumerate(keys):
-            by_partition[self._keyless_partition() if key is None else known[key]].append(number)
+            by_partition[self._choose_keyless_partition() if key is None else partition_by_key[key]].append(number)
         for partition, numbers in by_partition.items():
-            yield partition, Columns(numbers, now_ms, [keys[at] for at in numbers], [values[at] for at in numbers])
+            yield (
+                partition,
+                ColumnBatch(
+                    numbers,
+                    now_ms,
+                    [keys[position] for position in numbers],
+                    [values[position] for position in numbers],
+                ),
+            )
 
-    def _keyless_partition(self) -> int:
-        partition = self._keyless % self._count
-        self._keyless = partition + 1
+    def _choose_keyless_partition(self) -> int:
+        partition = self._keyless_cursor % self._partition_count
+        self._keyless_cursor = partition + 1
         return partition
 
     def _on_flushed(self) -> None:
@@ -111,7 +119,7 @@ class TopicWriter(Producer):
             self._acknowledged.append((result["index"], batch, result["base_offset"], result["log_append_time_ms"]))
 
 
-def _split(columns: Columns) -> Iterator[Columns]:
+def _split_into_batches(columns: ColumnBatch) -> Iterator[ColumnBatch]:
     """Divides records into batches of at most ``BATCH_BYTES``. A larger record gets a batch of its own."""
     start, count = 0, limits.BATCH_BYTES // RECORD_OVERHEAD
     while start < len(columns):

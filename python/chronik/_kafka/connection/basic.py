@@ -17,7 +17,7 @@ from types import TracebackType
 from ... import _chronik
 from ..._common.durations import Duration, duration, milliseconds
 from ...errors import AddressError, ClusterTimeoutError, DecodeError
-from ..exceptions import check
+from ..exceptions import raise_for_error
 from ..protocol.batch import encode_batch
 from ..protocol.codec import Reader
 from ..protocol.messages import (
@@ -37,7 +37,7 @@ from . import limited_nodes
 from .credential_registry import Credentials, credentials_for
 
 _FRAME_BYTES_MAX = 100 << 20
-_FETCH_HAS_RACK_FROM = 11
+_FETCH_RACK_VERSION_MIN = 11
 
 
 def parse_address(address: str) -> tuple[str, int]:
@@ -79,8 +79,8 @@ class Connection:
         """Connects, and authenticates if the address belongs to a secured cluster in this process."""
         self.address = address
         self.client_id = client_id
-        self._correlation = 0
-        self._limits: dict[int, tuple[int, int]] | None = None
+        self._correlation_id = 0
+        self._supported_versions: dict[int, tuple[int, int]] | None = None
         if isinstance(timeout, timedelta):
             timeout = duration("timeout", timeout)
         try:
@@ -92,12 +92,12 @@ class Connection:
             self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             credentials = credentials_for(address)
             if credentials is not None:
-                self._log_in(credentials)
+                self._secure_with(credentials)
         except BaseException:
             self.close()
             raise
 
-    def _log_in(self, credentials: Credentials) -> None:
+    def _secure_with(self, credentials: Credentials) -> None:
         if credentials.context is not None:
             host, _ = parse_address(self.address)
             try:
@@ -106,11 +106,11 @@ class Connection:
                 raise AddressError(f"TLS handshake with {self.address} failed: {error}") from error
         if credentials.password is not None:
             response = self.ask("SaslHandshake", 1, mechanism="PLAIN")
-            check(response["error_code"], f"SASL PLAIN handshake with {self.address}")
+            raise_for_error(response["error_code"], f"SASL PLAIN handshake with {self.address}")
             response = self.ask(
                 "SaslAuthenticate", 0, auth_bytes=f"\0{credentials.user}\0{credentials.password}".encode()
             )
-            check(response["error_code"], f"authenticating to {self.address}")
+            raise_for_error(response["error_code"], f"authenticating to {self.address}")
 
     def __enter__(self) -> Connection:
         return self
@@ -132,23 +132,23 @@ class Connection:
 
     def send(self, key: int, version: int, body: bytes) -> int:
         """Sends an encoded request body with the given API key and version, and returns its correlation ID."""
-        self._correlation += 1
+        self._correlation_id += 1
         client_id = self.client_id.encode()
-        header = struct.pack(">hhih", key, version, self._correlation, len(client_id)) + client_id
+        header = struct.pack(">hhih", key, version, self._correlation_id, len(client_id)) + client_id
         try:
             self.socket.sendall(struct.pack(">i", len(header) + len(body)) + header + body)
         except OSError as error:
             raise AddressError(f"lost the connection to {self.address}: {error}") from error
-        return self._correlation
+        return self._correlation_id
 
     def receive(self, correlation: int) -> Reader:
         """Reads the next response, which must have the given correlation ID, and returns a reader of its body."""
-        length = struct.unpack(">i", self._exactly(4))[0]
+        length = struct.unpack(">i", self._read_exactly(4))[0]
         if not 4 <= length <= _FRAME_BYTES_MAX:
             raise DecodeError(f"invalid response size of {length} bytes from {self.address}")
-        reader = Reader(self._exactly(length))
-        if (got := reader.int32()) != correlation:
-            raise DecodeError(f"response from {self.address} has correlation ID {got}; expected {correlation}")
+        reader = Reader(self._read_exactly(length))
+        if (received := reader.int32()) != correlation:
+            raise DecodeError(f"response from {self.address} has correlation ID {received}; expected {correlation}")
         return reader
 
     def call(self, key: int, version: int, body: bytes) -> Reader:
@@ -185,14 +185,14 @@ class Connection:
         """
         return self.finish(api, version, self.start(api, version, **fields))
 
-    def _exactly(self, length: int) -> bytes:
+    def _read_exactly(self, length: int) -> bytes:
         try:
             data = bytearray(self.socket.recv(length))
             while len(data) < length:
-                more = self.socket.recv(min(length - len(data), 1 << 20))
-                if not more:
+                chunk = self.socket.recv(min(length - len(data), 1 << 20))
+                if not chunk:
                     raise AddressError(f"{self.address} closed the connection")
-                data += more
+                data += chunk
         except TimeoutError as error:
             seconds = self.socket.gettimeout()
             raise ClusterTimeoutError(f"no response from {self.address} within {seconds} s") from error
@@ -205,22 +205,22 @@ class Connection:
     def api_versions(self) -> dict[int, tuple[int, int]]:
         """Returns the lowest and highest supported version for each API key."""
         response = self.ask("ApiVersions", 0)
-        check(response["error_code"], f"ApiVersions at {self.address}")
+        raise_for_error(response["error_code"], f"ApiVersions at {self.address}")
         return {api["api_key"]: (api["min_version"], api["max_version"]) for api in response["api_keys"]}
 
     def _version_up_to(self, api: str, preferred: int) -> int:
         """The preferred version of a request, or the highest one that the node's ``kafka_version`` allows."""
         if self.address not in limited_nodes.addresses:
             return preferred
-        if self._limits is None:
-            self._limits = self.api_versions()
+        if self._supported_versions is None:
+            self._supported_versions = self.api_versions()
         key, _ = _chronik.encode_request(api, preferred, {})
-        return min(preferred, self._limits[key][1])
+        return min(preferred, self._supported_versions[key][1])
 
     def metadata(self, topics: Sequence[str] | None = None) -> MetadataResult:
         """Returns the node's metadata for the given topics, or for all topics if None. Never creates a topic."""
-        named = None if topics is None else [{"name": topic} for topic in topics]
-        return metadata_result(self.ask("Metadata", 7, topics=named, allow_auto_topic_creation=False))
+        requested = None if topics is None else [{"name": topic} for topic in topics]
+        return metadata_result(self.ask("Metadata", 7, topics=requested, allow_auto_topic_creation=False))
 
     def create_topic(
         self,
@@ -251,7 +251,7 @@ class Connection:
         }
         (created,) = self.ask("CreateTopics", 3, topics=[topic], timeout_ms=milliseconds(timeout_ms))["topics"]
         text = created["error_message"]
-        check(created["error_code"], f"creating topic {name}: {text}" if text else f"creating topic {name}")
+        raise_for_error(created["error_code"], f"creating topic {name}: {text}" if text else f"creating topic {name}")
 
     def delete_topic(self, name: str, *, timeout_ms: int | timedelta = 10_000) -> None:
         """Sends a DeleteTopics request.
@@ -264,7 +264,7 @@ class Connection:
             KafkaError: The broker rejected the request.
         """
         (deleted,) = self.ask("DeleteTopics", 3, topic_names=[name], timeout_ms=milliseconds(timeout_ms))["responses"]
-        check(deleted["error_code"], f"deleting topic {name}")
+        raise_for_error(deleted["error_code"], f"deleting topic {name}")
 
     def produce(
         self,
@@ -365,9 +365,9 @@ class Connection:
             max_bytes=50 << 20,
             isolation_level=isolation,
             topics=fetch_topics(partitions),
-            **({"rack_id": rack} if version >= _FETCH_HAS_RACK_FROM else {}),
+            **({"rack_id": rack} if version >= _FETCH_RACK_VERSION_MIN else {}),
         )
-        check(response["error_code"], f"Fetch at {self.address}")
+        raise_for_error(response["error_code"], f"Fetch at {self.address}")
         return fetch_results(response)
 
     def list_offsets(

@@ -30,7 +30,7 @@ def remember(address: str, credentials: Credentials) -> None:
     _by_address[address] = credentials
 
 
-def forget(address: str) -> None:
+def unregister(address: str) -> None:
     """The address may be anybody's."""
     _by_address.pop(address, None)
 

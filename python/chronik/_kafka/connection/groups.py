@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from ... import _chronik
-from ..exceptions import check
+from ..exceptions import raise_for_error
 from ..protocol.messages import FieldDict
 from .basic import Connection
 from .in_process import InProcessConnection
@@ -15,11 +15,11 @@ GROUP_ID_NOT_FOUND = 69
 # Some brokers name a request and do not serve its kind of groups.
 _UNSUPPORTED_VERSION = 35
 _DEAD = "Dead"
-_READERS = ("consumer", "streams")
+_CONSUMING_PROTOCOL_TYPES = ("consumer", "streams")
 _CONSUMER_GROUP_DESCRIBE = 69
 _SHARE_GROUP_DESCRIBE = 77
 _STREAMS_GROUP_DESCRIBE = 89
-_TYPES = {
+_GROUP_TYPE_BY_API = {
     "DescribeGroups": "classic",
     "ConsumerGroupDescribe": "consumer",
     "ShareGroupDescribe": "share",
@@ -57,8 +57,8 @@ class Group:
 def list_groups(connection: Connection | InProcessConnection) -> list[str]:
     """The groups of consumers and of Kafka Streams that this broker coordinates."""
     response = connection.ask("ListGroups", 2)
-    check(response["error_code"], f"listing the groups at {connection.address}")
-    return [group["group_id"] for group in response["groups"] if group["protocol_type"] in _READERS]
+    raise_for_error(response["error_code"], f"listing the groups at {connection.address}")
+    return [group["group_id"] for group in response["groups"] if group["protocol_type"] in _CONSUMING_PROTOCOL_TYPES]
 
 
 def committed_offsets(connection: Connection | InProcessConnection, group: str) -> dict[tuple[str, int], int]:
@@ -66,7 +66,7 @@ def committed_offsets(connection: Connection | InProcessConnection, group: str) 
     response = connection.ask("OffsetFetch", 5, group_id=group)
     found = [(topic["name"], partition) for topic in response["topics"] for partition in topic["partitions"]]
     for error_code in (response["error_code"], *(partition["error_code"] for _, partition in found)):
-        check(error_code, f"reading the offsets of group {group!r}")
+        raise_for_error(error_code, f"reading the offsets of group {group!r}")
     committed = {(topic, partition["partition_index"]): partition["committed_offset"] for topic, partition in found}
     return {partition: offset for partition, offset in committed.items() if offset >= 0}
 
@@ -102,8 +102,8 @@ def _describe(
     (described,) = connection.ask(api, version, **fields)["groups"]
     if described["error_code"] in (GROUP_ID_NOT_FOUND, _UNSUPPORTED_VERSION):
         return Group(group, _DEAD)
-    check(described["error_code"], f"describing group {group!r}")
-    return Group(group, described["group_state"], tuple(members(described)), _TYPES[api])
+    raise_for_error(described["error_code"], f"describing group {group!r}")
+    return Group(group, described["group_state"], tuple(members(described)), _GROUP_TYPE_BY_API[api])
 
 
 def _classic_members(group: FieldDict) -> Iterable[Member]:
@@ -125,10 +125,11 @@ def _consumer_members(group: FieldDict) -> Iterable[Member]:
 def _streams_members(group: FieldDict) -> Iterable[Member]:
     """Each reads, of the topics of a subtopology, the partitions of its active tasks; the others process no records."""
     sources: dict[str, list[str]] = {
-        part["subtopology_id"]: part["source_topics"] + [topic["name"] for topic in part["repartition_source_topics"]]
-        for part in (group["topology"] or {}).get("subtopologies") or ()
+        subtopology["subtopology_id"]: subtopology["source_topics"]
+        + [topic["name"] for topic in subtopology["repartition_source_topics"]]
+        for subtopology in (group["topology"] or {}).get("subtopologies") or ()
     }
-    topics = [topic for part in sources.values() for topic in part]
+    topics = [topic for subtopology in sources.values() for topic in subtopology]
     for member in group["members"]:
         tasks = member["assignment"]["active_tasks"]
         given = [(topic, task["partitions"]) for task in tasks for topic in sources[task["subtopology_id"]]]

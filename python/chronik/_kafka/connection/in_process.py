@@ -13,7 +13,7 @@ from ... import _chronik
 from ..._common import clock
 from ...errors import AddressError, ClusterTimeoutError
 from .. import limits
-from ..exceptions import check
+from ..exceptions import raise_for_error
 from ..protocol.messages import FieldDict
 from ..protocol.versions import VERSIONS
 
@@ -42,7 +42,7 @@ class InProcessConnection:
     def api_versions(self) -> dict[int, tuple[int, int]]:
         """Returns the lowest and highest version of each API key."""
         response = self.ask("ApiVersions", 0)
-        check(response["error_code"], f"ApiVersions at {self.address}")
+        raise_for_error(response["error_code"], f"ApiVersions at {self.address}")
         return {api["api_key"]: (api["min_version"], api["max_version"]) for api in response["api_keys"]}
 
     def version(self, api: str) -> int:

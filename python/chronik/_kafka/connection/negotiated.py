@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 from ... import _chronik
 from ...errors import AddressError, ChronikError, DecodeError
 from .. import limits
-from ..exceptions import check
+from ..exceptions import raise_for_error
 from ..protocol.messages import FieldDict
-from ..protocol.security import BY_TOKEN
+from ..protocol.security import OAUTHBEARER
 from ..protocol.versions import VERSIONS
 from .basic import Connection, parse_address
 from .settings import Settings
@@ -31,8 +31,8 @@ class NegotiatedConnection(Connection):
         super().__init__(address, timeout=settings.response_timeout, client_id=settings.client_id)
         try:
             if settings.tls is not None:
-                self._encrypt(settings.tls)
-            self._offered = super().api_versions()
+                self._start_tls(settings.tls)
+            self._advertised_versions = super().api_versions()
             if settings.mechanism is not None:
                 self._authenticate(settings.mechanism, settings)
         except DecodeError:
@@ -53,13 +53,13 @@ class NegotiatedConnection(Connection):
 
     def api_versions(self) -> dict[int, tuple[int, int]]:
         """What the broker offered when the connection was made."""
-        return self._offered
+        return self._advertised_versions
 
     def version(self, api: str) -> int:
         """The newest version of a request that both sides know."""
         first, last = VERSIONS[api]
         key, _ = _chronik.encode_request(api, first, {})
-        oldest, newest = self._offered.get(key, (0, -1))
+        oldest, newest = self._advertised_versions.get(key, (0, -1))
         if max(first, oldest) > min(last, newest):
             raise ChronikError(
                 f"{self.address} does not support {api} versions {first} to {last}; use that broker's own tools"
@@ -70,7 +70,7 @@ class NegotiatedConnection(Connection):
         """One request and its answer."""
         return self.ask(api, self.version(api), **fields)
 
-    def _encrypt(self, context: ssl.SSLContext) -> None:
+    def _start_tls(self, context: ssl.SSLContext) -> None:
         import ssl
 
         try:
@@ -86,38 +86,40 @@ class NegotiatedConnection(Connection):
     def _authenticate(self, mechanism: str, settings: Settings) -> None:
         response = self.request("SaslHandshake", mechanism=mechanism)
         offered = ", ".join(response["mechanisms"]) or "none"
-        check(response["error_code"], f"authenticating to {self.address} with {mechanism}", f"enabled: {offered}")
+        raise_for_error(
+            response["error_code"], f"authenticating to {self.address} with {mechanism}", f"enabled: {offered}"
+        )
         if mechanism == "PLAIN":
-            self._exchange(f"\0{settings.user}\0{settings.password}")
-        elif mechanism == BY_TOKEN:
-            if self._exchange(f"n,,\x01auth=Bearer {settings.token()}\x01\x01"):
+            self._sasl_exchange(f"\0{settings.user}\0{settings.password}")
+        elif mechanism == OAUTHBEARER:
+            if self._sasl_exchange(f"n,,\x01auth=Bearer {settings.token()}\x01\x01"):
                 # A challenge is a refusal, whose error follows once it is acknowledged (RFC 7628).
-                self._exchange("\x01")
+                self._sasl_exchange("\x01")
         else:
-            self._scram(mechanism.replace("SCRAM-SHA-", "sha"), settings)
+            self._authenticate_scram(mechanism.replace("SCRAM-SHA-", "sha"), settings)
 
-    def _exchange(self, message: str) -> str:
+    def _sasl_exchange(self, message: str) -> str:
         response = self.request("SaslAuthenticate", auth_bytes=message.encode(errors="surrogateescape"))
-        check(response["error_code"], f"authenticating to {self.address}", response["error_message"])
+        raise_for_error(response["error_code"], f"authenticating to {self.address}", response["error_message"])
         return str(response["auth_bytes"] or b"", "utf-8", "replace")
 
-    def _scram(self, digest: str, settings: Settings) -> None:
+    def _authenticate_scram(self, digest: str, settings: Settings) -> None:
         """RFC 5802; like Kafka, without normalising the password."""
         nonce = secrets.token_hex(16)
         user = settings.user.replace("=", "=3D").replace(",", "=2C")
-        first = f"n={user},r={nonce}{',tokenauth=true' if settings.is_delegation_token else ''}"
-        challenge = self._exchange(f"n,,{first}")
+        client_first_bare = f"n={user},r={nonce}{',tokenauth=true' if settings.is_delegation_token else ''}"
+        challenge = self._sasl_exchange(f"n,,{client_first_bare}")
         parts = re.match(rf"r=({nonce}[^,]*),s=([A-Za-z0-9+/]+=?=?),i=(\d{{1,9}})", challenge)
         if not parts or len(parts[2]) % 4 or int(parts[3]) not in limits.SCRAM_ITERATIONS:
             raise ChronikError(f"{self.address} sent an invalid SCRAM challenge; check the broker's address")
         password = settings.password.encode(errors="surrogateescape")
         salted = hashlib.pbkdf2_hmac(digest, password, base64.b64decode(parts[2]), int(parts[3]))
-        final = f"c=biws,r={parts[1]}"
-        signed = f"{first},{challenge},{final}".encode(errors="surrogateescape")
+        client_final = f"c=biws,r={parts[1]}"
+        auth_message = f"{client_first_bare},{challenge},{client_final}".encode(errors="surrogateescape")
         client_key = hmac.digest(salted, b"Client Key", digest)
-        signature = hmac.digest(hashlib.new(digest, client_key).digest(), signed, digest)
+        signature = hmac.digest(hashlib.new(digest, client_key).digest(), auth_message, digest)
         proof = bytes(left ^ right for left, right in zip(client_key, signature, strict=True))
-        verifier = self._exchange(f"{final},p={base64.b64encode(proof).decode()}").partition(",")[0]
-        expected = base64.b64encode(hmac.digest(hmac.digest(salted, b"Server Key", digest), signed, digest))
+        verifier = self._sasl_exchange(f"{client_final},p={base64.b64encode(proof).decode()}").partition(",")[0]
+        expected = base64.b64encode(hmac.digest(hmac.digest(salted, b"Server Key", digest), auth_message, digest))
         if not hmac.compare_digest(verifier.encode(), b"v=" + expected):
             raise ChronikError(f"{self.address} sent an invalid SCRAM server signature; check the broker's address")

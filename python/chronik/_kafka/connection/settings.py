@@ -14,7 +14,7 @@ from urllib.parse import unquote, urlsplit
 
 from .. import limits
 from ..exceptions import Hints, SettingsError
-from ..protocol.security import BY_TOKEN, MECHANISMS, PROTOCOLS
+from ..protocol.security import MECHANISMS, OAUTHBEARER, PROTOCOLS
 
 if TYPE_CHECKING:
     import ssl
@@ -60,24 +60,24 @@ class Settings:
         self._values = values = {_ALIASES.get(name, name): value for name, value in properties}
 
         servers = values.get("bootstrap.servers", "localhost")
-        self.servers = [_address(server.strip()) for server in servers.strip(", ").split(",")]
+        self.servers = [_parse_server(server.strip()) for server in servers.strip(", ").split(",")]
         self.timeout = timeout
         self.response_timeout = min(timeout, limits.RESPONSE_TIMEOUT_SECONDS)
         self.hints = hints
         self.client_id = values.get("client.id", "chronik")
         self.is_idempotent = values.get("enable.idempotence", "").lower() != "false"
-        jaas = _jaas_options(values.get("sasl.jaas.config", ""))
+        jaas = _parse_jaas_options(values.get("sasl.jaas.config", ""))
         self.user = values.get("sasl.username", jaas.get("username", ""))
         self.password = values.get("sasl.password", jaas.get("password", ""))
         self.is_delegation_token = jaas.get("tokenauth") == "true"
 
         if "security.protocol" not in values and any(name.startswith(("ssl.", "sasl.")) for name in values):
             raise SettingsError("ssl.* or sasl.* properties require security.protocol; set it, for example to SASL_SSL")
-        self.protocol = self._choice("security.protocol", PROTOCOLS)
-        self.mechanism = self._choice("sasl.mechanism", MECHANISMS) if self.protocol.startswith("SASL") else None
-        if self.mechanism not in (None, BY_TOKEN) and not (self.user and self.password):
+        self.protocol = self._get_choice("security.protocol", PROTOCOLS)
+        self.mechanism = self._get_choice("sasl.mechanism", MECHANISMS) if self.protocol.startswith("SASL") else None
+        if self.mechanism not in (None, OAUTHBEARER) and not (self.user and self.password):
             raise SettingsError(f"{self.mechanism} needs a user and a password; set sasl.username and sasl.password")
-        self.tls = self._context() if self.protocol.endswith("SSL") else None
+        self.tls = self._build_tls_context() if self.protocol.endswith("SSL") else None
 
     def token(self) -> str:
         """The bearer token. Its file is read for each login, so that another program can renew it."""
@@ -87,34 +87,38 @@ class Settings:
             token = read_file(unquote(url.path)).decode("utf-8-sig", "replace").strip()
         if not re.fullmatch("[!-~]+", token):
             raise SettingsError(
-                f"{BY_TOKEN} needs a token; get one from the identity provider, and set sasl.oauthbearer.token to it "
+                f"{OAUTHBEARER} needs a token; get one from the identity provider, and set sasl.oauthbearer.token to it "
                 "or sasl.oauthbearer.token.endpoint.url to file:PATH"
             )
         return token
 
-    def _choice(self, name: str, allowed: tuple[str, ...]) -> str:
+    def _get_choice(self, name: str, allowed: tuple[str, ...]) -> str:
         value = self._values.get(name, allowed[0]).upper()
         if value not in allowed:
             raise SettingsError(f"the value of {name} is not supported; expected one of {', '.join(allowed)}")
         return value
 
-    def _context(self) -> ssl.SSLContext:
+    def _build_tls_context(self) -> ssl.SSLContext:
         # Imported only when needed: it is slow to load, and gevent must patch it before its first import.
         import ssl
         import tempfile
 
-        authority, own, revoked = self._pem("ca"), self._pem("certificate") + self._pem("key"), self._pem("crl")
+        ca_pem, client_pem, crl_pem = (
+            self._load_pem("ca"),
+            self._load_pem("certificate") + self._load_pem("key"),
+            self._load_pem("crl"),
+        )
         try:
-            context = ssl.create_default_context(cadata=authority or None)
+            context = ssl.create_default_context(cadata=ca_pem or None)
             # Since 3.13 Python refuses home-made authorities that Kafka's clients accept.
             context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-            if revoked:
+            if crl_pem:
                 context.load_verify_locations(os.path.expanduser(self._values["ssl.crl.location"]))
                 context.verify_flags |= ssl.VERIFY_CRL_CHECK_LEAF
-            if own:
+            if client_pem:
                 # Python reads its own certificate from files only.
                 with tempfile.NamedTemporaryFile(buffering=0) as file:
-                    file.write(own.encode())
+                    file.write(client_pem.encode())
                     context.load_cert_chain(file.name, password=self._values.get("ssl.key.password", ""))
         except ssl.SSLError as error:
             raise SettingsError(
@@ -123,7 +127,7 @@ class Settings:
         context.check_hostname = self._values.get("ssl.endpoint.identification.algorithm") not in ("", "none")
         return context
 
-    def _pem(self, what: str) -> str:
+    def _load_pem(self, what: str) -> str:
         text, path = self._values.get(f"ssl.{what}.pem"), self._values.get(f"ssl.{what}.location")
         if path:
             text = read_file(path).decode("ascii", "ignore")
@@ -136,7 +140,7 @@ class Settings:
         return "".join(f"{part}\n" for block in blocks for part in block)
 
 
-def _address(server: str) -> str:
+def _parse_server(server: str) -> str:
     parts = re.fullmatch(r"(?:\w+://)?((?:[\w-]{1,63}\.)*[\w-]{0,63}|\[[\w:.%]+\])(?::(\d{1,5}))?", server, re.ASCII)
     if not parts or not parts[1] or int(parts[2] or 0) > 65_535:
         raise SettingsError("invalid bootstrap server address; expected HOST:PORT,HOST:PORT,...")
@@ -155,17 +159,17 @@ def read_file(path: str) -> bytes:
 def unescape(text: str) -> str:
     """Decodes the backslash escapes of Java properties and JAAS options."""
 
-    def letter(escape: re.Match[str]) -> str:
+    def decode_escape(escape: re.Match[str]) -> str:
         return chr(int(escape[1], 16)) if escape[1] else {"n": "\n", "r": "\r", "t": "\t"}.get(escape[2], escape[2])
 
     # Java escapes a character beyond 16 bits as two halves.
     return (
-        re.sub(r"\\(?:u([0-9a-fA-F]{4})|(.))", letter, text)
+        re.sub(r"\\(?:u([0-9a-fA-F]{4})|(.))", decode_escape, text)
         .encode("utf-16", "surrogatepass")
         .decode("utf-16", "replace")
     )
 
 
-def _jaas_options(text: str) -> dict[str, str]:
+def _parse_jaas_options(text: str) -> dict[str, str]:
     options = re.findall(r"""(\w+)\s*=\s*(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|([^\s;]+))""", text)
     return {name: unescape("".join(forms)) for name, *forms in options}

@@ -129,16 +129,16 @@ def metadata_result(response: FieldDict) -> MetadataResult:
     """What Metadata answered."""
     brokers = tuple(BrokerInfo(**broker) for broker in response["brokers"])
     return MetadataResult(
-        brokers, response["cluster_id"], response["controller_id"], tuple(map(_topic, response["topics"]))
+        brokers, response["cluster_id"], response["controller_id"], tuple(map(_topic_info, response["topics"]))
     )
 
 
-def _topic(topic: FieldDict) -> TopicInfo:
-    partitions = tuple(map(_partition, topic["partitions"]))
+def _topic_info(topic: FieldDict) -> TopicInfo:
+    partitions = tuple(map(_partition_info, topic["partitions"]))
     return TopicInfo(topic["error_code"], topic["name"], topic["is_internal"], partitions)
 
 
-def _partition(partition: FieldDict) -> PartitionInfo:
+def _partition_info(partition: FieldDict) -> PartitionInfo:
     return PartitionInfo(
         partition["error_code"],
         partition["partition_index"],

@@ -58,7 +58,7 @@ macro_rules! share_state_request {
             }
 
             fn partition_results(response: $response) -> Vec<PartitionResult> {
-                response.partition_results.into_iter().flat_map(|topic| topic.partitions).collect()
+                response.results.into_iter().flat_map(|topic| topic.partitions).collect()
             }
         }
 

@@ -218,7 +218,7 @@ impl Schedule {
         if let Some(text) = self.poll(Simulation::unfinished_work) {
             self.findings.push(Finding::new("liveness", format!("60 s after all faults, {text}")));
         }
-        self.read_everything(topics);
+        self.run_final_reads(topics);
     }
 
     /// Runs until `problem` reports none. Returns the problem that remains after [`BACKGROUND_US`].
@@ -263,7 +263,7 @@ impl Schedule {
         }
     }
 
-    fn read_everything(&mut self, topics: &Rc<[Topic]>) {
+    fn run_final_reads(&mut self, topics: &Rc<[Topic]>) {
         self.crowd.observations.mark(Operation::Phase(Call::new(PhaseArgs { name: FINAL_PHASE.into() })));
         let partitions =
             topics.iter().filter(|topic| !topic.is_for_users()).flat_map(Topic::topic_partitions);

@@ -59,9 +59,9 @@ def quotas(broker: Broker) -> Any:
         "byte_rate_of_an_address": ({"ip": "127.0.0.9"}, {"producer_byte_rate": 5.0}),
         "connections_of_a_user": (one, {"connection_creation_rate": 5.0}),
     }
-    answers = {name: _alter(broker, entity, values) for name, (entity, values) in steps.items()}
+    results = {name: _alter(broker, entity, values) for name, (entity, values) in steps.items()}
     broker.settle()
-    return answers | {"left": _describe(broker, ("user", EXACT, user)), "trial": _trial(broker, user)}
+    return results | {"left": _describe(broker, ("user", EXACT, user)), "trial": _trial(broker, user)}
 
 
 def quota_filters(broker: Broker) -> Any:
@@ -100,9 +100,9 @@ def passwords(broker: Broker) -> Any:
     def alter(upsertions: list[dict[str, Any]], deletions: list[dict[str, Any]]) -> Any:
         return reply(broker, AlterUserScramCredentialsRequest, upsertions=upsertions, deletions=deletions)
 
-    answers = {name: alter([good | change], []) for name, change in changes.items()}
+    results = {name: alter([good | change], []) for name, change in changes.items()}
     broker.settle()
-    return answers | {
+    return results | {
         "described": describe(user),
         "described_twice": describe(user, user),
         "described_unknown": describe("nobody"),

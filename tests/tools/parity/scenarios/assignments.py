@@ -33,20 +33,20 @@ def a_consumer_joins_a_classic_group(broker: Broker) -> Any:
     offers = [("range", subscription(topic))]
     old = joined(broker, group, protocols=offers).member_id
     new = Member(broker, group)
-    answers = {"kind_before": _kind(broker, group), "joins": normalize(new.join(topic), "assignment")}
-    answers["kind_after"] = _kind(broker, group)
+    results = {"kind_before": _kind(broker, group), "joins": normalize(new.join(topic), "assignment")}
+    results["kind_after"] = _kind(broker, group)
     wait_for(lambda: heartbeat(broker, group, 1, old) != "NONE", READY_SECONDS, "a rebalance of the older member")
-    answers["beat_of_the_older"] = heartbeat(broker, group, 1, old)
+    results["beat_of_the_older"] = heartbeat(broker, group, 1, old)
     again = join(broker, group, old, protocols=offers)
-    answers["older_joins"] = normalize(again, "members", "generation_id")
+    results["older_joins"] = normalize(again, "members", "generation_id")
     given = sync(broker, group, again.generation_id, old)
-    answers["older_syncs"] = normalize(given, "assignment")
-    answers["older_commits"] = commit(
+    results["older_syncs"] = normalize(given, "assignment")
+    results["older_commits"] = commit(
         broker, group, topic, member_id=old, generation_id_or_member_epoch=again.generation_id
     )
-    answers["newer_leaves"] = normalize(beat(broker, group, new.id, LEAVES))
-    answers["kind_at_last"] = _kind(broker, group)
-    return answers
+    results["newer_leaves"] = normalize(beat(broker, group, new.id, LEAVES))
+    results["kind_at_last"] = _kind(broker, group)
+    return results
 
 
 def a_classic_member_joins_a_group_of_consumers(broker: Broker) -> Any:

@@ -61,12 +61,12 @@ def entries(broker: Broker) -> Any:
         "read_is_denied": [everything, acl(READ, TOPIC, topic, permission_type=DENY)],
         "describe_is_denied": [everything, acl(DESCRIBE, TOPIC, topic, permission_type=DENY)],
     }
-    answers = {}
-    for name, rights in cases.items():
-        with user(broker, *rights) as client:
+    results = {}
+    for name, acls in cases.items():
+        with user(broker, *acls) as client:
             described = client.ask(MetadataRequest, topics=[{"name": topic}]).topics[0]
-            answers[name] = [code(described), code(fetch(client, topic)), code(producer_id(client))]
-    return answers
+            results[name] = [code(described), code(fetch(client, topic)), code(producer_id(client))]
+    return results
 
 
 def listings(broker: Broker) -> Any:
@@ -81,8 +81,8 @@ def listings(broker: Broker) -> Any:
         found = (getattr(part, field) for part in parts)
         return sorted(name.removeprefix(f"{stem}-") for name in found if name.startswith(stem))
 
-    def visible_with(*rights: dict[str, Any]) -> Any:
-        with user(broker, *rights) as client:
+    def visible_with(*acls: dict[str, Any]) -> Any:
+        with user(broker, *acls) as client:
             states = client.ask(DescribeTransactionsRequest, transactional_ids=names[:1]).transaction_states
             return {
                 "topics": own(client.ask(MetadataRequest, topics=None).topics, "name"),
@@ -158,8 +158,8 @@ def new_topics(broker: Broker) -> Any:
     stem = broker.name()
     creates, describes = acl(Operation.CREATE, TOPIC, f"{stem}*"), acl(DESCRIBE, TOPIC, f"{stem}*")
 
-    def made(*rights: dict[str, Any]) -> Any:
-        with user(broker, *rights) as client:
+    def made(*acls: dict[str, Any]) -> Any:
+        with user(broker, *acls) as client:
             created = client.create(broker.name(stem))
             metadata = client.ask(MetadataRequest, topics=[{"name": broker.name(stem)}], allow_auto_topic_creation=True)
         return {
@@ -181,8 +181,8 @@ def a_pattern(broker: Broker) -> Any:
     """A member (KIP-848) is assigned the topics that it may describe, whether or not it may read them."""
     stem, group = broker.name(), broker.name()
     ids = {end: broker.topic_id(broker.topic(name=f"{stem}-{end}")) for end in ("read", "described", "hidden")}
-    rights = (acl(READ, TOPIC, f"{stem}-read"), acl(DESCRIBE, TOPIC, f"{stem}-described"))
-    with user(broker, acl(READ, GROUP, group), *rights) as client:
+    acls = (acl(READ, TOPIC, f"{stem}-read"), acl(DESCRIBE, TOPIC, f"{stem}-described"))
+    with user(broker, acl(READ, GROUP, group), *acls) as client:
         member = Member(client, group)
         joined = code(member.join(subscribed_topic_names=None, subscribed_topic_regex=f"{stem}.*"))
         wait_for(lambda: member.beat().error_code or member.partitions, READY_SECONDS, f"partitions of {group}")
@@ -196,7 +196,7 @@ def groups_with_a_hidden_topic(broker: Broker) -> Any:
         member.join(*names)
         member.owns(2)
     requests = Requests(stem, {name: broker.topic_id(name) for name in names}).with_topics()
-    next(one for one in requests if one.kind is StreamsGroupHeartbeatRequest).ask(broker)
+    next(request for request in requests if request.kind is StreamsGroupHeartbeatRequest).ask(broker)
     kinds = {
         "consumer": ConsumerGroupDescribeRequest,
         "share": ShareGroupDescribeRequest,

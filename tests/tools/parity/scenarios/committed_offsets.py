@@ -28,8 +28,8 @@ def commits_without_members(broker: Broker) -> Any:
         "member_without_a_generation": {"member_id": "nobody"},
         "unknown_member": {"member_id": "nobody", "generation_id_or_member_epoch": 1},
     }
-    answers = {name: commit(broker, group, topic, **fields) for name, fields in cases.items()}
-    return answers | {
+    results = {name: commit(broker, group, topic, **fields) for name, fields in cases.items()}
+    return results | {
         "unknown_topic": commit(broker, group, broker.name()),
         "topic_without_a_name": commit(broker, group, ""),
         "no_group": commit(broker, "", topic),
@@ -41,7 +41,7 @@ def commits_of_members(broker: Broker) -> Any:
     topic, group = broker.topic(), broker.name()
     member = joined(broker, group).member_id
     of = {"member_id": member, "generation_id_or_member_epoch": 1}
-    answers = {
+    results = {
         "good": commit(broker, group, topic, 1, **of),
         "old_generation": commit(broker, group, topic, 2, **of | {"generation_id_or_member_epoch": 0}),
         "generation_to_come": commit(broker, group, topic, 3, **of | {"generation_id_or_member_epoch": 2}),
@@ -50,7 +50,7 @@ def commits_of_members(broker: Broker) -> Any:
         "unknown_instance": commit(broker, group, topic, 6, **of, group_instance_id="nobody"),
     }
     leave(broker, group, (member, None))
-    return answers | {
+    return results | {
         "after_it_left": commit(broker, group, topic, 7, **of),
         "by_itself_after_it_left": commit(broker, group, topic, 8),
         "left": normalize(committed(broker, group, topic)),

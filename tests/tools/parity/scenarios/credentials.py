@@ -40,7 +40,7 @@ def life(broker: Broker) -> Any:
 def several_changes(broker: Broker) -> Any:
     a, b, c, d = (broker.name(stem) for stem in "abcd")
     set_credentials(broker, credential(d), credential(d, mechanism=SHA_512))
-    answers = {
+    results = {
         "nothing": _alter(broker),
         "one_user_is_wrong": _alter(broker, credential(a), credential(b, iterations=1)),
         "both_mechanisms": _alter(broker, credential(c), credential(c, mechanism=SHA_512)),
@@ -51,7 +51,7 @@ def several_changes(broker: Broker) -> Any:
         "no_name_deleted": _alter(broker, deleted=[("", 1)]),
     }
     broker.settle()
-    return answers | {"left": _describe(broker, a, b, c, d)}
+    return results | {"left": _describe(broker, a, b, c, d)}
 
 
 def odd_credentials(broker: Broker) -> Any:

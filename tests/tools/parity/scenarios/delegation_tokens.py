@@ -51,7 +51,7 @@ def periods(broker: Broker) -> Any:
     periods = {"2_hours": 2 * HOUR_MS, "30_hours": 30 * HOUR_MS, "99_hours": 99 * HOUR_MS, "for_ever": LONGEST}
     with user(broker, stem="owner") as owner:
         token = _token(broker, owner, max_lifetime_ms=48 * HOUR_MS)
-        answers = {
+        results = {
             "renewed": {name: renew(owner, token.hmac, ms) for name, ms in (periods | {"-1": -1, "0": 0}).items()},
             "expires": {name: expire(owner, token.hmac, ms) for name, ms in periods.items()},
             "in_version_1": [change(owner, token.hmac, 3 * HOUR_MS, 1) for change in (renew, expire)],
@@ -59,7 +59,7 @@ def periods(broker: Broker) -> Any:
             "empty": [change(owner, b"") for change in (renew, expire)],
         }
         broker.settle()
-        return answers | {"left": describe(owner, token.token_id)}
+        return results | {"left": describe(owner, token.token_id)}
 
 
 def descriptions(broker: Broker) -> Any:
@@ -87,11 +87,11 @@ def for_another_owner(broker: Broker) -> Any:
         "all_on_all_users": [acl(Operation.ALL, Resource.USER, "*")],
         "all_on_the_cluster": [acl(Operation.ALL, Resource.CLUSTER)],
     }
-    answers = {}
+    results = {}
     for name, of_requester in cases.items():
         with user(broker, *of_requester, stem="requester") as requester:
-            answers[name] = shown(create(requester, owner))
-    return answers
+            results[name] = shown(create(requester, owner))
+    return results
 
 
 def who_may_do_what(broker: Broker) -> Any:

@@ -55,7 +55,7 @@ def markers(broker: Broker) -> Any:
         marker |= {"coordinator_epoch": 0, "topics": [{"name": name, "partition_indexes": [partition]}]}
         return reply(broker, WriteTxnMarkersRequest, 1, markers=[marker | fields])
 
-    answers = {
+    results = {
         "unknown_topic": write_marker(broker.name()),
         "partition_9": write_marker(partition=9),
         "old_epoch": write_marker(producer_epoch=-1),
@@ -64,7 +64,7 @@ def markers(broker: Broker) -> Any:
         "again": write_marker(),
     }
     one.wait_for_the_end(topic)
-    return answers | {
+    return results | {
         "left": normalize(fetch(broker, topic, isolation_level=1)),
         "sends": one.send(topic),
         "ends": one.end(),

@@ -110,11 +110,11 @@ def deletion(broker: Broker) -> Any:
     for count in (3, 2):
         produce(broker, topic, plain(count))
     steps = {"none": 0, "in_a_batch": 1, "back": 0, "negative": -2, "beyond": 6, "all": -1}
-    answers = {}
+    results = {}
     for name, offset in steps.items():
-        answers[name] = _delete(broker, topic, offset)
-        answers[name + "_leaves"] = list_offsets(broker, topic, -2).offset
-    return answers | {"read_before": normalize(fetch(broker, topic, 1)), "read_on": normalize(fetch(broker, topic, 5))}
+        results[name] = _delete(broker, topic, offset)
+        results[name + "_leaves"] = list_offsets(broker, topic, -2).offset
+    return results | {"read_before": normalize(fetch(broker, topic, 1)), "read_on": normalize(fetch(broker, topic, 5))}
 
 
 def deletion_without_waiting(broker: Broker) -> Any:
@@ -122,8 +122,8 @@ def deletion_without_waiting(broker: Broker) -> Any:
     topic = broker.topic()
     produce(broker, topic, plain(200))
     offsets = range(1, 201)
-    answers = [_delete(broker, topic, offset, timeout_ms=0) for offset in offsets]
-    return {"all_deleted": answers == [{"low_watermark": offset} for offset in offsets]}
+    results = [_delete(broker, topic, offset, timeout_ms=0) for offset in offsets]
+    return {"all_deleted": results == [{"low_watermark": offset} for offset in offsets]}
 
 
 def deletion_in_wrong_places(broker: Broker) -> Any:

@@ -62,20 +62,20 @@ def broker_changes(broker: Broker) -> Any:
         "of_one_back": (node, DELETE, None),
         "of_all_back": ("", DELETE, None),
     }
-    answers = {}
+    results = {}
     for name, (target, operation, value) in steps.items():
-        answers[name] = alter(broker, BROKER, target, (key, operation, value))
-        answers[name + "_shows"] = [shown(broker, BROKER, where, key) for where in (node, "")]
-    return answers
+        results[name] = alter(broker, BROKER, target, (key, operation, value))
+        results[name + "_shows"] = [shown(broker, BROKER, where, key) for where in (node, "")]
+    return results
 
 
 def defaults_of_topics(broker: Broker) -> Any:
     """A setting of all brokers shows in topics that have none of their own."""
     topic, own = broker.topic(), broker.topic({"index.interval.bytes": "7000"})
-    answers = {"set": alter(broker, BROKER, "", (DEFAULT, SET, "5000"))}
-    answers |= {name: shown(broker, TOPIC, name, "index.interval.bytes") for name in (topic, own)}
-    answers["unset"] = alter(broker, BROKER, "", (DEFAULT, DELETE, None))
-    return [*answers.values(), shown(broker, TOPIC, topic, "index.interval.bytes")]
+    results = {"set": alter(broker, BROKER, "", (DEFAULT, SET, "5000"))}
+    results |= {name: shown(broker, TOPIC, name, "index.interval.bytes") for name in (topic, own)}
+    results["unset"] = alter(broker, BROKER, "", (DEFAULT, DELETE, None))
+    return [*results.values(), shown(broker, TOPIC, topic, "index.interval.bytes")]
 
 
 def brokers_that_are_none(broker: Broker) -> Any:
@@ -165,11 +165,11 @@ def lists_of_resources(broker: Broker) -> Any:
     alter(broker, CLIENT_METRICS, broker.name(), ("interval.ms", SET, "5000"))
     broker.settle()
     kinds = {"topics": [TOPIC], "brokers": [BROKER], "loggers": [LOGGER], "groups": [GROUP], "unknown": [3], "all": []}
-    answers = {}
+    results = {}
     for name, resource_types in kinds.items():
         response = broker.ask(ListConfigResourcesRequest, resource_types=resource_types)
-        answers[name] = [code(response), sorted({one.resource_type for one in response.config_resources})]
-    return answers
+        results[name] = [code(response), sorted({one.resource_type for one in response.config_resources})]
+    return results
 
 
 def _node(broker: Broker) -> str:

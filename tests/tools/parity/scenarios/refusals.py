@@ -22,20 +22,24 @@ RESOURCES = (*NAMED, Resource.CLUSTER)
 def no_rights(broker: Broker) -> Any:
     """Whole answers, since they must give nothing away."""
     with user(broker) as client:
-        return {one.name: _send(client, one, normalize) for one in _about_a_topic(broker, broker.name())}
+        return {request.name: _send(client, request, normalize) for request in _about_a_topic(broker, broker.name())}
 
 
 def no_rights_in_every_version(broker: Broker) -> Any:
     offered = {one.api_key: one for one in broker.ask(ApiVersionsRequest, 0).api_keys}
 
-    def by_version(one: Request) -> Any:
-        ends = (one.kind, offered[one.kind.API_KEY])
+    def by_version(request: Request) -> Any:
+        ends = (request.kind, offered[request.kind.API_KEY])
         versions = range(max(end.min_version for end in ends), min(end.max_version for end in ends) + 1)
-        same = groupby(versions, lambda version: _send(client, one, _errors, version))
+        same = groupby(versions, lambda version: _send(client, request, _errors, version))
         return {f"from {next(run)}": errors for errors, run in same}
 
     with user(broker) as client:
-        return {one.name: by_version(one) for one in _about_a_topic(broker, broker.name()) if one.version is None}
+        return {
+            request.name: by_version(request)
+            for request in _about_a_topic(broker, broker.name())
+            if request.version is None
+        }
 
 
 def only_describe(broker: Broker) -> Any:
@@ -59,7 +63,7 @@ def one_topic_of_two(broker: Broker) -> Any:
     requests = _about(broker, stem, denied, f"{stem}-allowed").with_topics()
     denial = acl(Operation.ALL, Resource.TOPIC, denied, permission_type=DENY)
     with user(broker, denial, *_acls(stem, Operation.ALL, *NAMED)) as client:
-        return {one.name: _send(client, one, _errors) for one in requests}
+        return {request.name: _send(client, request, _errors) for request in requests}
 
 
 def a_topic_that_is_not_there(broker: Broker) -> Any:
@@ -67,9 +71,12 @@ def a_topic_that_is_not_there(broker: Broker) -> Any:
 
     def errors_with(*operations: Operation) -> Any:
         stem = broker.name()
-        rights = _acls(stem, Operation.ALL, Resource.GROUP, Resource.TRANSACTIONAL_ID)
-        with user(broker, *rights, *(acl(one, Resource.TOPIC, stem) for one in operations)) as client:
-            return {one.name: _send(client, one, _errors) for one in Requests(stem, {stem: uuid.uuid4()}).with_topics()}
+        acls = _acls(stem, Operation.ALL, Resource.GROUP, Resource.TRANSACTIONAL_ID)
+        with user(broker, *acls, *(acl(one, Resource.TOPIC, stem) for one in operations)) as client:
+            return {
+                request.name: _send(client, request, _errors)
+                for request in Requests(stem, {stem: uuid.uuid4()}).with_topics()
+            }
 
     return {"no_right": errors_with(), "describe": errors_with(Operation.DESCRIBE)}
 
@@ -81,9 +88,9 @@ def _about_a_topic(broker: Broker, stem: str) -> list[Request]:
 def _about(broker: Broker, stem: str, *names: str) -> Requests:
     """Makes the topics, and the groups with offsets: that a group is missing would hide a refusal of its topic."""
     requests = Requests(stem, {name: broker.topic_id(broker.topic(name=name)) for name in names})
-    for one in requests.with_topics():
-        if one.name in ("OffsetCommit", "AlterShareGroupOffsets"):
-            assert (errors := _errors(one.ask(broker))) == "NONE", errors
+    for request in requests.with_topics():
+        if request.name in ("OffsetCommit", "AlterShareGroupOffsets"):
+            assert (errors := _errors(request.ask(broker))) == "NONE", errors
     return requests
 
 
@@ -94,16 +101,16 @@ def _acls(stem: str, operation: Operation, *resources: Resource) -> list[dict[st
 def _errors_with_permission(broker: Broker, operation: Operation, *resources: Resource) -> dict[str, str]:
     stem = broker.name()
     with user(broker, *_acls(stem, operation, *resources)) as client:
-        return {one.name: _send(client, one, _errors) for one in _about_a_topic(broker, stem)}
+        return {request.name: _send(client, request, _errors) for request in _about_a_topic(broker, stem)}
 
 
-def _authorized_by_request(answers: Mapping[str, Mapping[str, str]]) -> dict[str, str]:
+def _authorized_by_request(results: Mapping[str, Mapping[str, str]]) -> dict[str, str]:
     """By request, the users who got past the authorizer."""
     return {
         request: " ".join(
-            permission for permission, errors in answers.items() if "AUTHORIZATION_FAILED" not in errors[request]
+            permission for permission, errors in results.items() if "AUTHORIZATION_FAILED" not in errors[request]
         )
-        for request in next(iter(answers.values()))
+        for request in next(iter(results.values()))
     }
 
 

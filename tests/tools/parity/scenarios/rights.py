@@ -69,9 +69,9 @@ def filters(broker: Broker) -> Any:
         "unknown_pattern": {"pattern_type_filter": 0},
         "unknown_resource": {"resource_type_filter": 0},
     }
-    answers = {key: reply(broker, DescribeAclsRequest, **_filter(name) | change) for key, change in changes.items()}
-    answers["matching"]["resources"].sort(key=str)
-    return answers
+    results = {key: reply(broker, DescribeAclsRequest, **_filter(name) | change) for key, change in changes.items()}
+    results["matching"]["resources"].sort(key=str)
+    return results
 
 
 def deletion(broker: Broker) -> Any:

@@ -70,8 +70,8 @@ def wrong_acknowledgements(broker: Broker) -> Any:
         "overlapping": [(0, 2, [ACCEPT]), (1, 3, [ACCEPT])],
         "renewed": [(0, 0, [RENEW])],
     }
-    answers = {name: reader.acknowledge(number, *of) for number, (name, of) in enumerate(cases.items(), start=2)}
-    return answers | {
+    results = {name: reader.acknowledge(number, *of) for number, (name, of) in enumerate(cases.items(), start=2)}
+    return results | {
         "first_request": reader.acknowledge(0, (0, 0, [ACCEPT])),
         "epoch_to_come": reader.acknowledge(99, (0, 0, [ACCEPT])),
         "left": reader.fetch(2 + len(cases)),

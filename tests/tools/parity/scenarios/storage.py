@@ -27,7 +27,10 @@ def compaction(broker: Broker) -> Any:
         produce(broker, topic, batch([(b"a", b"1", then), (b"b", b"1", then), (b"c", b"1", then)], codec=codec))
     produce(broker, topic, batch([(b"a", b"2", then), (b"b", None, then)]))
     _until(broker, topic, lambda: _records(broker, topic)[0][0] > 0)
-    return {"left": [one for one in _records(broker, topic) if one[1] != "filler"], "start": _start(broker, topic)}
+    return {
+        "left": [record for record in _records(broker, topic) if record[1] != "filler"],
+        "start": _start(broker, topic),
+    }
 
 
 def tombstones(broker: Broker) -> Any:
@@ -36,7 +39,7 @@ def tombstones(broker: Broker) -> Any:
     produce(broker, topic, batch([(b"a", b"1", now()), (b"b", b"1", now())]))
     produce(broker, topic, batch([(b"a", None, now())]))
     _until(broker, topic, lambda: all(key != "a" for _, key, _ in _records(broker, topic)))
-    return {"left": [one for one in _records(broker, topic) if one[1] != "filler"]}
+    return {"left": [record for record in _records(broker, topic) if record[1] != "filler"]}
 
 
 def retention_by_time(broker: Broker) -> Any:

@@ -97,7 +97,7 @@ def an_application(broker: Broker) -> Any:
 
     wait_for(is_settled, READY_SECONDS, f"tasks of {group}")
     thread = threads[0]
-    answers = {
+    results = {
         "tasks": sorted(task for thread in threads for task in thread.active),
         "described": _described(broker, group),
         "described_as_classic": reply(broker, DescribeGroupsRequest, 6, groups=[group]),
@@ -125,7 +125,7 @@ def an_application(broker: Broker) -> Any:
         "leaves_again": _beat(broker, group, "a", LEAVES),
     }
     _beat(broker, group, "b", LEAVES)
-    return answers | {
+    return results | {
         "empty": _described(broker, group),
         "committed_without_members": _commits(broker, group, orders, "", -1),
         "joined_by_a_consumer_when_empty": code(
@@ -139,9 +139,9 @@ def a_classic_group_before_and_after(broker: Broker) -> Any:
     """Offsets without members make a classic group, which makes room, and so does an empty streams group."""
     topic, group = broker.topic(), _group_at_once(broker)
     commit(broker, group, topic, 7)
-    answers = {"joined": _beat(broker, group, "m", 0, **_joins(topic)), "listed": _listed(broker, group)}
+    results = {"joined": _beat(broker, group, "m", 0, **_joins(topic)), "listed": _listed(broker, group)}
     _beat(broker, group, "m", LEAVES)
-    return answers | {
+    return results | {
         "joined_as_classic": code(join(broker, group)),
         "offsets": normalize(committed(broker, group, topic)),
         "listed_at_last": _listed(broker, group),

@@ -70,9 +70,9 @@ def partitions(broker: Broker) -> Any:
 
 def ends(broker: Broker) -> Any:
     topic, one, two = broker.topic(), Transaction(broker), Transaction(broker)
-    answers = {"of_nothing": one.end(), "aborted_nothing": one.end(committed=False)}
+    results = {"of_nothing": one.end(), "aborted_nothing": one.end(committed=False)}
     one.write(topic)
-    answers |= {
+    results |= {
         "old_epoch": one.end(producer_epoch=-1),
         "epoch_to_come": one.end(producer_epoch=9),
         "id_of_another": one.end(producer_id=one.id + 5000),
@@ -83,13 +83,13 @@ def ends(broker: Broker) -> Any:
         "otherwise": _when_clear(one, committed=False),
     }
     two.write(topic)
-    return answers | {"aborted": two.end(committed=False), "aborted_again": _when_clear(two, committed=False)}
+    return results | {"aborted": two.end(committed=False), "aborted_again": _when_clear(two, committed=False)}
 
 
 def writes(broker: Broker) -> Any:
     """Version 11 of Produce wants the partition named before, version 12 names it itself."""
     topic, one = broker.topic(), Transaction(broker)
-    answers = {
+    results = {
         "not_added": one.send(topic),
         "not_added_in_version_12": one.send(topic, version=12),
         "added": one.add(topic),
@@ -100,7 +100,7 @@ def writes(broker: Broker) -> Any:
         "ended": one.end(),
     }
     one.wait_for_the_end(topic)
-    return answers | {"after_the_end": one.send(topic)}
+    return results | {"after_the_end": one.send(topic)}
 
 
 def fenced(broker: Broker) -> Any:
@@ -126,13 +126,13 @@ def fenced(broker: Broker) -> Any:
 def in_the_second_version(broker: Broker) -> Any:
     """Every end gives the next epoch, and offsets need no request before them."""
     topic, group, one = broker.topic(), broker.name(), Transaction(broker)
-    answers = {
+    results = {
         "sent": one.send(topic, version=12),
         "offsets": one.commit_offset(group, topic, version=5),
         "ended": one.end(version=5),
     }
     one.wait_for_the_end(topic)
-    return answers | {
+    return results | {
         "sent_with_the_old_epoch": one.send(topic, version=12),
         "offsets_with_the_old_epoch": one.commit_offset(group, topic, version=5),
         "ended_again": _when_clear(one, committed=True, version=5),
@@ -146,14 +146,14 @@ def offsets(broker: Broker) -> Any:
     consumer = Member(broker, consumers)
     consumer.join(topic)
     consumer.owns(1)
-    answers = {
+    results = {
         "not_added": one.commit_offset(group, topic),
         "no_group": one.commit_offset("", topic),
         "added": one.add_offsets(group),
     }
     for name in (classic, consumers):
         one.add_offsets(name)
-    answers |= {
+    results |= {
         "good": one.commit_offset(group, topic),
         "before_the_end": normalize(committed(broker, group, topic)),
         "unknown_topic": one.commit_offset(group, broker.name()),
@@ -168,7 +168,7 @@ def offsets(broker: Broker) -> Any:
         "ended": one.end(),
     }
     _when_clear(one, committed=True)
-    return answers | {"after_the_end": normalize(committed(broker, group, topic))}
+    return results | {"after_the_end": normalize(committed(broker, group, topic))}
 
 
 def descriptions(broker: Broker) -> Any:

@@ -159,7 +159,7 @@ def _topic(broker: Broker) -> dict[str, Any]:
 def _in_every_version(broker: Broker, requests: Mapping[type[ApiMessage], Fields], *left_out: str) -> Any:
     """By request the answers, each with the versions that have it."""
     offered = {one.api_key: one for one in broker.ask(ApiVersionsRequest, 0).api_keys}
-    answers = {}
+    results = {}
     for kind, fields in requests.items():
         versions = range(
             offered[kind.API_KEY].min_version, min(offered[kind.API_KEY].max_version, kind.max_version) + 1
@@ -169,5 +169,5 @@ def _in_every_version(broker: Broker, requests: Mapping[type[ApiMessage], Fields
             values = fields() if callable(fields) else fields
             responses.append((version, reply(broker, kind, version, *left_out, **fitting(kind, version, values))))
         same = [[*group] for _, group in groupby(responses, lambda one: one[1])]
-        answers[kind.name] = {f"{of[0][0]}-{of[-1][0]}": of[0][1] for of in same}
-    return answers
+        results[kind.name] = {f"{of[0][0]}-{of[-1][0]}": of[0][1] for of in same}
+    return results

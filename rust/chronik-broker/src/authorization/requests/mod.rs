@@ -5,7 +5,7 @@
 
 /// Asks about a list, one by one: `items => answers, |version, rights, item| what it needs`.
 macro_rules! authorize_each {
-    ($items:ident => $answers:ident, |$version:ident, $permissions:ident, $item:ident| $authorization:expr) => {
+    ($items:ident => $results:ident, |$version:ident, $permissions:ident, $item:ident| $authorization:expr) => {
         #[allow(clippy::needless_update, reason = "some requests have nothing but their list")]
         fn take_denied(
             &mut self,
@@ -20,7 +20,7 @@ macro_rules! authorize_each {
         }
 
         fn merge_denied(response: &mut Self::Response, denied: Self::Response) {
-            response.$answers.extend(denied.$answers);
+            response.$results.extend(denied.$results);
         }
     };
 }

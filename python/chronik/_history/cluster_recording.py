@@ -25,7 +25,7 @@ class ClusterRecording(Recording):
             {node.id: node.bootstrap_servers for node in cluster.nodes},
             topic,
             pinned={node.id: node.pinned_bootstrap_servers for node in cluster.nodes},
-            partitions=self._partitions(cluster, topic, partitions),
+            partitions=self._ensure_topic(cluster, topic, partitions),
             writers=writers,
             seed=seed,
         )
@@ -58,17 +58,17 @@ class ClusterRecording(Recording):
             self._cluster.heal()
 
     @staticmethod
-    def _partitions(cluster: Cluster, topic: str, partitions: int) -> int:
+    def _ensure_topic(cluster: Cluster, topic: str, partitions: int) -> int:
         running = next(node for node in cluster.nodes if node.is_running)
-        found: list[TopicInfo] = []
+        topics: list[TopicInfo] = []
 
-        def is_known() -> bool:
+        def has_metadata() -> bool:
             with Connection(running.bootstrap_servers) as connection:
-                found[:] = connection.metadata([topic]).topics
-            return found[0].error_code in (0, UNKNOWN_TOPIC)
+                topics[:] = connection.metadata([topic]).topics
+            return topics[0].error_code in (0, UNKNOWN_TOPIC)
 
-        cluster.wait_for(is_known)
-        if found[0].error_code == 0:
-            return len(found[0].partitions)
+        cluster.wait_for(has_metadata)
+        if topics[0].error_code == 0:
+            return len(topics[0].partitions)
         cluster.create_topic(topic, partitions)
         return partitions

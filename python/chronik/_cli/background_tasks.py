@@ -11,32 +11,32 @@ from urllib.parse import urlsplit
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.offsets import TopicPartition
 from .._kafka.connection.settings import Settings
-from .._kafka.exceptions import check
-from .._kafka.limits import OPTIONAL_SECONDS
+from .._kafka.exceptions import raise_for_error
+from .._kafka.limits import BEST_EFFORT_SECONDS
 from .._kafka.protocol.messages import FieldDict
-from .._kafka.protocol.security import BY_TOKEN
+from .._kafka.protocol.security import OAUTHBEARER
 from ..errors import ChronikError
 from . import limits
 from .failures import UsageError
 
-_FIELDS = ("node", "kind", "topic", "partition", "done", "total", "unit")
+_TASK_FIELDS = ("node", "kind", "topic", "partition", "done", "total", "unit")
 # The first version of DescribeLogDirs with tagged fields.
-_PROGRESS_FROM = 2
+_PROGRESS_VERSION_MIN = 2
 
 
-class Storage(NamedTuple):
+class NodeStorage(NamedTuple):
     """The sizes of a node's replicas, and the background tasks that it reports."""
 
     sizes: dict[TopicPartition, int]
-    work: list[FieldDict]
+    tasks: list[FieldDict]
 
 
-def read_storage(brokers: Brokers, node: int) -> Storage:
+def read_storage(brokers: Brokers, node: int) -> NodeStorage:
     """Sends DescribeLogDirs to one node."""
-    with brokers.at(brokers.address(node)) as connection:
-        tagged = {"include_progress": True} if connection.version("DescribeLogDirs") >= _PROGRESS_FROM else {}
+    with brokers.connection_to(brokers.address(node)) as connection:
+        tagged = {"include_progress": True} if connection.version("DescribeLogDirs") >= _PROGRESS_VERSION_MIN else {}
         response = connection.request("DescribeLogDirs", topics=None, **tagged)
-    check(response.get("error_code", 0), "reading sizes and progress")
+    raise_for_error(response.get("error_code", 0), "reading sizes and progress")
     sizes = {
         (topic["name"], partition["partition_index"]): partition["partition_size"]
         for directory in response["results"]
@@ -45,44 +45,46 @@ def read_storage(brokers: Brokers, node: int) -> Storage:
         if not partition["is_future_key"]
     }
     reported = response.get("progress") or ()
-    return Storage(sizes, [one if one["topic"] else one | {"topic": None, "partition": None} for one in reported])
+    return NodeStorage(
+        sizes, [task if task["topic"] else task | {"topic": None, "partition": None} for task in reported]
+    )
 
 
-def all_work(brokers: Brokers, storages: dict[int, Storage], troubled: list[FieldDict]) -> list[FieldDict]:
+def collect_tasks(brokers: Brokers, storages: dict[int, NodeStorage], unhealthy: list[FieldDict]) -> list[FieldDict]:
     """Returns the reported tasks, and for other out-of-sync replicas their size relative to the leader's."""
-    work = [one for storage in storages.values() for one in storage.work]
-    reported = {(one["topic"], one["partition"]) for one in work}
-    behind = [
+    tasks = [task for storage in storages.values() for task in storage.tasks]
+    reported = {(task["topic"], task["partition"]) for task in tasks}
+    lagging = [
         (node, (row["topic"], row["partition"]), row["leader"])
-        for row in troubled
+        for row in unhealthy
         if (row["topic"], row["partition"]) not in reported and row["leader"] in storages
         for node in row["replicas"]
         if node in storages and node not in row["in_sync"]
     ]
-    adding = _adding_replicas(brokers) if behind else {}
-    for node, key, leader in behind:
+    adding = _adding_replicas(brokers) if lagging else {}
+    for node, key, leader in lagging:
         kind = "moving" if node in adding.get(key, ()) else "catching_up"
         total = storages[leader].sizes.get(key, 0)
         done = min(storages[node].sizes.get(key, 0), total)
-        work.append(dict(zip(_FIELDS, (node, kind, *key, done, total, "bytes"), strict=True)))
-    return work
+        tasks.append(dict(zip(_TASK_FIELDS, (node, kind, *key, done, total, "bytes"), strict=True)))
+    return tasks
 
 
 def _adding_replicas(brokers: Brokers) -> dict[TopicPartition, list[int]]:
     try:
-        timeout_ms = int(OPTIONAL_SECONDS * 1000)
+        timeout_ms = int(BEST_EFFORT_SECONDS * 1000)
         topics = brokers.request(brokers.controller, "ListPartitionReassignments", timeout_ms=timeout_ms)["topics"]
     except ChronikError:
         # Without a controller such a replica is shown as catching up, which is also true.
         return {}
     return {
-        (topic["name"], one["partition_index"]): one["adding_replicas"]
+        (topic["name"], partition["partition_index"]): partition["adding_replicas"]
         for topic in topics
-        for one in topic["partitions"]
+        for partition in topic["partitions"]
     }
 
 
-def work_by_http(url: str, settings: Settings) -> FieldDict:
+def fetch_tasks_over_http(url: str, settings: Settings) -> FieldDict:
     """Queries a node's HTTP listener, which responds even while the node is still opening its logs."""
     import http.client
 
@@ -102,22 +104,22 @@ def work_by_http(url: str, settings: Settings) -> FieldDict:
             else http.client.HTTPConnection(host, port, timeout=settings.timeout)
         )
         with contextlib.closing(connection):
-            connection.request("GET", f"{parts.path.rstrip('/')}/api/progress", headers=_authorization(settings))
+            connection.request("GET", f"{parts.path.rstrip('/')}/api/progress", headers=_authorization_header(settings))
             with connection.getresponse() as response:
                 status, body = response.status, json.loads(response.read(limits.HTTP_BODY_BYTES_MAX))
         if status != http.HTTPStatus.OK:
             raise ChronikError(f"{url} returned HTTP {status}: {body['error']}")
-        return {"total": body["total"], "work": [{name: one[name] for name in _FIELDS} for one in body["work"]]}
+        return {"total": body["total"], "work": [{name: task[name] for name in _TASK_FIELDS} for task in body["work"]]}
     except OSError as error:
         raise ChronikError(f"cannot reach {url}: {error}; check that the node was started with --http") from None
     except (http.client.HTTPException, ValueError, LookupError, TypeError):
         raise ChronikError(f"{url} is not a chronik node; use the URL of a node's HTTP listener") from None
 
 
-def _authorization(settings: Settings) -> dict[str, str]:
+def _authorization_header(settings: Settings) -> dict[str, str]:
     if settings.mechanism is None:
         return {}
-    if settings.mechanism == BY_TOKEN:
+    if settings.mechanism == OAUTHBEARER:
         return {"Authorization": f"Bearer {settings.token()}"}
     credentials = f"{settings.user}:{settings.password}".encode(errors="surrogateescape")
     return {"Authorization": f"Basic {base64.b64encode(credentials).decode()}"}

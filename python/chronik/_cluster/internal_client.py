@@ -26,12 +26,12 @@ _HINTS: Final = Hints(
 )
 
 
-def in_process(engine: _chronik.Cluster, timeout: float) -> Brokers:
+def connect_in_process(engine: _chronik.Cluster, timeout: float) -> Brokers:
     """Returns a client for a cluster in this process. It opens no socket and bypasses the faults of clients."""
     return InProcessBrokers(engine, _settings("localhost", timeout))
 
 
-def over_sockets(bootstrap_servers: str, timeout: float) -> Brokers:
+def connect_over_sockets(bootstrap_servers: str, timeout: float) -> Brokers:
     """Returns an ordinary client, for a cluster in another process."""
     return Brokers(_settings(bootstrap_servers, timeout))
 
