@@ -71,7 +71,7 @@ def read_until(consumers: list[KafkaConsumer], count: int) -> list[bytes]:
     return values
 
 
-def committed(cluster: chronik.Cluster, topic: str, node: chronik.Node | None = None) -> int | None:
+def committed_offset(cluster: chronik.Cluster, topic: str, node: chronik.Node | None = None) -> int | None:
     servers = (node.pinned_bootstrap_servers if node else None) or cluster.bootstrap_servers
     consumer = KafkaConsumer(bootstrap_servers=servers, group_id=GROUP, enable_auto_commit=False)
     try:
@@ -110,12 +110,12 @@ def test_commits_outlive_the_coordinator_and_are_the_same_at_every_node(cluster:
         for offset in range(1, 11):
             consumer.commit({partition: OffsetAndMetadata(offset, "", -1)})
             for node in cluster.nodes:
-                assert committed(cluster, "t", node) == offset
+                assert committed_offset(cluster, "t", node) == offset
     opened = {node.id: node.stats()["coordinators_opened"] for node in cluster.nodes}
     coordinator = max(cluster.nodes, key=lambda node: node.stats()["coordinator_batches"])
     assert coordinator.stats()["coordinator_batches"] >= 10
     coordinator.kill()
-    assert committed(cluster, "t") == 10
+    assert committed_offset(cluster, "t") == 10
     others = [node for node in cluster.nodes if node.id != coordinator.id]
     assert any(node.stats()["coordinators_opened"] > opened[node.id] for node in others), "another took over"
 
@@ -126,11 +126,11 @@ def test_a_topic_created_anew_begins_without_the_offsets_of_the_deleted_one(clus
         cluster.create_topic("orders")
         values = [b"%d-%d" % (life, number) for number in range(5 * (life + 1))]
         send(cluster, "orders", values, partitions=1)
-        assert committed(cluster, "orders") is None
+        assert committed_offset(cluster, "orders") is None
         with member(cluster, "orders") as consumer:
             assert read_until([consumer], len(values)) == values
             consumer.commit()
-        assert committed(cluster, "orders") == len(values)
+        assert committed_offset(cluster, "orders") == len(values)
         cluster.delete_topic("orders")
 
 

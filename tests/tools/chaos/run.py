@@ -136,10 +136,10 @@ def run_for(folder: Path, seed: int, seconds: float, stock: Stock | None = None,
     """A run of so many seconds of faults by chance."""
     begun = time.monotonic()
     outcome = run(folder, seed, lambda faults: faults.run(seconds), stock=stock, timeline=timeline)
-    took = time.monotonic() - begun
+    elapsed = time.monotonic() - begun
     faults = ", ".join(f"{count} {kind}" for kind, count in sorted(outcome.faults.items()))
     times = failover_times(outcome.failovers_seconds)
-    print(f"seed {seed}: {outcome.operations} operations in {took:.0f} s; faults: {faults}; {times}")
+    print(f"seed {seed}: {outcome.operations} operations in {elapsed:.0f} s; faults: {faults}; {times}")
     for problem in outcome.problems:
         print(f"seed {seed}: {problem}")
     return outcome

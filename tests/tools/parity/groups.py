@@ -59,7 +59,7 @@ def assignment(*topics: str) -> bytes:
     return struct.pack(">hi", 0, len(topics)) + names + struct.pack(">i", -1)
 
 
-def subscription(*topics: str) -> bytes:
+def encode_subscription(*topics: str) -> bytes:
     """What a member of the consumer protocol says of itself."""
     names = b"".join(struct.pack(">h", len(topic)) + topic.encode() for topic in topics)
     return struct.pack(">hi", 0, len(topics)) + names + struct.pack(">i", -1)

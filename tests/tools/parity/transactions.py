@@ -30,7 +30,7 @@ class Transaction:
         self.id, self.epoch = identity.producer_id, identity.producer_epoch
         self._sequences: dict[str, int] = {}
 
-    def add(self, topic: str, partition: int = 0, **of: Any) -> str:
+    def add_partition(self, topic: str, partition: int = 0, **of: Any) -> str:
         """The first answer that is not about a transaction before, which may still be ending."""
         fields = self._identity(of) | {"topics": [{"name": topic, "partitions": [partition]}]}
         error = BUSY
@@ -56,7 +56,7 @@ class Transaction:
         return error
 
     def write(self, topic: str, timestamp: int | None = None) -> None:
-        assert self.add(topic) == "NONE"
+        assert self.add_partition(topic) == "NONE"
         assert self.send(topic, timestamp) == "NONE"
 
     def end(self, *, committed: bool = True, version: int = 4, **of: Any) -> str:

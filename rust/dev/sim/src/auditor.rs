@@ -22,11 +22,11 @@ struct AppliedState {
     term: u64,
     high_watermark: i64,
     /// Fingerprint of the members of the group.
-    members: u64,
+    members_fingerprint: u64,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Group {
+struct GroupHistory {
     /// Who led which term.
     leaders: BTreeMap<u64, NodeId>,
     /// What was seen at each applied index.
@@ -38,7 +38,7 @@ struct Group {
 /// What was seen of all groups until now.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Auditor {
-    groups: BTreeMap<PartitionKey, Group>,
+    groups: BTreeMap<PartitionKey, GroupHistory>,
     durability: DurabilityChecker,
     /// Groups of topics that some node has removed: other nodes leave them when they hear of it.
     deleted: BTreeSet<PartitionKey>,
@@ -48,7 +48,7 @@ pub(crate) struct Auditor {
     /// Terms in which somebody led.
     pub(crate) terms_led: u64,
     /// Replicas found stopped since somebody last asked.
-    stopped: Vec<String>,
+    unchecked_stops: Vec<String>,
     /// Replicas found stopped, by reason.
     pub(crate) stops: BTreeMap<String, u64>,
 }
@@ -57,10 +57,10 @@ impl Auditor {
     /// A node is about to take a turn: replicas that are new in this incarnation are held against what earlier
     /// incarnations promised.
     pub(crate) fn before_turn(&mut self, node: NodeId, incarnation: u64, host: &Host) {
-        for replica in running(host) {
+        for replica in running_replicas(host) {
             let is_empty = replica.log().last_index() == Index::ZERO;
             if is_empty && self.removed.remove(&(node, replica.key())) {
-                self.violate(format!(
+                self.report_violation(format!(
                     "{:?}: node {node} revives the replica of a deleted topic",
                     replica.key()
                 ));
@@ -68,7 +68,7 @@ impl Auditor {
             if !self.deleted.contains(&replica.key())
                 && let Some(violation) = self.durability.before_turn(node, incarnation, replica)
             {
-                self.violate(violation);
+                self.report_violation(violation);
             }
         }
     }
@@ -93,7 +93,7 @@ impl Auditor {
     ) {
         let Some(replica) = host.replica(key).filter(|_| !self.deleted.contains(&key)) else { return };
         if let Some(violation) = self.durability.on_message_sent(node, to, replica, message) {
-            self.violate(violation);
+            self.report_violation(violation);
         }
     }
 
@@ -109,7 +109,7 @@ impl Auditor {
 
     /// The disk of a node was replaced with an older copy, which lacks what the node has promised since.
     pub(crate) fn on_restored(&mut self, node: NodeId) {
-        self.durability.forget(node);
+        self.durability.forget_node(node);
     }
 
     /// Checks every replica of a node. Returns what changed about leadership, for the story.
@@ -121,9 +121,11 @@ impl Auditor {
         image: &MetaImage,
     ) -> Vec<(PartitionKey, u64)> {
         self.forget_removed(node, incarnation, host, image);
-        let tail_bytes: usize = running(host).map(|replica| replica.log().tail_bytes()).sum();
+        let tail_bytes: usize = running_replicas(host).map(|replica| replica.log().tail_bytes()).sum();
         if tail_bytes > host.config().tail_bytes_max {
-            self.violate(format!("node {node} holds {tail_bytes} bytes of recent entries, above its budget"));
+            self.report_violation(format!(
+                "node {node} holds {tail_bytes} bytes of recent entries, above its budget"
+            ));
         }
         let mut elected = Vec::new();
         for key in host.keys() {
@@ -160,13 +162,15 @@ impl Auditor {
         match group.leaders.insert(term, node) {
             None => {
                 self.terms_led += 1;
-                self.check_completeness(node, key, replica);
-                self.check_vote(node, key, replica);
+                self.check_leader_completeness(node, key, replica);
+                self.check_leader_is_voter(node, key, replica);
                 Some(term)
             }
             Some(known) if known == node => None,
             Some(known) => {
-                self.violate(format!("{key:?}: term {term} is led by node {known} and by node {node}"));
+                self.report_violation(format!(
+                    "{key:?}: term {term} is led by node {known} and by node {node}"
+                ));
                 None
             }
         }
@@ -180,14 +184,18 @@ impl Auditor {
         }
         *self.stops.entry(reason.to_owned()).or_default() += 1;
         let text = format!("{key:?}: the replica at node {node} stopped: {reason}");
-        if reason.contains("broken invariant") { self.violate(text) } else { self.stopped.push(text) }
+        if reason.contains("broken invariant") {
+            self.report_violation(text)
+        } else {
+            self.unchecked_stops.push(text)
+        }
     }
 
     /// Judges the replicas that were found stopped at the last node: none may stop if its disk never failed.
     pub(crate) fn check_stops(&mut self, disk_failed: bool) {
-        for text in std::mem::take(&mut self.stopped) {
+        for text in std::mem::take(&mut self.unchecked_stops) {
             if !disk_failed {
-                self.violate(format!("{text}, though its disk never failed"));
+                self.report_violation(format!("{text}, though its disk never failed"));
             }
         }
     }
@@ -195,9 +203,9 @@ impl Auditor {
     fn check_applied(&mut self, node: NodeId, incarnation: u64, key: PartitionKey, replica: &Replica) {
         let index = replica.applied();
         let group = self.groups.entry(key).or_default();
-        let now = (incarnation, replica.member(), index);
-        let before = group.progress.insert(node, now);
-        if before == Some(now) {
+        let current = (incarnation, replica.member(), index);
+        let before = group.progress.insert(node, current);
+        if before == Some(current) {
             return;
         }
         if let Some((known_incarnation, member, known)) = before
@@ -205,7 +213,7 @@ impl Auditor {
             && member == replica.member()
             && known > index
         {
-            self.violate(format!("{key:?}: node {node} went back from applied {known} to {index}"));
+            self.report_violation(format!("{key:?}: node {node} went back from applied {known} to {index}"));
             return;
         }
         // A term below the log's first index is known from its snapshot only.
@@ -213,56 +221,56 @@ impl Auditor {
         let state = AppliedState {
             term: term.0,
             high_watermark: replica.high_watermark().0,
-            members: fingerprint(&replica.membership()),
+            members_fingerprint: fingerprint(&replica.membership()),
         };
         let group = self.groups.entry(key).or_default();
         let known = *group.applied.entry(index).or_insert(state);
         if known != state {
             let text =
                 format!("{key:?}: node {node} applied {index} as {state:?}, another node as {known:?}");
-            self.violate(text);
+            self.report_violation(text);
         }
     }
 
     /// A leader holds everything that was ever applied anywhere, unless it learns of its election only after others
     /// were elected in later terms: such a leader was paused when its votes came, and it can commit nothing.
-    fn check_completeness(&mut self, node: NodeId, key: PartitionKey, replica: &Replica) {
+    fn check_leader_completeness(&mut self, node: NodeId, key: PartitionKey, replica: &Replica) {
         let Some(group) = self.groups.get(&key) else { return };
         let Some((index, state)) = group.applied.last_key_value() else { return };
         if group.leaders.range(replica.term().0 + 1..).next().is_some() {
             return;
         }
-        let held = replica.log().term(*index).ok().map(|term| term.0);
+        let term_in_log = replica.log().term(*index).ok().map(|term| term.0);
         // An index below the first was compacted away, which only applied entries are.
-        if *index < replica.log().first_index() || held == Some(state.term) {
+        if *index < replica.log().first_index() || term_in_log == Some(state.term) {
             return;
         }
         let text = format!(
-            "{key:?}: node {node} was elected for term {} without the applied entry {index} of term {}; it holds {held:?}",
+            "{key:?}: node {node} was elected for term {} without the applied entry {index} of term {}; it holds {term_in_log:?}",
             replica.term().0,
             state.term
         );
-        self.violate(text);
+        self.report_violation(text);
     }
 
     /// Only a voter, by the log that it has applied, may lead.
-    fn check_vote(&mut self, node: NodeId, key: PartitionKey, replica: &Replica) {
+    fn check_leader_is_voter(&mut self, node: NodeId, key: PartitionKey, replica: &Replica) {
         let membership = replica.membership();
         if !membership.voters.contains(&replica.member()) {
             let text =
                 format!("{key:?}: node {node} was elected without a vote; the members are {membership:?}");
-            self.violate(text);
+            self.report_violation(text);
         }
     }
 
-    pub(crate) fn violate(&mut self, text: String) {
+    pub(crate) fn report_violation(&mut self, text: String) {
         if self.violations.len() < VIOLATIONS_MAX {
             self.violations.push(text);
         }
     }
 
     /// What had been found before this state of the auditor was put back.
-    pub(crate) fn keep(&mut self, violations: Vec<String>) {
+    pub(crate) fn set_violations(&mut self, violations: Vec<String>) {
         self.violations = violations;
     }
 
@@ -273,14 +281,14 @@ impl Auditor {
 }
 
 fn fingerprint(membership: &Membership) -> u64 {
-    let members = |list: &[MemberId], salt: u64| {
+    let hash_members = |list: &[MemberId], salt: u64| {
         list.iter().fold(salt, |hash, member| {
             mix(hash ^ (u64::from(member.generation) << 32 | u64::from(member.node.0.unsigned_abs())))
         })
     };
-    members(&membership.joining, members(&membership.voters, 1))
+    hash_members(&membership.joining, hash_members(&membership.voters, 1))
 }
 
-fn running(host: &Host) -> impl Iterator<Item = &Replica> {
+fn running_replicas(host: &Host) -> impl Iterator<Item = &Replica> {
     host.keys().filter_map(|key| host.replica(key)).filter(|replica| replica.stop_reason().is_none())
 }

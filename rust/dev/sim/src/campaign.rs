@@ -46,7 +46,7 @@ pub struct Totals {
     /// Schedules that failed, by seed.
     pub failures: BTreeMap<u64, Outcome>,
     /// Real time.
-    pub took: Duration,
+    pub elapsed: Duration,
 }
 
 impl Totals {
@@ -69,36 +69,40 @@ impl Totals {
 }
 
 impl Campaign {
-    /// Runs the schedules. `before` runs on each thread first, `after` with each outcome, one at a time.
-    pub fn run<G>(&self, before: impl Fn() -> G + Sync, after: impl Fn(&Outcome, &Totals) + Sync) -> Totals {
-        let began = Instant::now();
-        let next = AtomicU64::new(self.from);
-        let ended = AtomicBool::new(false);
+    /// Runs the schedules. `init_thread` runs on each thread first, `on_outcome` with each outcome, one at a time.
+    pub fn run<G>(
+        &self,
+        init_thread: impl Fn() -> G + Sync,
+        on_outcome: impl Fn(&Outcome, &Totals) + Sync,
+    ) -> Totals {
+        let started = Instant::now();
+        let next_seed = AtomicU64::new(self.from);
+        let should_stop = AtomicBool::new(false);
         let totals = Mutex::new(Totals::default());
         std::thread::scope(|scope| {
             for _ in 0..self.threads.max(1) {
                 scope.spawn(|| {
-                    let _guard = before();
-                    while !ended.load(Ordering::Relaxed) {
-                        let seed = next.fetch_add(1, Ordering::Relaxed);
+                    let _guard = init_thread();
+                    while !should_stop.load(Ordering::Relaxed) {
+                        let seed = next_seed.fetch_add(1, Ordering::Relaxed);
                         if seed >= self.from + self.seeds
-                            || self.limit.is_some_and(|limit| began.elapsed() >= limit)
+                            || self.limit.is_some_and(|limit| started.elapsed() >= limit)
                         {
                             return;
                         }
                         let outcome = run(&Plan::draw(seed, self.duration_ms), OutputMode::Quiet);
                         let mut totals = totals.lock();
-                        after(&outcome, &totals);
+                        on_outcome(&outcome, &totals);
                         totals.add(outcome);
                         if totals.failures.len() >= self.failures_max {
-                            ended.store(true, Ordering::Relaxed);
+                            should_stop.store(true, Ordering::Relaxed);
                         }
                     }
                 });
             }
         });
         let mut totals = totals.into_inner();
-        totals.took = began.elapsed();
+        totals.elapsed = started.elapsed();
         totals
     }
 }

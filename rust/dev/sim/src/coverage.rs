@@ -135,13 +135,13 @@ impl CoverageCounters {
     }
 }
 
-/// The paths that were taken less than `least` times, with how often they were.
-pub fn missing(counters: &BTreeMap<String, u64>, least: u64) -> Vec<(RarePath, u64)> {
+/// The paths that were taken less than `min_count` times, with how often they were.
+pub fn uncovered_paths(counters: &BTreeMap<String, u64>, min_count: u64) -> Vec<(RarePath, u64)> {
     RARE_PATHS
         .iter()
         .chain(OBSERVED_RARE_PATHS)
         .map(|path| (*path, counters.get(path.counter).copied().unwrap_or(0)))
-        .filter(|(_, count)| *count < least)
+        .filter(|(_, count)| *count < min_count)
         .collect()
 }
 
@@ -152,12 +152,12 @@ mod tests {
     use chronik_replica::ReplicaCounters;
 
     #[test]
-    fn every_path_has_a_counter_that_exists() {
+    fn every_rare_path_has_a_node_counter() {
         let mut counters = ReplicaCounters::default().to_map();
         BrokerCounters::default().snapshot(&mut counters);
         for path in RARE_PATHS {
             assert!(counters.contains_key(path.counter), "{}", path.counter);
         }
-        assert_eq!(missing(&counters, 1).len(), RARE_PATHS.len() + OBSERVED_RARE_PATHS.len());
+        assert_eq!(uncovered_paths(&counters, 1).len(), RARE_PATHS.len() + OBSERVED_RARE_PATHS.len());
     }
 }

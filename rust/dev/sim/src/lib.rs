@@ -12,6 +12,7 @@ mod campaign;
 mod client;
 mod coverage;
 mod engine;
+mod environment;
 mod minimise;
 mod network;
 mod node;
@@ -19,11 +20,10 @@ mod plan;
 mod random;
 mod schedule;
 mod simulation;
-mod switchboard;
 mod timeline;
 
 pub use campaign::{Campaign, Totals};
-pub use coverage::{OBSERVED_RARE_PATHS, RARE_PATHS, RarePath, missing};
+pub use coverage::{OBSERVED_RARE_PATHS, RARE_PATHS, RarePath, uncovered_paths};
 pub use minimise::minimise;
 pub use plan::{
     ClusterPlan, CutShape, DiskOperation, Fault, FaultKind, NetworkPlan, Noise, Plan, SyncPlan, Target,

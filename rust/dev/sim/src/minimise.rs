@@ -14,14 +14,18 @@ struct Minimiser {
     rule: String,
     best: Plan,
     tries: usize,
-    began: Instant,
+    started: Instant,
 }
 
 /// A shorter plan that breaks the same rule as `outcome`, if there is one; else its own.
 pub fn minimise(outcome: &Outcome) -> Plan {
     let Some(finding) = outcome.findings.first() else { return outcome.plan.clone() };
-    let mut minimiser =
-        Minimiser { rule: finding.rule.clone(), best: outcome.plan.clone(), tries: 0, began: Instant::now() };
+    let mut minimiser = Minimiser {
+        rule: finding.rule.clone(),
+        best: outcome.plan.clone(),
+        tries: 0,
+        started: Instant::now(),
+    };
     minimiser.shorten();
     minimiser.drop_faults();
     minimiser.drop_clients();
@@ -31,8 +35,8 @@ pub fn minimise(outcome: &Outcome) -> Plan {
 
 impl Minimiser {
     /// Takes a plan over if it fails by the same rule.
-    fn attempt(&mut self, plan: Plan) -> bool {
-        if self.tries >= TRIES_MAX || self.began.elapsed() >= TIME_MAX || plan == self.best {
+    fn try_plan(&mut self, plan: Plan) -> bool {
+        if self.tries >= TRIES_MAX || self.started.elapsed() >= TIME_MAX || plan == self.best {
             return false;
         }
         self.tries += 1;
@@ -48,7 +52,7 @@ impl Minimiser {
             let mut plan = self.best.clone();
             plan.duration_ms = plan.duration_ms * 2 / 3;
             plan.faults.retain(|fault| fault.at_ms < plan.duration_ms);
-            if plan.duration_ms < 500 || !self.attempt(plan) {
+            if plan.duration_ms < 500 || !self.try_plan(plan) {
                 return;
             }
         }
@@ -65,7 +69,7 @@ impl Minimiser {
                     (!(start..start + size).contains(&index)).then(|| fault.clone())
                 };
                 plan.faults = self.best.faults.iter().enumerate().filter_map(kept).collect();
-                if !self.attempt(plan) {
+                if !self.try_plan(plan) {
                     start += size;
                 }
             }
@@ -74,7 +78,7 @@ impl Minimiser {
     }
 
     fn drop_clients(&mut self) {
-        let changes: [fn(&mut Plan); 11] = [
+        let reductions: [fn(&mut Plan); 11] = [
             |plan| plan.workload.users = false,
             |plan| plan.workload.topic_churn = false,
             |plan| plan.workload.consumers = 0,
@@ -87,10 +91,10 @@ impl Minimiser {
             |plan| plan.workload.end_readers = 0,
             |plan| plan.cluster.topics.truncate(1),
         ];
-        for change in changes {
+        for reduce in reductions {
             let mut plan = self.best.clone();
-            change(&mut plan);
-            self.attempt(plan);
+            reduce(&mut plan);
+            self.try_plan(plan);
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::random::Random;
 pub(crate) const LATE_US_MAX: u64 = 3_000_000;
 
 /// How many of a thousand silent links deliver in the end what was under way.
-const LASTING_PER_MILLE: u64 = 600;
+const BLACKHOLE_SURVIVAL_PER_MILLE: u64 = 600;
 
 /// A link, from one node to another.
 pub(crate) type Link = (NodeId, NodeId);
@@ -24,12 +24,12 @@ pub(crate) struct Network {
     plan: NetworkPlan,
     random: Random,
     /// Noise that faults add, by fault.
-    extra: BTreeMap<usize, Noise>,
+    fault_noise: BTreeMap<usize, Noise>,
     /// Why a link is cut, by fault, and since when.
     cuts: BTreeMap<(Link, usize), u64>,
     /// Links that carry nothing and that nobody closes, by fault: since when, and whether they deliver in the end what
     /// is under way.
-    silences: BTreeMap<(Link, usize), (u64, bool)>,
+    blackholes: BTreeMap<(Link, usize), (u64, bool)>,
     /// Arrival of the last message of a link, in microseconds.
     last_arrival_us: BTreeMap<Link, u64>,
     /// Messages lost on the way.
@@ -41,9 +41,9 @@ impl Network {
         Network {
             plan,
             random,
-            extra: BTreeMap::new(),
+            fault_noise: BTreeMap::new(),
             cuts: BTreeMap::new(),
-            silences: BTreeMap::new(),
+            blackholes: BTreeMap::new(),
             last_arrival_us: BTreeMap::new(),
             lost: 0,
         }
@@ -51,7 +51,7 @@ impl Network {
 
     /// A message leaves: when it arrives, in microseconds; twice if it is repeated, never if it is lost.
     pub(crate) fn send(&mut self, link: Link, now_us: u64) -> Vec<u64> {
-        let noise = self.noise();
+        let noise = self.effective_noise();
         if self.is_cut(link) || self.random.chance(noise.loss_per_mille) {
             self.lost += 1;
             return Vec::new();
@@ -82,42 +82,42 @@ impl Network {
 
     fn latency_us(&mut self) -> u64 {
         let mean_us = self.plan.latency_us;
-        mean_us / 2 + self.random.around(mean_us / 2)
+        mean_us / 2 + self.random.exponential(mean_us / 2)
     }
 
     /// A message that left at `sent_us` should arrive now. A cut since then lets only some through.
-    pub(crate) fn arrives(&mut self, link: Link, sent_us: u64) -> bool {
+    pub(crate) fn is_delivered(&mut self, link: Link, sent_us: u64) -> bool {
         let cut_since = self.cuts.range((link, 0)..=(link, usize::MAX)).any(|(_, since)| *since >= sent_us);
-        let arrives = !cut_since || self.random.chance(self.plan.survive_per_mille);
-        self.lost += u64::from(!arrives);
-        arrives
+        let is_delivered = !cut_since || self.random.chance(self.plan.survive_per_mille);
+        self.lost += u64::from(!is_delivered);
+        is_delivered
     }
 
     /// The fault that keeps a link silent, if one does, and whether a message that should arrive now comes when it
     /// ends.
     pub(crate) fn blackhole_of(&self, link: Link) -> Option<(usize, bool)> {
-        let mut silences = self.silences.range((link, 0)..=(link, usize::MAX));
-        silences.next().map(|((_, fault), (_, lasts))| (*fault, *lasts))
+        let mut blackholes = self.blackholes.range((link, 0)..=(link, usize::MAX));
+        blackholes.next().map(|((_, fault), (_, survives))| (*fault, *survives))
     }
 
     /// Since when fault number `fault` keeps a link silent, if it does.
     pub(crate) fn blackholed_since_us(&self, link: Link, fault: usize) -> Option<u64> {
-        self.silences.get(&(link, fault)).map(|(since_us, _)| *since_us)
+        self.blackholes.get(&(link, fault)).map(|(since_us, _)| *since_us)
     }
 
     /// When a message arrives that was held back until now, in microseconds: on an ordered link before any other.
-    pub(crate) fn release_us(&mut self, now_us: u64) -> u64 {
+    pub(crate) fn release_time_us(&mut self, now_us: u64) -> u64 {
         if self.plan.ordered { now_us } else { now_us + self.latency_us() }
     }
 
-    fn noise(&self) -> Noise {
-        let most = |of: fn(&Noise) -> u64| {
-            self.extra.values().chain([&self.plan.noise]).map(of).max().unwrap_or_default()
+    fn effective_noise(&self) -> Noise {
+        let max_of = |of: fn(&Noise) -> u64| {
+            self.fault_noise.values().chain([&self.plan.noise]).map(of).max().unwrap_or_default()
         };
         Noise {
-            loss_per_mille: most(|noise| noise.loss_per_mille),
-            repeat_per_mille: most(|noise| noise.repeat_per_mille),
-            late_per_mille: most(|noise| noise.late_per_mille),
+            loss_per_mille: max_of(|noise| noise.loss_per_mille),
+            repeat_per_mille: max_of(|noise| noise.repeat_per_mille),
+            late_per_mille: max_of(|noise| noise.late_per_mille),
         }
     }
 
@@ -134,27 +134,27 @@ impl Network {
     /// Fault number `fault` keeps links silent. Some connections last until it ends.
     pub(crate) fn blackhole(&mut self, fault: usize, links: impl IntoIterator<Item = Link>, now_us: u64) {
         for link in links {
-            self.silences.insert((link, fault), (now_us, self.random.chance(LASTING_PER_MILLE)));
+            self.blackholes.insert((link, fault), (now_us, self.random.chance(BLACKHOLE_SURVIVAL_PER_MILLE)));
         }
     }
 
     /// Fault number `fault` makes links worse.
     pub(crate) fn add_noise(&mut self, fault: usize, noise: Noise) {
-        self.extra.insert(fault, noise);
+        self.fault_noise.insert(fault, noise);
     }
 
     /// Fault number `fault` has ended.
     pub(crate) fn heal(&mut self, fault: usize) {
         self.cuts.retain(|(_, cause), _| *cause != fault);
-        self.silences.retain(|(_, cause), _| *cause != fault);
-        self.extra.remove(&fault);
+        self.blackholes.retain(|(_, cause), _| *cause != fault);
+        self.fault_noise.remove(&fault);
     }
 
     /// Everything works from now on.
     pub(crate) fn heal_all(&mut self) {
         self.cuts.clear();
-        self.silences.clear();
-        self.extra.clear();
+        self.blackholes.clear();
+        self.fault_noise.clear();
         self.plan.noise = Noise::default();
     }
 }
@@ -171,7 +171,7 @@ mod tests {
     const LINK: Link = (NodeId(1), NodeId(2));
 
     #[test]
-    fn an_ordered_link_never_overtakes_and_an_unordered_one_does() {
+    fn only_unordered_links_reorder_messages() {
         let arrivals = |ordered| {
             let mut network = network(Noise { late_per_mille: 300, ..Noise::default() }, ordered);
             (0..2_000).flat_map(|sent| network.send(LINK, sent)).collect::<Vec<_>>()
@@ -181,30 +181,30 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_stops_what_leaves_and_some_of_what_is_under_way() {
+    fn cut_drops_new_messages_and_some_messages_in_flight() {
         let mut network = network(Noise::default(), true);
         network.cut(7, [LINK], 1_000);
         assert!(network.send(LINK, 1_001).is_empty() && network.is_cut(LINK));
         assert!(!network.send((NodeId(2), NodeId(1)), 1_001).is_empty());
-        let survived = (0..1_000).filter(|_| network.arrives(LINK, 900)).count();
+        let survived = (0..1_000).filter(|_| network.is_delivered(LINK, 900)).count();
         assert!((300..700).contains(&survived), "{survived}");
         network.heal(7);
-        assert!(network.arrives(LINK, 900) && !network.send(LINK, 2_000).is_empty());
+        assert!(network.is_delivered(LINK, 900) && !network.send(LINK, 2_000).is_empty());
     }
 
     #[test]
-    fn a_silent_link_keeps_its_order_when_it_is_heard_again() {
+    fn ordered_link_keeps_its_order_after_blackhole_ends() {
         let mut network = network(Noise::default(), true);
         network.blackhole(7, [LINK], 900);
         assert_eq!(network.blackhole_of(LINK).map(|(fault, _)| fault), Some(7));
         assert!(!network.send(LINK, 1_000).is_empty(), "nobody is told");
         network.heal(7);
         assert_eq!(network.blackhole_of(LINK), None);
-        assert!(network.send(LINK, 2_000).iter().all(|next| *next > network.release_us(2_000)));
+        assert!(network.send(LINK, 2_000).iter().all(|next| *next > network.release_time_us(2_000)));
     }
 
     #[test]
-    fn noise_loses_and_repeats() {
+    fn noise_drops_and_duplicates_messages() {
         let mut network =
             network(Noise { loss_per_mille: 200, repeat_per_mille: 200, late_per_mille: 0 }, false);
         let counts: Vec<usize> = (0..1_000).map(|sent| network.send(LINK, sent).len()).collect();

@@ -22,10 +22,10 @@ use chronik_replica::{
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
-use crate::engine::Owner;
+use crate::engine::TaskOwner;
+use crate::environment::{Environment, Event, Incarnation};
 use crate::plan::{ClusterPlan, SyncPlan};
 use crate::random::{Random, SharedRandom};
-use crate::switchboard::{Event, Incarnation, Switchboard};
 
 /// Wall-clock time at the start of a simulation, in milliseconds since the epoch.
 const WALL_START_MS: i64 = 1_700_000_000_000;
@@ -47,31 +47,31 @@ const FIRST_PORT: u16 = 9_092;
 #[derive(Debug)]
 pub(crate) struct NodeClock {
     /// 1,000 is right, 500 half as fast.
-    per_mille: u64,
+    rate_per_mille: u64,
     /// What the clock shows at time 0.
     start_ms: u64,
     wall_offset_ms: Cell<i64>,
 }
 
 impl NodeClock {
-    pub(crate) fn new(per_mille: u64, random: &SharedRandom) -> NodeClock {
+    pub(crate) fn new(rate_per_mille: u64, random: &SharedRandom) -> NodeClock {
         let start_ms = random.between(1_000, 1_000_000);
-        NodeClock { per_mille: per_mille.max(1), start_ms, wall_offset_ms: Cell::new(0) }
+        NodeClock { rate_per_mille: rate_per_mille.max(1), start_ms, wall_offset_ms: Cell::new(0) }
     }
 
     /// Monotonic milliseconds on this node.
     pub(crate) fn now_ms(&self, now_us: u64) -> u64 {
-        self.start_ms + now_us * self.per_mille / 1_000_000
+        self.start_ms + now_us * self.rate_per_mille / 1_000_000
     }
 
     /// The instant at which the clock shows `at_ms`.
-    fn instant_us(&self, at_ms: u64) -> u64 {
-        (at_ms.saturating_sub(self.start_ms) * 1_000_000).div_ceil(self.per_mille)
+    fn to_simulated_us(&self, at_ms: u64) -> u64 {
+        (at_ms.saturating_sub(self.start_ms) * 1_000_000).div_ceil(self.rate_per_mille)
     }
 
     /// How long a span of this clock is in simulated time.
     pub(crate) fn span_us(&self, ms: u64) -> u64 {
-        ms * 1_000_000 / self.per_mille
+        ms * 1_000_000 / self.rate_per_mille
     }
 
     pub(crate) fn jump(&self, by_ms: i64) {
@@ -84,28 +84,28 @@ const BLOCKING_MS_MAX: u64 = 40;
 
 struct SimRuntime {
     node: NodeId,
-    board: Rc<Switchboard>,
+    env: Rc<Environment>,
     clock: Rc<NodeClock>,
     random: RefCell<Random>,
 }
 
 impl Runtime for SimRuntime {
     fn now_ms(&self) -> u64 {
-        self.clock.now_ms(self.board.now_us())
+        self.clock.now_ms(self.env.now_us())
     }
 
     fn now_us(&self) -> u64 {
-        self.board.now_us()
+        self.env.now_us()
     }
 
     fn wall_ms(&self) -> i64 {
-        let passed_ms = i64::try_from(self.board.now_us() / 1_000).unwrap_or(i64::MAX);
-        WALL_START_MS + passed_ms + self.clock.wall_offset_ms.get()
+        let elapsed_ms = i64::try_from(self.env.now_us() / 1_000).unwrap_or(i64::MAX);
+        WALL_START_MS + elapsed_ms + self.clock.wall_offset_ms.get()
     }
 
     fn sleep_until(&self, at_ms: u64) -> LocalFuture<()> {
-        let (board, clock) = (Rc::clone(&self.board), Rc::clone(&self.clock));
-        Box::pin(NodeSleep { board, clock, at_ms, entered: false })
+        let (env, clock) = (Rc::clone(&self.env), Rc::clone(&self.clock));
+        Box::pin(NodeSleep { env, clock, at_ms, wake_scheduled: false })
     }
 
     fn random_u64(&self) -> u64 {
@@ -119,14 +119,14 @@ impl Runtime for SimRuntime {
     }
 
     fn spawn(&self, future: LocalFuture<()>) {
-        self.board.tasks.borrow().spawn(Owner::Node(self.node), future);
+        self.env.tasks.borrow().spawn(TaskOwner::Node(self.node), future);
     }
 
     /// The shard goes on while the disk takes its time.
     fn run_blocking(&self, work: Box<dyn FnOnce() + Send>) -> LocalFuture<()> {
-        let waited = self.sleep_until(self.now_ms() + self.random.borrow_mut().below(BLOCKING_MS_MAX));
+        let delay = self.sleep_until(self.now_ms() + self.random.borrow_mut().below(BLOCKING_MS_MAX));
         Box::pin(async move {
-            waited.await;
+            delay.await;
             work();
         })
     }
@@ -134,24 +134,24 @@ impl Runtime for SimRuntime {
 
 /// Ready when the node's clock has come so far.
 struct NodeSleep {
-    board: Rc<Switchboard>,
+    env: Rc<Environment>,
     clock: Rc<NodeClock>,
     at_ms: u64,
-    entered: bool,
+    wake_scheduled: bool,
 }
 
 impl Future for NodeSleep {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        let now_us = self.board.now_us();
+        let now_us = self.env.now_us();
         if self.clock.now_ms(now_us) >= self.at_ms {
             return Poll::Ready(());
         }
-        if !self.entered {
-            self.entered = true;
-            let at_us = self.clock.instant_us(self.at_ms).max(now_us + 1);
-            self.board.event_queue.borrow_mut().enter(at_us, Event::Wake(context.waker().clone()));
+        if !self.wake_scheduled {
+            self.wake_scheduled = true;
+            let at_us = self.clock.to_simulated_us(self.at_ms).max(now_us + 1);
+            self.env.event_queue.borrow_mut().schedule(at_us, Event::Wake(context.waker().clone()));
         }
         Poll::Pending
     }
@@ -168,7 +168,7 @@ pub(crate) struct Timers {
 
 impl Timers {
     /// Those that go with a tick, in the proportions of the profiles that are shipped.
-    pub(crate) fn of(plan: &ClusterPlan) -> Timers {
+    pub(crate) fn from_plan(plan: &ClusterPlan) -> Timers {
         let tick_ms = plan.tick_ms;
         Timers { tick_ms, peer_heartbeat_ms: 4 * tick_ms, peer_timeout_ms: 16 * tick_ms, retention_ms: 5_000 }
     }
@@ -182,7 +182,7 @@ pub(crate) struct Node {
     pub(crate) clock: Rc<NodeClock>,
     /// Longest time until a turn, in microseconds.
     pub(crate) turn_us: Cell<u64>,
-    pub(crate) turn_entered: Cell<bool>,
+    pub(crate) turn_scheduled: Cell<bool>,
     /// When its last heartbeat was, on its own clock.
     last_heartbeat_ms: Cell<u64>,
     /// Since when it may give up peers for their silence, on its own clock.
@@ -195,7 +195,7 @@ pub(crate) struct Node {
 }
 
 /// What a node is started from.
-pub(crate) struct Start<'a> {
+pub(crate) struct StartParams<'a> {
     pub(crate) id: NodeId,
     /// Nodes that it has heard of.
     pub(crate) contacts: Vec<NodeId>,
@@ -203,7 +203,7 @@ pub(crate) struct Start<'a> {
     /// The highest level that its release supports.
     pub(crate) max_level: Level,
     pub(crate) plan: &'a ClusterPlan,
-    pub(crate) board: &'a Rc<Switchboard>,
+    pub(crate) env: &'a Rc<Environment>,
     pub(crate) disk: &'a MemDisk,
     pub(crate) clock: Rc<NodeClock>,
     pub(crate) replica_counters: &'a Arc<ReplicaCounters>,
@@ -216,14 +216,14 @@ impl Node {
     ///
     /// # Errors
     /// Its metadata replica cannot be opened.
-    pub(crate) fn start(start: Start<'_>) -> Result<Node, ReplicaError> {
-        let Start { id, incarnation, plan, board, disk, clock, mut random, .. } = start;
-        let timers = Timers::of(plan);
-        let drawn = random.next_u64();
+    pub(crate) fn start(params: StartParams<'_>) -> Result<Node, ReplicaError> {
+        let StartParams { id, incarnation, plan, env, disk, clock, mut random, .. } = params;
+        let timers = Timers::from_plan(plan);
+        let broker_incarnation = random.next_u64();
         let defaults = HostConfig::for_test(id);
         let host = HostConfig {
             node: id,
-            incarnation: drawn,
+            incarnation: broker_incarnation,
             seed: random.next_u64(),
             tick_ms: timers.tick_ms,
             sync: match plan.durability {
@@ -244,7 +244,7 @@ impl Node {
         let host = Host::new(
             host,
             Arc::new(disk.clone()),
-            Arc::clone(start.replica_counters),
+            Arc::clone(params.replica_counters),
             // The simulation looks at every node after every event, so nobody has to wake it.
             Arc::clone(&no_wake),
         );
@@ -252,7 +252,7 @@ impl Node {
         let state = NodeState::new(
             BrokerConfig {
                 node: id,
-                incarnation: drawn,
+                incarnation: broker_incarnation,
                 voters: (1..=plan.nodes).map(NodeId).collect(),
                 designated: NodeId(1),
                 advertised: endpoint(id, 0),
@@ -261,9 +261,9 @@ impl Node {
                 listeners: BTreeMap::new(),
                 pinned: Some(endpoint(id, 10_000)),
                 peer: None,
-                contacts: start.contacts,
+                contacts: params.contacts,
                 requests_admission: false,
-                max_level: start.max_level,
+                max_level: params.max_level,
                 rack: Some(format!("rack-{id}")),
                 cluster_id_proposal: "simulated-cluster-id-0".to_owned(),
                 broker_config: broker_config(plan),
@@ -273,21 +273,21 @@ impl Node {
                 peer_timeout_ms: timers.peer_timeout_ms,
                 shards: 1,
                 interceptions: Arc::default(),
-                timeline: board.recording.as_ref().map(|recording| Arc::clone(&recording.of_nodes)),
+                timeline: env.recording.as_ref().map(|recording| Arc::clone(&recording.node_events)),
                 producer_id_base: Arc::default(),
             },
-            Arc::clone(start.broker_counters),
+            Arc::clone(params.broker_counters),
             no_wake,
         );
         let runtime = SimRuntime {
             node: id,
-            board: Rc::clone(board),
+            env: Rc::clone(env),
             clock: Rc::clone(&clock),
             random: RefCell::new(random.fork(1)),
         };
         let broker = Broker::new(state, 0, Rc::new(runtime), Hosts::single(Rc::clone(&host)))?;
         broker.start();
-        let last_heartbeat_ms = Cell::new(clock.now_ms(board.now_us()));
+        let last_heartbeat_ms = Cell::new(clock.now_ms(env.now_us()));
         let contact_reset_ms = last_heartbeat_ms.clone();
         let turn_us = Cell::new(plan.turn_us);
         Ok(Node {
@@ -296,7 +296,7 @@ impl Node {
             host,
             clock,
             turn_us,
-            turn_entered: Cell::new(false),
+            turn_scheduled: Cell::new(false),
             last_heartbeat_ms,
             contact_reset_ms,
             timers,
@@ -315,7 +315,7 @@ impl Node {
     }
 
     /// Takes a message from another node.
-    pub(crate) fn take(&self, from: NodeId, message: PeerMessage) {
+    pub(crate) fn receive(&self, from: NodeId, message: PeerMessage) {
         match message {
             PeerMessage::Replica(key, message) => self.host.borrow_mut().on_message(from, key, message),
             PeerMessage::Node(message) => self.broker.on_node_message(from, message),
@@ -358,7 +358,7 @@ impl Node {
     }
 
     /// A look at retention.
-    pub(crate) fn retention(&self, wall_ms: i64) {
+    pub(crate) fn run_retention(&self, wall_ms: i64) {
         self.host.borrow_mut().run_retention(wall_ms);
     }
 
@@ -431,7 +431,7 @@ fn sasl_settings() -> Arc<SaslSettings> {
     })
 }
 
-fn endpoint(id: NodeId, above: u16) -> Endpoint {
-    let port = FIRST_PORT + above + u16::try_from(id.0).unwrap_or_default();
+fn endpoint(id: NodeId, port_offset: u16) -> Endpoint {
+    let port = FIRST_PORT + port_offset + u16::try_from(id.0).unwrap_or_default();
     Endpoint { host: format!("node-{id}"), port }
 }

@@ -73,7 +73,7 @@ pub struct ClusterPlan {
 
 impl ClusterPlan {
     /// Whether a write needs more members than the commit of its entry.
-    pub(crate) fn has_strict_writes(&self) -> bool {
+    pub(crate) fn is_min_insync_above_majority(&self) -> bool {
         self.min_insync > self.nodes / 2 + 1
     }
 }
@@ -489,7 +489,7 @@ impl FaultKind {
 impl Plan {
     /// The plan that a seed stands for, with a fault phase of `duration_ms`.
     pub fn draw(seed: u64, duration_ms: u64) -> Plan {
-        draw::plan(seed, duration_ms)
+        draw::draw_plan(seed, duration_ms)
     }
 }
 
@@ -498,7 +498,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plan_survives_its_file() {
+    fn plan_is_reproducible_and_round_trips_through_toml() {
         for seed in 0..200 {
             let plan = Plan::draw(seed, 60_000);
             assert_eq!(plan, Plan::draw(seed, 60_000));

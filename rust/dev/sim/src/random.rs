@@ -47,7 +47,7 @@ impl Random {
     }
 
     /// A number with an exponential distribution around `mean`, at most 20 times it.
-    pub fn around(&mut self, mean: u64) -> u64 {
+    pub fn exponential(&mut self, mean: u64) -> u64 {
         // The number of leading zeros has this distribution, in steps; the second draw fills each step.
         let steps = u64::from(self.next_u64().leading_zeros()).min(14);
         let fraction = self.below(mean.max(1));
@@ -94,9 +94,9 @@ impl SharedRandom {
         self.0.borrow_mut().pick(items)
     }
 
-    /// See [`Random::around`].
-    pub(crate) fn around(&self, mean: u64) -> u64 {
-        self.0.borrow_mut().around(mean)
+    /// See [`Random::exponential`].
+    pub(crate) fn exponential(&self, mean: u64) -> u64 {
+        self.0.borrow_mut().exponential(mean)
     }
 }
 
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_seed_draws_the_same_and_another_seed_another() {
+    fn seed_determines_the_sequence() {
         let draw = |seed| {
             let mut random = Random::new(seed);
             (0..50).map(|_| random.next_u64()).collect::<Vec<_>>()
@@ -115,12 +115,12 @@ mod tests {
     }
 
     #[test]
-    fn draws_stay_in_their_bounds_and_around_its_mean() {
+    fn draws_stay_in_bounds_and_exponential_is_near_its_mean() {
         let mut random = Random::new(3);
         let mut sum = 0;
         for _ in 0..10_000 {
             assert!((5..=9).contains(&random.between(5, 9)));
-            let drawn = random.around(1_000);
+            let drawn = random.exponential(1_000);
             assert!(drawn < 20_000);
             sum += drawn;
         }

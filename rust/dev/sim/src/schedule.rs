@@ -8,10 +8,12 @@ use std::rc::Rc;
 
 use chronik_history::{Call, FINAL_PHASE, History, Operation, PhaseArgs, check};
 
-use crate::client::{Crowd, Remembered, Topic, check_copies, create_topics, create_users, read_everything};
+use crate::client::{
+    HistoryCheckpoint, Topic, Workload, check_copies, create_topics, create_users, read_all_replicas,
+};
 use crate::plan::Plan;
 use crate::random::Random;
-use crate::simulation::{Rewind, Simulation, Snapshot};
+use crate::simulation::{ClusterSnapshot, RewindStep, Simulation};
 
 /// Simulated time in which the cluster must have its topics, in microseconds.
 const SETUP_US: u64 = 60_000_000;
@@ -49,7 +51,7 @@ pub struct Outcome {
     pub stops: BTreeMap<String, u64>,
     /// What clients saw.
     pub history: History,
-    /// The page that [`OutputMode::AsTimeline`] asks for; none of a run that panics.
+    /// The page that [`OutputMode::Timeline`] asks for; none of a run that panics.
     pub timeline: Option<String>,
 }
 
@@ -61,9 +63,9 @@ pub enum OutputMode {
     /// Starts, faults, elections, and what was found.
     Events,
     /// The same and every operation of a client.
-    WithOperations,
+    EventsAndOperations,
     /// Nothing; the outcome has the page of a timeline.
-    AsTimeline,
+    Timeline,
 }
 
 /// Something that must not be.
@@ -111,80 +113,83 @@ pub fn run(plan: &Plan, output_mode: OutputMode) -> Outcome {
 
 struct Schedule {
     simulation: Simulation,
-    crowd: Rc<Crowd>,
+    workload: Rc<Workload>,
     random: Random,
     findings: Vec<Finding>,
     /// The state of the cluster and of its clients that may be put back.
-    taken: Option<(Snapshot, Remembered)>,
+    saved_state: Option<(ClusterSnapshot, HistoryCheckpoint)>,
 }
 
 impl Schedule {
     fn new(plan: &Plan, output_mode: OutputMode) -> Schedule {
         let simulation = Simulation::new(plan.clone(), output_mode);
         let slowest = plan.cluster.clock_per_mille.iter().copied().min().unwrap_or(1_000).min(1_000);
-        let crowd = Crowd::new(&simulation.board, simulation.servers.ids(), plan.workload.clone(), slowest);
+        let workload =
+            Workload::new(&simulation.env, simulation.servers.ids(), plan.workload.clone(), slowest);
         Schedule {
             simulation,
-            crowd,
+            workload,
             random: Random::new(plan.seed ^ 0x0063_726f_7764),
             findings: Vec::new(),
-            taken: None,
+            saved_state: None,
         }
     }
 
     fn run(mut self) -> Outcome {
         if let Some(topics) = self.set_up() {
             let topics: Rc<[Topic]> = topics.into();
-            self.crowd.start(&topics, &mut self.random);
-            self.simulation.enter_faults();
-            let end_us = self.simulation.board.now_us() + self.simulation.plan.duration_ms * 1_000;
+            self.workload.start(&topics, &mut self.random);
+            self.simulation.schedule_faults();
+            let end_us = self.simulation.env.now_us() + self.simulation.plan.duration_ms * 1_000;
             while self.simulation.run_until(end_us, Simulation::has_pending_rewind) {
-                self.rewind(&topics);
+                self.handle_rewind(&topics);
             }
-            self.finish(&topics);
+            self.heal_and_verify(&topics);
         }
         self.into_outcome()
     }
 
     /// Creates the topics and users of the plan, before any fault.
     fn set_up(&mut self) -> Option<Vec<Topic>> {
-        let made: Rc<RefCell<Option<Vec<Topic>>>> = Rc::default();
-        let (slot, random) = (Rc::clone(&made), self.random.fork(1));
-        let admitting = create_users(Rc::clone(&self.crowd), Random::new(self.simulation.plan.seed));
-        let creating = create_topics(Rc::clone(&self.crowd), self.simulation.plan.cluster.clone(), random);
-        self.simulation.board.spawn_client(Box::pin(async move {
-            let topics = creating.await;
-            admitting.await;
+        let created: Rc<RefCell<Option<Vec<Topic>>>> = Rc::default();
+        let (slot, random) = (Rc::clone(&created), self.random.fork(1));
+        let creating_users = create_users(Rc::clone(&self.workload), Random::new(self.simulation.plan.seed));
+        let creating_topics =
+            create_topics(Rc::clone(&self.workload), self.simulation.plan.cluster.clone(), random);
+        self.simulation.env.spawn_client(Box::pin(async move {
+            let topics = creating_topics.await;
+            creating_users.await;
             *slot.borrow_mut() = Some(topics);
         }));
-        if !self.simulation.run_until(SETUP_US, |_| made.borrow().is_some()) {
+        if !self.simulation.run_until(SETUP_US, |_| created.borrow().is_some()) {
             self.findings.push(Finding::new("liveness", "the topics were never created"));
         }
-        made.take()
+        created.take()
     }
 
     /// Takes the state of the cluster, or puts it back: then what was seen until now is judged, and what was seen since
     /// the state was taken has not happened. New clients find what was acknowledged before, and nothing of what came
     /// after.
-    fn rewind(&mut self, topics: &Rc<[Topic]>) {
+    fn handle_rewind(&mut self, topics: &Rc<[Topic]>) {
         match self.simulation.take_rewind() {
-            Some(Rewind::Take) => {
-                self.taken = Some((self.simulation.take_snapshot(), self.crowd.observations.remember()));
+            Some(RewindStep::TakeSnapshot) => {
+                self.saved_state =
+                    Some((self.simulation.take_snapshot(), self.workload.observations.checkpoint()));
             }
-            Some(Rewind::PutBack) => {
-                let Some((snapshot, remembered)) = self.taken.take() else { return };
-                if self.simulation.put_back(&snapshot) {
-                    let whole = self.crowd.rewind(&remembered);
-                    self.accuse(&whole);
-                    self.crowd.start(topics, &mut self.random);
+            Some(RewindStep::RestoreSnapshot) => {
+                let Some((snapshot, checkpoint)) = self.saved_state.take() else { return };
+                if self.simulation.restore_snapshot(&snapshot) {
+                    let full_history = self.workload.rewind_to(&checkpoint);
+                    self.check_history(&full_history);
+                    self.workload.start(topics, &mut self.random);
                 }
             }
             None => {}
         }
     }
 
-    fn accuse(&mut self, history: &History) {
-        if let Some(recording) = &self.simulation.board.recording {
+    fn check_history(&mut self, history: &History) {
+        if let Some(recording) = &self.simulation.env.recording {
             recording.add_history(history);
         }
         for anomaly in &check(history).anomalies {
@@ -192,59 +197,59 @@ impl Schedule {
         }
     }
 
-    fn finish(&mut self, topics: &Rc<[Topic]>) {
-        self.simulation.board.print_event(|| "all faults end; everything pending must end".to_owned());
+    fn heal_and_verify(&mut self, topics: &Rc<[Topic]>) {
+        self.simulation.env.print_event(|| "all faults end; everything pending must end".to_owned());
         self.simulation.heal();
-        self.crowd.close();
+        self.workload.close();
         if self.simulation.are_guarantees_void() {
             return self.check_divergence();
         }
-        let until_us = self.simulation.board.now_us() + LIVENESS_US;
-        let crowd = Rc::clone(&self.crowd);
-        if !self.simulation.run_until(until_us, |_| crowd.active() == 0) {
-            let (active, state) = (crowd.active(), self.simulation.unrest());
+        let until_us = self.simulation.env.now_us() + LIVENESS_US;
+        let workload = Rc::clone(&self.workload);
+        if !self.simulation.run_until(until_us, |_| workload.active_clients() == 0) {
+            let (active, state) = (workload.active_clients(), self.simulation.describe_problems());
             let text = format!("{active} clients have not ended 30 s after all faults{state}");
             self.findings.push(Finding::new("liveness", text));
         }
-        self.check_dead();
-        self.check_members();
-        let until_us = self.simulation.board.now_us() + LIVENESS_US;
-        if !self.simulation.run_until(until_us, |simulation| simulation.difference().is_none()) {
-            let text = self.simulation.difference().unwrap_or_default();
+        self.check_nodes_restart();
+        self.check_membership_changes();
+        let until_us = self.simulation.env.now_us() + LIVENESS_US;
+        if !self.simulation.run_until(until_us, |simulation| simulation.replica_difference().is_none()) {
+            let text = self.simulation.replica_difference().unwrap_or_default();
             self.findings
                 .push(Finding::new("liveness", format!("replicas are not equal after 30 s: {text}")));
         }
         // Before the last reads, which would wake hibernating groups.
-        if let Some(text) = self.poll(Simulation::unfinished_work) {
+        if let Some(text) = self.wait_until_resolved(Simulation::unfinished_work) {
             self.findings.push(Finding::new("liveness", format!("60 s after all faults, {text}")));
         }
         self.run_final_reads(topics);
     }
 
     /// Runs until `problem` reports none. Returns the problem that remains after [`BACKGROUND_US`].
-    fn poll(&mut self, problem: fn(&Simulation) -> Option<String>) -> Option<String> {
-        let until_us = self.simulation.board.now_us() + BACKGROUND_US;
-        while self.simulation.board.now_us() < until_us {
+    fn wait_until_resolved(&mut self, problem: fn(&Simulation) -> Option<String>) -> Option<String> {
+        let until_us = self.simulation.env.now_us() + BACKGROUND_US;
+        while self.simulation.env.now_us() < until_us {
             problem(&self.simulation)?;
-            self.simulation.run_until(self.simulation.board.now_us() + POLL_US, |_| false);
+            self.simulation.run_until(self.simulation.env.now_us() + POLL_US, |_| false);
         }
         problem(&self.simulation)
     }
 
     /// A restored disk may have lost acknowledged records, but replicas that differ must stop serving.
     fn check_divergence(&mut self) {
-        if let Some(text) = self.poll(Simulation::divergence) {
+        if let Some(text) = self.wait_until_resolved(Simulation::divergence) {
             self.findings.push(Finding::new("divergence", format!("unnoticed after 60 s: {text}")));
         }
     }
 
     /// A node that cannot start must have a damaged disk.
-    fn check_dead(&mut self) {
-        let until_us = self.simulation.board.now_us() + LIVENESS_US;
+    fn check_nodes_restart(&mut self) {
+        let until_us = self.simulation.env.now_us() + LIVENESS_US;
         self.simulation.run_until(until_us, |simulation| {
-            simulation.servers.dead().iter().all(|(_, is_corrupt, _)| *is_corrupt)
+            simulation.servers.down_nodes().iter().all(|(_, is_corrupt, _)| *is_corrupt)
         });
-        for (node, is_corrupt, reason) in self.simulation.servers.dead() {
+        for (node, is_corrupt, reason) in self.simulation.servers.down_nodes() {
             if !is_corrupt {
                 let text = format!("node {node} cannot start on an undamaged disk: {reason}");
                 self.findings.push(Finding::new("liveness", text));
@@ -253,45 +258,48 @@ impl Schedule {
     }
 
     /// Every change of members comes about in time, unless a damaged disk prevents it.
-    fn check_members(&mut self) {
-        let until_us = self.simulation.board.now_us() + LIVENESS_US;
-        let settled = |simulation: &Simulation| simulation.unsettled_change().is_none();
+    fn check_membership_changes(&mut self) {
+        let until_us = self.simulation.env.now_us() + LIVENESS_US;
+        let settled = |simulation: &Simulation| simulation.describe_pending_change().is_none();
         if !self.simulation.run_until(until_us, settled) && !self.simulation.servers.is_any_disk_lost() {
-            let text = self.simulation.unsettled_change().unwrap_or_default();
+            let text = self.simulation.describe_pending_change().unwrap_or_default();
             let text = format!("a change of members has not come about 30 s after all faults: {text}");
             self.findings.push(Finding::new("liveness", text));
         }
     }
 
     fn run_final_reads(&mut self, topics: &Rc<[Topic]>) {
-        self.crowd.observations.mark(Operation::Phase(Call::new(PhaseArgs { name: FINAL_PHASE.into() })));
+        self.workload
+            .observations
+            .record_marker(Operation::Phase(Call::new(PhaseArgs { name: FINAL_PHASE.into() })));
         let partitions =
             topics.iter().filter(|topic| !topic.is_for_users()).flat_map(Topic::topic_partitions);
         let replicas: Vec<_> = partitions
             .map(|partition| {
-                let holders = self.simulation.servers.holders(partition.partition_key());
+                let holders = self.simulation.servers.healthy_replica_nodes(partition.partition_key());
                 (partition, holders)
             })
             .collect();
         let done: Rc<std::cell::Cell<bool>> = Rc::default();
-        let end = Rc::clone(&done);
+        let done_flag = Rc::clone(&done);
         // Copies can only be counted where nothing was deleted.
         let Plan { cluster, workload, .. } = &self.simulation.plan;
-        let keeps = cluster.retention_bytes + cluster.retention_ms == 0 && !workload.deletes_records;
-        let counts = workload.copiers > 0 && keeps;
-        let auditing =
-            counts.then(|| check_copies(Rc::clone(&self.crowd), replicas.clone(), self.random.fork(3)));
-        let reading = read_everything(Rc::clone(&self.crowd), replicas, self.random.fork(2));
-        self.simulation.board.spawn_client(Box::pin(async move {
+        let retains_all_records =
+            cluster.retention_bytes + cluster.retention_ms == 0 && !workload.deletes_records;
+        let should_check_copies = workload.copiers > 0 && retains_all_records;
+        let auditing = should_check_copies
+            .then(|| check_copies(Rc::clone(&self.workload), replicas.clone(), self.random.fork(3)));
+        let reading = read_all_replicas(Rc::clone(&self.workload), replicas, self.random.fork(2));
+        self.simulation.env.spawn_client(Box::pin(async move {
             reading.await;
             if let Some(auditing) = auditing {
                 auditing.await;
             }
-            end.set(true);
+            done_flag.set(true);
         }));
-        let until_us = self.simulation.board.now_us() + FINAL_READS_US;
+        let until_us = self.simulation.env.now_us() + FINAL_READS_US;
         if !self.simulation.run_until(until_us, |_| done.get()) {
-            let state = self.simulation.unrest();
+            let state = self.simulation.describe_problems();
             let text = format!("the last reads did not end within 60 s{state}");
             self.findings.push(Finding::new("liveness", text));
         }
@@ -302,42 +310,42 @@ impl Schedule {
         for text in self.simulation.servers.auditor.violations().iter().chain(&false_alarms) {
             self.findings.push(Finding::new("invariant", text));
         }
-        for text in self.crowd.observations.take_complaints() {
+        for text in self.workload.observations.take_violations() {
             self.findings.push(Finding::new("complaint", text));
         }
-        self.accuse(history);
+        self.check_history(history);
     }
 
     fn into_outcome(mut self) -> Outcome {
-        if self.simulation.is_storm() {
+        if self.simulation.has_exceeded_event_limit() {
             self.findings.push(Finding::new("liveness", "the nodes never come to rest"));
         }
-        let history = self.crowd.observations.take_history();
+        let history = self.workload.observations.take_history();
         if !self.simulation.are_guarantees_void() {
             self.check_guarantees(&history);
         }
         for finding in &self.findings {
-            self.simulation.board.print_event(|| format!("FOUND {}: {}", finding.rule, finding.text));
+            self.simulation.env.print_event(|| format!("FOUND {}: {}", finding.rule, finding.text));
         }
         let mut counters = self.simulation.counters();
-        counters.extend(self.crowd.observations.coverage_counts());
-        let Simulation { board, plan, .. } = &self.simulation;
+        counters.extend(self.workload.observations.coverage_counts());
+        let Simulation { env, plan, .. } = &self.simulation;
         let failure = self.findings.first().map(|finding| (&*finding.rule, &*finding.text));
-        let trace = board.trace.borrow();
+        let trace = env.trace.borrow();
         Outcome {
-            timeline: board
+            timeline: env
                 .recording
                 .as_ref()
-                .map(|recording| recording.render_page(plan.seed, board.now_us(), failure)),
+                .map(|recording| recording.render_page(plan.seed, env.now_us(), failure)),
             plan: self.simulation.plan.clone(),
             findings: self.findings,
             trace_hash: trace.hash(),
-            trace_events: trace.events(),
-            simulated_us: self.simulation.board.now_us(),
+            trace_events: trace.event_count(),
+            simulated_us: self.simulation.env.now_us(),
             operations: history.events.len() as u64,
-            acknowledged: self.crowd.observations.acknowledged(),
+            acknowledged: self.workload.observations.acknowledged(),
             counters,
-            faults: self.simulation.faults_played(),
+            faults: self.simulation.fault_counts(),
             stops: self.simulation.servers.auditor.stops.clone(),
             history,
         }

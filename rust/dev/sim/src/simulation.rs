@@ -28,20 +28,20 @@ use chronik_replica::{ColdRead, LogTaskKind, SyncJob};
 use chronik_wire::types::NodeId;
 
 use crate::coverage::CoverageCounters;
-use crate::engine::{Owner, Tasks, Trace};
+use crate::engine::{TaskOwner, Tasks, Trace};
+use crate::environment::{CallError, Environment, Event, Incarnation, PendingSync, TimerKind};
 use crate::network::{Link, Network};
 use crate::node::Timers;
 use crate::plan::Plan;
 use crate::random::{Random, SharedRandom};
 use crate::schedule::OutputMode;
-use crate::switchboard::{CallError, Event, Incarnation, Switchboard, SyncEnd, TimerKind};
-use faults::Faults;
+use faults::FaultState;
 use links::Links;
-use membership::Changes;
+use membership::MembershipChanges;
 use server::Server;
 use servers::Servers;
 
-pub(crate) use snapshots::{Rewind, Snapshot};
+pub(crate) use snapshots::{ClusterSnapshot, RewindStep};
 
 /// Events of one schedule, at most; a schedule of a minute has a few hundred thousand.
 const EVENTS_MAX: u64 = 10_000_000;
@@ -54,31 +54,31 @@ const COLD_READ_US: u64 = 40_000;
 /// A cluster under simulation.
 pub(crate) struct Simulation {
     pub(crate) plan: Plan,
-    pub(crate) board: Rc<Switchboard>,
+    pub(crate) env: Rc<Environment>,
     random: SharedRandom,
     /// What came about around the nodes that is rare.
     coverage: CoverageCounters,
     pub(crate) servers: Servers,
     links: Links,
-    changes: Changes,
-    faults: Faults,
+    changes: MembershipChanges,
+    faults: FaultState,
 }
 
 impl Simulation {
     /// A cluster whose nodes start now.
     pub(crate) fn new(plan: Plan, output_mode: OutputMode) -> Simulation {
         let mut random = Random::new(plan.seed ^ 0x7369_6d75_6c61_7465);
-        let board = Switchboard::new(random.fork(1), output_mode);
+        let env = Environment::new(random.fork(1), output_mode);
         let network = Network::new(plan.network.clone(), random.fork(2));
         let (random, coverage) = (SharedRandom::new(random), CoverageCounters::default());
-        let mut servers = Servers::new(&plan.cluster, &board, &random);
+        let mut servers = Servers::new(&plan.cluster, &env, &random);
         servers.ids().into_iter().for_each(|id| servers.start(id));
         Simulation {
-            links: Links::new(network, &board, &coverage),
-            changes: Changes::new(&board, &random, &coverage),
-            faults: Faults::default(),
+            links: Links::new(network, &env, &coverage),
+            changes: MembershipChanges::new(&env, &random, &coverage),
+            faults: FaultState::default(),
             plan,
-            board,
+            env,
             random,
             coverage,
             servers,
@@ -86,15 +86,15 @@ impl Simulation {
     }
 
     /// The phase with faults begins: their times count from now.
-    pub(crate) fn enter_faults(&self) {
+    pub(crate) fn schedule_faults(&self) {
         for (number, fault) in self.plan.faults.iter().enumerate() {
-            self.board.after(fault.at_ms * 1_000, Event::FaultBegins(number));
+            self.env.schedule_after(fault.at_ms * 1_000, Event::FaultBegins(number));
         }
     }
 
     /// How often each kind of fault took effect.
-    pub(crate) fn faults_played(&self) -> BTreeMap<&'static str, u64> {
-        self.faults.played().clone()
+    pub(crate) fn fault_counts(&self) -> BTreeMap<&'static str, u64> {
+        self.faults.counts().clone()
     }
 
     /// Whether something is to be done with the state of the cluster.
@@ -103,24 +103,24 @@ impl Simulation {
     }
 
     /// What is to be done with it now, once.
-    pub(crate) fn take_rewind(&mut self) -> Option<Rewind> {
+    pub(crate) fn take_rewind(&mut self) -> Option<RewindStep> {
         self.faults.take_rewind()
     }
 
     /// The state of all nodes as of now.
-    pub(crate) fn take_snapshot(&self) -> Snapshot {
-        self.board.print_event(|| "the state of the cluster is taken".to_owned());
-        Snapshot::take(&self.servers)
+    pub(crate) fn take_snapshot(&self) -> ClusterSnapshot {
+        self.env.print_event(|| "the state of the cluster is taken".to_owned());
+        ClusterSnapshot::take(&self.servers)
     }
 
     /// Puts the state of all nodes back. False if nodes have joined or left since.
-    pub(crate) fn put_back(&mut self, snapshot: &Snapshot) -> bool {
-        if !snapshot.fits(&self.servers) {
+    pub(crate) fn restore_snapshot(&mut self, snapshot: &ClusterSnapshot) -> bool {
+        if !snapshot.can_restore(&self.servers) {
             return false;
         }
-        self.board.print_event(|| "the state of the cluster is put back".to_owned());
-        snapshot.put_back(&mut self.servers);
-        self.links.rewind();
+        self.env.print_event(|| "the state of the cluster is put back".to_owned());
+        snapshot.restore(&mut self.servers);
+        self.links.drop_in_flight();
         self.coverage.record_path("states_put_back");
         true
     }
@@ -139,8 +139,8 @@ impl Simulation {
     }
 
     /// Why the replicas of healthy nodes are not equal yet; `None` when they are, byte for byte.
-    pub(crate) fn difference(&self) -> Option<String> {
-        equality::difference(&self.servers)
+    pub(crate) fn replica_difference(&self) -> Option<String> {
+        equality::replica_difference(&self.servers)
     }
 
     /// Whether an operator has done something that the guarantees exclude.
@@ -155,143 +155,156 @@ impl Simulation {
 
     /// Background work that should have finished: an incomplete ISR, a compaction backlog or a move.
     pub(crate) fn unfinished_work(&self) -> Option<String> {
-        liveness::unfinished_work(&self.servers, self.board.now_us())
+        liveness::unfinished_work(&self.servers, self.env.now_us())
     }
 
     /// The first change of members that is wanted and has not come about, for a report.
-    pub(crate) fn unsettled_change(&self) -> Option<String> {
-        self.changes.unsettled(&self.servers)
+    pub(crate) fn describe_pending_change(&self) -> Option<String> {
+        self.changes.describe_pending(&self.servers)
     }
 
     /// Partitions that nobody leads, nodes that lack metadata and changes of members that have not come about, as a
     /// part of a sentence.
-    pub(crate) fn unrest(&self) -> String {
-        let mut clauses = report::unrest(&self.servers);
-        clauses.extend(self.unsettled_change().map(|change| format!("; not done: {change}")));
+    pub(crate) fn describe_problems(&self) -> String {
+        let mut clauses = report::describe_problems(&self.servers);
+        clauses.extend(self.describe_pending_change().map(|change| format!("; not done: {change}")));
         clauses.concat()
     }
 
     /// Whether so much has happened that nodes or clients must be sending each other messages without end.
-    pub(crate) fn is_storm(&self) -> bool {
-        self.board.trace.borrow().events() > EVENTS_MAX
+    pub(crate) fn has_exceeded_event_limit(&self) -> bool {
+        self.env.trace.borrow().event_count() > EVENTS_MAX
     }
 
     /// Runs until `done`, or until the simulated time `until_us`, or until a storm. Returns whether it is done.
     pub(crate) fn run_until(&mut self, until_us: u64, done: impl Fn(&Simulation) -> bool) -> bool {
-        self.settle();
+        self.run_ready_work();
         while !done(self) {
-            let next = self.board.event_queue.borrow_mut().next(until_us).filter(|_| !self.is_storm());
+            let next = self
+                .env
+                .event_queue
+                .borrow_mut()
+                .pop_due(until_us)
+                .filter(|_| !self.has_exceeded_event_limit());
             let Some((at_us, event)) = next else {
-                self.board.set_now_us(until_us);
+                self.env.set_now_us(until_us);
                 return false;
             };
-            self.board.set_now_us(at_us);
-            self.take(event);
-            self.settle();
+            self.env.set_now_us(at_us);
+            self.handle_event(event);
+            self.run_ready_work();
         }
         true
     }
 
-    fn take(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         match event {
             Event::Wake(waker) => waker.wake(),
             Event::Timer(id, incarnation, kind) => self.on_timer(id, incarnation, kind),
             Event::Turn(id, incarnation) => self.turn(id, incarnation),
             Event::Deliver { link, sent_us, receiver, frame } => self.deliver(link, sent_us, receiver, frame),
-            Event::Synced(id, incarnation, end) => self.synced(id, incarnation, end),
-            Event::ColdRead(id, incarnation, read) => self.cold_read(id, incarnation, read),
-            Event::LogTask(id, incarnation, kind) => self.work_on_log(id, incarnation, kind),
-            Event::Request(number) => self.request(number),
+            Event::Synced(id, incarnation, end) => self.finish_sync(id, incarnation, end),
+            Event::ColdRead(id, incarnation, read) => self.finish_cold_read(id, incarnation, read),
+            Event::LogTask(id, incarnation, kind) => self.step_log_task(id, incarnation, kind),
+            Event::Request(number) => self.serve_request(number),
             Event::Response(number, response) => {
                 let digest = match &response {
                     Ok(frame) => Trace::digest(frame.as_deref().unwrap_or_default()),
                     Err(error) => *error as u64,
                 };
-                self.board.note(6, number, digest);
-                self.board.deliver_response(number, response);
+                self.env.trace_event(6, number, digest);
+                self.env.deliver_response(number, response);
             }
             Event::FaultBegins(number) => self.begin_fault(number),
             Event::FaultEnds(number) => self.end_fault(number),
-            Event::Check(number) => self.check_fault(number),
+            Event::CheckExpectation(number) => self.check_fault(number),
             Event::Start(id) => self.servers.start(id),
-            Event::Membership => self.changes.poll(&mut self.servers),
+            Event::PollMembership => self.changes.poll(&mut self.servers),
             Event::Restart(id) => {
-                self.servers.change(&[id], Server::forget_restart);
+                self.servers.update_each(&[id], Server::clear_scheduled_restart);
                 self.servers.start(id);
             }
         }
     }
 
     /// Lets tasks run, sends what nodes have to say, and enters the turns that are due.
-    fn settle(&mut self) {
+    fn run_ready_work(&mut self) {
         let servers = &self.servers;
-        Tasks::run(&self.board.tasks, |id| servers.is_frozen(id));
+        Tasks::run(&self.env.tasks, |id| servers.is_frozen(id));
         for id in self.servers.ids() {
             if self.servers.is_frozen(id) {
                 continue;
             }
-            self.servers.stop_if_powerless(id);
+            self.servers.stop_if_power_cut(id);
             let Some(node) = self.servers.node(id) else { continue };
             let incarnation = node.incarnation;
             let messages = node.broker.node().rpc.take_messages();
-            if node.host.borrow().is_dirty() && !node.turn_entered.replace(true) {
+            if node.host.borrow().is_dirty() && !node.turn_scheduled.replace(true) {
                 let after_us = 1 + self.random.below(node.turn_us.get());
-                self.board.after(after_us, Event::Turn(id, incarnation));
+                self.env.schedule_after(after_us, Event::Turn(id, incarnation));
             }
-            let begun = LogTaskKind::ALL.map(|kind| node.begin_log_task(kind).then_some(kind));
+            let started = LogTaskKind::ALL.map(|kind| node.begin_log_task(kind).then_some(kind));
             for (to, message) in messages {
                 self.send(id, to, &PeerMessage::Node(message));
             }
-            for kind in begun.into_iter().flatten() {
-                self.board
-                    .after(1 + self.random.around(LOG_TASK_STEP_US), Event::LogTask(id, incarnation, kind));
+            for kind in started.into_iter().flatten() {
+                self.env.schedule_after(
+                    1 + self.random.exponential(LOG_TASK_STEP_US),
+                    Event::LogTask(id, incarnation, kind),
+                );
             }
         }
     }
 
     /// A step of a node's work on a log, which its shard does not wait for.
-    fn work_on_log(&mut self, id: NodeId, incarnation: Incarnation, kind: LogTaskKind) {
-        if self.servers.must_wait(id, incarnation) {
-            self.servers.keep(id, Event::LogTask(id, incarnation, kind));
+    fn step_log_task(&mut self, id: NodeId, incarnation: Incarnation, kind: LogTaskKind) {
+        if self.servers.should_defer(id, incarnation) {
+            self.servers.defer(id, Event::LogTask(id, incarnation, kind));
             return;
         }
-        let Some(node) = self.servers.node_in(id, incarnation) else { return };
-        let goes_on = node.step_log_task(kind);
-        self.board.note(7, id.0 as u64, u64::from(goes_on));
-        if goes_on {
-            self.board.after(1 + self.random.around(LOG_TASK_STEP_US), Event::LogTask(id, incarnation, kind));
+        let Some(node) = self.servers.node_in_incarnation(id, incarnation) else { return };
+        let has_more_steps = node.step_log_task(kind);
+        self.env.trace_event(7, id.0 as u64, u64::from(has_more_steps));
+        if has_more_steps {
+            self.env.schedule_after(
+                1 + self.random.exponential(LOG_TASK_STEP_US),
+                Event::LogTask(id, incarnation, kind),
+            );
         }
     }
 
     fn on_timer(&mut self, id: NodeId, incarnation: Incarnation, kind: TimerKind) {
-        let Some(node) = self.servers.node_in(id, incarnation) else { return };
-        let timers = Timers::of(&self.plan.cluster);
+        let Some(node) = self.servers.node_in_incarnation(id, incarnation) else { return };
+        let timers = Timers::from_plan(&self.plan.cluster);
         let interval_ms = match kind {
             TimerKind::Tick => timers.tick_ms,
             TimerKind::Heartbeat => timers.peer_heartbeat_ms,
             TimerKind::Retention => timers.retention_ms,
         };
-        self.board.after(node.clock.span_us(interval_ms), Event::Timer(id, incarnation, kind));
+        self.env.schedule_after(node.clock.span_us(interval_ms), Event::Timer(id, incarnation, kind));
         if self.servers.is_frozen(id) {
             return;
         }
-        let now_us = self.board.now_us();
+        let now_us = self.env.now_us();
         match kind {
             TimerKind::Tick => node.tick(now_us),
             TimerKind::Heartbeat => node.heartbeat(now_us),
-            TimerKind::Retention => node.retention(node.wall_ms(now_us)),
+            TimerKind::Retention => node.run_retention(node.wall_ms(now_us)),
         }
-        self.board.note(1, id.0 as u64, kind as u64);
+        self.env.trace_event(1, id.0 as u64, kind as u64);
     }
 
     fn turn(&mut self, id: NodeId, incarnation: Incarnation) {
-        if self.servers.must_wait(id, incarnation) {
-            self.servers.keep(id, Event::Turn(id, incarnation));
+        if self.servers.should_defer(id, incarnation) {
+            self.servers.defer(id, Event::Turn(id, incarnation));
             return;
         }
         let Some(output) = self.servers.turn(id, incarnation) else { return };
         for read in output.cold_reads {
-            self.board.after(1 + self.random.around(COLD_READ_US), Event::ColdRead(id, incarnation, read));
+            self.env.schedule_after(
+                1 + self.random.exponential(COLD_READ_US),
+                Event::ColdRead(id, incarnation, read),
+            );
         }
         if let Some(job) = output.sync {
             self.start_sync(id, incarnation, job);
@@ -301,10 +314,10 @@ impl Simulation {
         }
     }
 
-    fn cold_read(&mut self, id: NodeId, incarnation: Incarnation, read: ColdRead) {
-        if self.servers.must_wait(id, incarnation) {
-            self.servers.keep(id, Event::ColdRead(id, incarnation, read));
-        } else if let Some(node) = self.servers.node_in(id, incarnation) {
+    fn finish_cold_read(&mut self, id: NodeId, incarnation: Incarnation, read: ColdRead) {
+        if self.servers.should_defer(id, incarnation) {
+            self.servers.defer(id, Event::ColdRead(id, incarnation, read));
+        } else if let Some(node) = self.servers.node_in_incarnation(id, incarnation) {
             read.run();
             node.host.borrow_mut().on_cold_read(read.key());
         }
@@ -313,26 +326,26 @@ impl Simulation {
     /// A sync takes time. Its bytes become durable at some point of it: here at the start or at the end.
     fn start_sync(&mut self, id: NodeId, incarnation: Incarnation, job: SyncJob) {
         let mean_us = self.servers.get(id).map_or(1, |server| server.disk.sync_us());
-        let takes_us = 1 + self.random.around(mean_us);
+        let duration_us = 1 + self.random.exponential(mean_us);
         let early = self.random.chance(500);
-        let end = if early { SyncEnd::Report(job.run()) } else { SyncEnd::Job(job) };
-        self.board.after(takes_us, Event::Synced(id, incarnation, end));
+        let end = if early { PendingSync::Report(job.run()) } else { PendingSync::Job(job) };
+        self.env.schedule_after(duration_us, Event::Synced(id, incarnation, end));
     }
 
-    fn synced(&mut self, id: NodeId, incarnation: Incarnation, end: SyncEnd) {
-        if self.servers.must_wait(id, incarnation) {
-            self.servers.keep(id, Event::Synced(id, incarnation, end));
+    fn finish_sync(&mut self, id: NodeId, incarnation: Incarnation, end: PendingSync) {
+        if self.servers.should_defer(id, incarnation) {
+            self.servers.defer(id, Event::Synced(id, incarnation, end));
             return;
         }
-        let Some(node) = self.servers.node_in(id, incarnation) else { return };
+        let Some(node) = self.servers.node_in_incarnation(id, incarnation) else { return };
         let report = match end {
-            SyncEnd::Job(job) => job.run(),
-            SyncEnd::Report(report) => report,
+            PendingSync::Job(job) => job.run(),
+            PendingSync::Report(report) => report,
         };
         let failed = report.has_failed();
         node.host.borrow_mut().on_synced(report);
-        self.board.note(3, id.0 as u64, 0);
-        if failed && self.faults.are_over() {
+        self.env.trace_event(3, id.0 as u64, 0);
+        if failed && self.faults.is_healed() {
             // The disk failed before everything was healed; the replica learns of it only now.
             faults::restart_if_stopped(&mut self.servers, &[id]);
         }
@@ -344,13 +357,13 @@ impl Simulation {
     }
 
     fn deliver(&mut self, link: Link, sent_us: u64, receiver: Incarnation, frame: Bytes) {
-        let Some(frame) = self.links.arrive(link, sent_us, receiver, frame) else { return };
+        let Some(frame) = self.links.try_deliver(link, sent_us, receiver, frame) else { return };
         let (from, to) = link;
         if self.servers.is_frozen(to) {
-            self.servers.keep(to, Event::Deliver { link, sent_us, receiver, frame });
+            self.servers.defer(to, Event::Deliver { link, sent_us, receiver, frame });
             return;
         }
-        self.board.note(4, (from.0 as u64) << 32 | to.0 as u64, Trace::digest(&frame));
+        self.env.trace_event(4, (from.0 as u64) << 32 | to.0 as u64, Trace::digest(&frame));
         let message = PeerMessage::decode(frame).expect("what a node sends, a node can read");
         if self.plan.cluster.previous_release && !faults::are_connected(&mut self.servers, link, &message) {
             return;
@@ -358,15 +371,15 @@ impl Simulation {
         let Some(node) = self.servers.node(to) else { return };
         // A connection ends with the process, and what is under way on it is lost. Without connections a message may
         // reach the next process. Raft must bear that; the other messages between nodes rely on connections.
-        let outlives = !self.plan.network.ordered && matches!(message, PeerMessage::Replica(..));
-        if node.incarnation == receiver || outlives {
-            node.take(from, message);
+        let survives_restart = !self.plan.network.ordered && matches!(message, PeerMessage::Replica(..));
+        if node.incarnation == receiver || survives_restart {
+            node.receive(from, message);
         }
     }
 
-    fn request(&mut self, number: u64) {
+    fn serve_request(&mut self, number: u64) {
         let Some((id, connection, pinned, frame)) = self
-            .board
+            .env
             .calls
             .borrow()
             .get(&number)
@@ -375,34 +388,34 @@ impl Simulation {
             return;
         };
         if self.servers.is_frozen(id) {
-            self.servers.keep(id, Event::Request(number));
+            self.servers.defer(id, Event::Request(number));
             return;
         }
-        self.board.note(5, number, Trace::digest(&frame));
+        self.env.trace_event(5, number, Trace::digest(&frame));
         let Some(server) = self.servers.get(id) else { return };
         let Some(node) = server.node() else {
-            self.board.respond(number, Err(CallError::Refused));
+            self.env.respond(number, Err(CallError::ConnectionRefused));
             return;
         };
         // A login ends with the process. Other connections hold nothing, and stand for a new one.
         let accepted_by = self
-            .board
+            .env
             .sasl_connections
             .borrow_mut()
             .get_mut(&connection)
             .map(|by| *by.get_or_insert(node.incarnation));
         if accepted_by.is_some_and(|by| by != node.incarnation) {
-            self.board.respond(number, Err(CallError::Closed));
+            self.env.respond(number, Err(CallError::Closed));
             return;
         }
-        if let Some(call) = self.board.calls.borrow_mut().get_mut(&number) {
+        if let Some(call) = self.env.calls.borrow_mut().get_mut(&number) {
             call.served_by = Some(node.incarnation);
         }
-        let (broker, board, disk) =
-            (Rc::clone(&node.broker), Rc::clone(&self.board), server.disk.files().clone());
+        let (broker, env, disk) =
+            (Rc::clone(&node.broker), Rc::clone(&self.env), server.disk.files().clone());
         let connection = node.connection(connection, pinned, accepted_by.is_some());
-        self.board.tasks.borrow().spawn(
-            Owner::Node(id),
+        self.env.tasks.borrow().spawn(
+            TaskOwner::Node(id),
             Box::pin(async move {
                 let response = broker.handle(&connection, frame).await;
                 if disk.is_power_cut() {
@@ -412,11 +425,11 @@ impl Simulation {
                     Ok(chunks) => Ok(chunks.map(|chunks| Bytes::from(chunks.concat()))),
                     Err(CloseReason::AuthenticationFailed { response }) => Ok(Some(response.concat().into())),
                     Err(reason) => {
-                        board.print_event(|| format!("node {id} closes a connection: {reason}"));
+                        env.print_event(|| format!("node {id} closes a connection: {reason}"));
                         Err(CallError::Closed)
                     }
                 };
-                board.respond(number, response);
+                env.respond(number, response);
             }),
         );
     }
@@ -426,9 +439,9 @@ impl Drop for Simulation {
     /// Futures hold the switchboard that holds them: without this nothing of a run would ever be freed.
     fn drop(&mut self) {
         self.servers.clear();
-        let tasks = self.board.tasks.take();
-        let event_queue = self.board.event_queue.take();
+        let tasks = self.env.tasks.take();
+        let event_queue = self.env.event_queue.take();
         drop((tasks, event_queue));
-        self.board.calls.take();
+        self.env.calls.take();
     }
 }

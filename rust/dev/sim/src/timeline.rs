@@ -11,16 +11,16 @@ use serde_json::{Value, json};
 
 /// The events of one run.
 #[derive(Default)]
-pub(crate) struct Recording {
+pub(crate) struct TimelineRecording {
     /// What the nodes note themselves.
-    pub(crate) of_nodes: Arc<Timeline>,
+    pub(crate) node_events: Arc<Timeline>,
     /// By their numbers in the plan.
     faults: RefCell<BTreeMap<usize, Value>>,
     /// One for each time that the cluster was put back, and the last.
     histories: RefCell<Vec<History>>,
 }
 
-impl Recording {
+impl TimelineRecording {
     pub(crate) fn begin_fault(&self, number: usize, at_us: u64, name: &str, victims: &[NodeId]) {
         let nodes: Vec<i32> = victims.iter().map(|node| node.0).collect();
         let fault = json!({ "kind": "fault", "at_us": at_us, "text": name, "nodes": nodes });
@@ -39,17 +39,17 @@ impl Recording {
 
     /// The page. `failure` is the rule and the text of the first finding.
     pub(crate) fn render_page(&self, seed: u64, end_us: u64, failure: Option<(&str, &str)>) -> String {
-        let of_nodes = self.of_nodes.to_json_lines(end_us);
-        let (header, of_nodes) = of_nodes.split_once('\n').unwrap_or_default();
+        let node_events = self.node_events.to_json_lines(end_us);
+        let (header, node_events) = node_events.split_once('\n').unwrap_or_default();
         let mut header: Value = serde_json::from_str(header).unwrap_or_default();
         header["title"] = format!("seed {seed}").into();
         let failure = failure
             .map(|(rule, text)| json!({ "kind": "failure", "at_us": end_us, "text": rule, "details": text }));
-        let own = [header].into_iter().chain(self.faults.take().into_values()).chain(failure);
-        let events: String = own.map(|event| format!("{event}\n")).collect();
+        let simulator_events = [header].into_iter().chain(self.faults.take().into_values()).chain(failure);
+        let events: String = simulator_events.map(|event| format!("{event}\n")).collect();
         let histories = self.histories.borrow();
         timeline::render_page(
-            &(events + of_nodes),
+            &(events + node_events),
             &histories.iter().map(|history| (history, 0)).collect::<Vec<_>>(),
         )
     }

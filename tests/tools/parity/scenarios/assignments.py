@@ -9,7 +9,7 @@ from kafka.protocol.admin import ListGroupsRequest
 from chronik.testing import wait_for
 
 from ..broker import READY_SECONDS, Broker
-from ..groups import commit, heartbeat, join, joined, leave, subscription, sync
+from ..groups import commit, encode_subscription, heartbeat, join, joined, leave, sync
 from ..members import LEAVES, Member, beat
 from ..normalize import normalize
 
@@ -30,7 +30,7 @@ def more_members_than_partitions(broker: Broker) -> Any:
 def a_consumer_joins_a_classic_group(broker: Broker) -> Any:
     """Kafka turns the group into one of KIP-848, and the member of before goes on in it."""
     topic, group = broker.topic(partitions=2), broker.name()
-    offers = [("range", subscription(topic))]
+    offers = [("range", encode_subscription(topic))]
     old = joined(broker, group, protocols=offers).member_id
     new = Member(broker, group)
     results = {"kind_before": _kind(broker, group), "joins": normalize(new.join(topic), "assignment")}
@@ -54,7 +54,7 @@ def a_classic_member_joins_a_group_of_consumers(broker: Broker) -> Any:
     new = Member(broker, group)
     new.join(topic)
     new.owns(2)
-    offers = [("range", subscription(topic))]
+    offers = [("range", encode_subscription(topic))]
     old = join(broker, group, protocols=offers).member_id
     again = join(broker, group, old, protocols=offers)
     return {

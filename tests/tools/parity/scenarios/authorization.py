@@ -75,7 +75,7 @@ def listings(broker: Broker) -> Any:
         transaction = Transaction(broker, name)
         for topic in names:
             commit(broker, name, topic)
-            transaction.add(topic)
+            transaction.add_partition(topic)
 
     def own(parts: Iterable[Any], field: str) -> list[str]:
         found = (getattr(part, field) for part in parts)

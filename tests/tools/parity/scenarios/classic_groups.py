@@ -9,7 +9,7 @@ from kafka.protocol.admin import DeleteGroupsRequest, DescribeGroupsRequest, Lis
 from kafka.protocol.metadata import FindCoordinatorRequest
 
 from ..broker import NO_ID, Broker, code
-from ..groups import assignment, heartbeat, join, joined, leave, subscription, sync
+from ..groups import assignment, encode_subscription, heartbeat, join, joined, leave, sync
 from ..normalize import normalize, reply
 
 
@@ -160,7 +160,7 @@ def leaving(broker: Broker) -> Any:
 def descriptions(broker: Broker) -> Any:
     """A group with a member, one that joins, an empty one, and none."""
     topic, names = broker.topic(), {name: broker.name(name) for name in ("stable", "joining", "empty", "none")}
-    joined(broker, names["stable"], assignment(topic), protocols=[("range", subscription(topic))])
+    joined(broker, names["stable"], assignment(topic), protocols=[("range", encode_subscription(topic))])
     join(broker, names["joining"], join(broker, names["joining"]).member_id)
     leave(broker, names["empty"], (joined(broker, names["empty"]).member_id, None))
     listed = {group.group_id: group for group in broker.ask(ListGroupsRequest).groups}

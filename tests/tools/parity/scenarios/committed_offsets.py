@@ -9,7 +9,7 @@ from kafka.protocol.admin import DeleteGroupsRequest
 from kafka.protocol.consumer import OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest
 
 from ..broker import Broker
-from ..groups import commit, committed, joined, leave, subscription
+from ..groups import commit, committed, encode_subscription, joined, leave
 from ..normalize import normalize, reply
 
 
@@ -103,7 +103,7 @@ def by_id(broker: Broker) -> Any:
 def deletion(broker: Broker) -> Any:
     """Not of topics that a member reads."""
     topic, read, group = broker.topic(), broker.topic(name=broker.name("read")), broker.name()
-    joined(broker, group, protocols=[("range", subscription(read))])
+    joined(broker, group, protocols=[("range", encode_subscription(read))])
     of = {"member_id": "", "generation_id_or_member_epoch": -1}
     empty = broker.name()
     commit(broker, empty, topic, **of)

@@ -113,7 +113,7 @@ def transactions(broker: Broker) -> Any:
         "ends": one.end(),
         "aborts": one.end(committed=False),
         "sends": one.send(topic),
-        "adds": one.add(topic),
+        "adds": one.add_partition(topic),
         "begins_anew_with_its_id": code(
             producer_id(broker, one.name, producer_id=one.id, producer_epoch=one.epoch, transaction_timeout_ms=2000)
         ),

@@ -37,7 +37,7 @@ def transactional_producers(broker: Broker) -> Any:
     ended = one.end()
     one.wait_for_the_end(topic)
     _again(broker, topic)
-    return {"ended": ended, "adds": one.add(topic), "goes_on": one.send(topic), "ends": one.end()}
+    return {"ended": ended, "adds": one.add_partition(topic), "goes_on": one.send(topic), "ends": one.end()}
 
 
 def an_open_transaction(broker: Broker) -> Any:
@@ -45,7 +45,7 @@ def an_open_transaction(broker: Broker) -> Any:
     topic, one = broker.topic(), Transaction(broker)
     one.write(topic)
     _again(broker, topic)
-    return {"ends": one.end(), "adds": one.add(topic)}
+    return {"ends": one.end(), "adds": one.add_partition(topic)}
 
 
 def committed_offsets(broker: Broker) -> Any:

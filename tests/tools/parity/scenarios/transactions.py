@@ -54,15 +54,15 @@ def identities_once_more(broker: Broker) -> Any:
 def partitions(broker: Broker) -> Any:
     topic, one = broker.topic(), Transaction(broker)
     return {
-        "good": one.add(topic),
-        "again": one.add(topic),
-        "partition_9": one.add(topic, 9),
-        "unknown_topic": one.add(broker.name()),
-        "old_epoch": one.add(topic, producer_epoch=-1),
-        "epoch_to_come": one.add(topic, producer_epoch=9),
-        "id_of_another": one.add(topic, producer_id=one.id + 5000),
-        "unknown_name": one.add(topic, transactional_id=broker.name()),
-        "empty_name": one.add(topic, transactional_id=""),
+        "good": one.add_partition(topic),
+        "again": one.add_partition(topic),
+        "partition_9": one.add_partition(topic, 9),
+        "unknown_topic": one.add_partition(broker.name()),
+        "old_epoch": one.add_partition(topic, producer_epoch=-1),
+        "epoch_to_come": one.add_partition(topic, producer_epoch=9),
+        "id_of_another": one.add_partition(topic, producer_id=one.id + 5000),
+        "unknown_name": one.add_partition(topic, transactional_id=broker.name()),
+        "empty_name": one.add_partition(topic, transactional_id=""),
         "verified": _verify(one, topic),
         "verified_another": _verify(one, broker.topic()),
     }
@@ -92,7 +92,7 @@ def writes(broker: Broker) -> Any:
     results = {
         "not_added": one.send(topic),
         "not_added_in_version_12": one.send(topic, version=12),
-        "added": one.add(topic),
+        "added": one.add_partition(topic),
         "after_that": one.send(topic),
         "old_epoch": one.send(topic, producer_epoch=-1),
         "epoch_to_come": one.send(topic, producer_epoch=9),
@@ -114,7 +114,7 @@ def fenced(broker: Broker) -> Any:
     wait_for(is_given, READY_SECONDS, "a new identity")
     one.wait_for_the_end(topic)
     return {
-        "adds": one.add(topic),
+        "adds": one.add_partition(topic),
         "sends": one.send(topic),
         "adds_offsets": one.add_offsets("group"),
         "ends": one.end(),

@@ -12,7 +12,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 /// What one replica must hold when its node starts again.
 #[derive(Clone, Debug, Default)]
-struct Held {
+struct DurableState {
     /// The incarnation in which it was last looked at.
     incarnation: u64,
     /// Which member it was then.
@@ -32,7 +32,7 @@ pub(super) struct DurabilityChecker {
     /// Per member and term: who got its vote. Not even a wiped disk excuses a second one; a disk that was admitted
     /// again is another member.
     votes: BTreeMap<(PartitionKey, MemberId, Term), NodeId>,
-    held: BTreeMap<(PartitionKey, NodeId), Held>,
+    expected: BTreeMap<(PartitionKey, NodeId), DurableState>,
     /// Replicas whose disk was wiped: they may not vote any more. In groups that began later their nodes may, since
     /// they have promised nothing there.
     wiped: BTreeSet<(PartitionKey, MemberId)>,
@@ -47,55 +47,56 @@ impl DurabilityChecker {
         replica: &Replica,
     ) -> Option<String> {
         let key = replica.key();
-        let held = self.held.entry((key, node)).or_default();
-        if std::mem::replace(&mut held.incarnation, incarnation) == incarnation {
+        let expected = self.expected.entry((key, node)).or_default();
+        if std::mem::replace(&mut expected.incarnation, incarnation) == incarnation {
             return None;
         }
-        if held.member.is_some_and(|before| before != replica.member()) {
+        if expected.member.is_some_and(|before| before != replica.member()) {
             // Its data was damaged, and the group took another member on the same disk in its place.
-            *held = Held { incarnation, ..Held::default() };
+            *expected = DurableState { incarnation, ..DurableState::default() };
             return None;
         }
         let last = replica.log().last_index();
-        let written = replica.log().hard_state();
-        if let Some((term, candidate)) = held.vote
-            && (written.term < term || (written.term == term && node_of(written.vote) != candidate))
+        let hard_state = replica.log().hard_state();
+        if let Some((term, candidate)) = expected.vote
+            && (hard_state.term < term
+                || (hard_state.term == term && node_of_raft_id(hard_state.vote) != candidate))
         {
             return Some(format!(
-                "{key:?}: node {node} voted for node {candidate} in term {term} and remembers {written:?} after a restart"
+                "{key:?}: node {node} voted for node {candidate} in term {term} and remembers {hard_state:?} after a restart"
             ));
         }
-        if last < held.applied {
-            let applied = held.applied;
+        if last < expected.applied {
+            let applied = expected.applied;
             return Some(format!(
                 "{key:?}: node {node} had applied {applied} and holds {last} after a restart"
             ));
         }
-        let (index, term) = held.acknowledged?;
+        let (index, term) = expected.acknowledged?;
         if index > last {
             return Some(format!(
                 "{key:?}: node {node} acknowledged {index} and holds {last} after a restart"
             ));
         }
-        let now = replica.log().term(index).ok().filter(|now| *now != term)?;
+        let entry_term = replica.log().term(index).ok().filter(|entry_term| *entry_term != term)?;
         Some(format!(
-            "{key:?}: node {node} acknowledged {index} of term {term} and holds term {now} after a restart"
+            "{key:?}: node {node} acknowledged {index} of term {term} and holds term {entry_term} after a restart"
         ))
     }
 
     /// A replica after a turn: what a new leader replaced is promised no longer.
     pub(super) fn after_turn(&mut self, node: NodeId, replica: &Replica) {
         let log = replica.log();
-        let held = self.held.entry((replica.key(), node)).or_default();
+        let expected = self.expected.entry((replica.key(), node)).or_default();
         let member = replica.member();
-        if held.member.is_some_and(|before| before != member) {
+        if expected.member.is_some_and(|before| before != member) {
             // Another member of the group on the same disk: it has made no promise yet.
-            *held = Held { incarnation: held.incarnation, ..Held::default() };
+            *expected = DurableState { incarnation: expected.incarnation, ..DurableState::default() };
         }
-        held.member = Some(member);
-        held.applied = held.applied.max(replica.applied());
-        held.acknowledged = held.acknowledged.filter(|(index, term)| {
-            *index <= log.last_index() && log.term(*index).is_ok_and(|now| now == *term)
+        expected.member = Some(member);
+        expected.applied = expected.applied.max(replica.applied());
+        expected.acknowledged = expected.acknowledged.filter(|(index, term)| {
+            *index <= log.last_index() && log.term(*index).is_ok_and(|entry_term| entry_term == *term)
         });
     }
 
@@ -118,8 +119,8 @@ impl DurabilityChecker {
                 ))
             }
             DurableResponse::Vote { term } => {
-                let held = self.held.entry((key, node)).or_default();
-                held.vote = held.vote.filter(|(known, _)| *known >= term).or(Some((term, to)));
+                let expected = self.expected.entry((key, node)).or_default();
+                expected.vote = expected.vote.filter(|(known, _)| *known >= term).or(Some((term, to)));
                 let before = *self.votes.entry((key, replica.member(), term)).or_insert(to);
                 (before != to).then(|| {
                     format!("{key:?}: node {node} voted for node {before} and for node {to} in term {term}")
@@ -127,11 +128,11 @@ impl DurabilityChecker {
             }
             DurableResponse::Acknowledgement { term, index } => {
                 // An answer to a former leader may speak of entries that are replaced by now.
-                let now = replica.log().term(index).ok().filter(|now| *now <= term)?;
-                let held = self.held.entry((key, node)).or_default();
-                let newest = held.acknowledged.is_none_or(|(known, _)| known < index);
+                let entry_term = replica.log().term(index).ok().filter(|entry_term| *entry_term <= term)?;
+                let expected = self.expected.entry((key, node)).or_default();
+                let newest = expected.acknowledged.is_none_or(|(known, _)| known < index);
                 if newest && index <= replica.log().last_index() {
-                    held.acknowledged = Some((index, now));
+                    expected.acknowledged = Some((index, entry_term));
                 }
                 None
             }
@@ -144,35 +145,35 @@ impl DurabilityChecker {
         &mut self,
         node: NodeId,
         incarnation: u64,
-        is_there: impl Fn(PartitionKey) -> bool,
+        is_hosted: impl Fn(PartitionKey) -> bool,
     ) -> Vec<PartitionKey> {
-        let is_gone = |key: PartitionKey, of: NodeId, held: &Held| {
-            of == node && held.incarnation == incarnation && !is_there(key)
+        let is_gone = |key: PartitionKey, owner: NodeId, expected: &DurableState| {
+            owner == node && expected.incarnation == incarnation && !is_hosted(key)
         };
-        let removed = self.held.iter().filter(|((key, of), held)| is_gone(*key, *of, held));
+        let removed = self.expected.iter().filter(|((key, owner), expected)| is_gone(*key, *owner, expected));
         let removed: Vec<PartitionKey> = removed.map(|((key, _), _)| *key).collect();
-        self.held.retain(|(key, of), _| *of != node || !removed.contains(key));
+        self.expected.retain(|(key, owner), _| *owner != node || !removed.contains(key));
         removed
     }
 
     /// The power of a node went in the middle of a turn, which may have begun to replace entries.
     pub(super) fn on_power_cut(&mut self, node: NodeId) {
-        self.held
+        self.expected
             .iter_mut()
-            .filter(|((_, of), _)| *of == node)
-            .for_each(|(_, held)| held.acknowledged = None);
+            .filter(|((_, owner), _)| *owner == node)
+            .for_each(|(_, expected)| expected.acknowledged = None);
     }
 
     /// The disk of a node was wiped.
     pub(super) fn on_wiped(&mut self, node: NodeId) {
-        let lost = self.held.iter().filter(|((_, of), _)| *of == node);
-        self.wiped.extend(lost.filter_map(|((key, _), held)| Some((*key, held.member?))));
-        self.forget(node);
+        let lost = self.expected.iter().filter(|((_, owner), _)| *owner == node);
+        self.wiped.extend(lost.filter_map(|((key, _), expected)| Some((*key, expected.member?))));
+        self.forget_node(node);
     }
 
     /// A node is no longer held to its promises.
-    pub(super) fn forget(&mut self, node: NodeId) {
-        self.held.retain(|(_, of), _| *of != node);
+    pub(super) fn forget_node(&mut self, node: NodeId) {
+        self.expected.retain(|(_, owner), _| *owner != node);
     }
 
     fn is_wiped(&self, key: PartitionKey, member: MemberId) -> bool {
@@ -180,12 +181,12 @@ impl DurabilityChecker {
     }
 
     fn is_wiped_node(&self, key: PartitionKey, node: NodeId) -> bool {
-        self.wiped.iter().any(|(of, member)| *of == key && member.node == node)
+        self.wiped.iter().any(|(owner, member)| *owner == key && member.node == node)
     }
 }
 
 /// The node of a member as the log's hard state names it: the lower half of the number, counted from 1; above it is the
 /// member's generation.
-fn node_of(vote: u64) -> NodeId {
+fn node_of_raft_id(vote: u64) -> NodeId {
     NodeId(i32::try_from(vote & u64::from(u32::MAX)).unwrap_or_default() - 1)
 }

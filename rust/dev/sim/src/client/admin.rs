@@ -15,12 +15,12 @@ use chronik_wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsReques
 use chronik_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use chronik_wire::types::{NodeId, TopicId};
 
-use super::batches::Values;
-use super::copiers::{COPIES, COPIES_PARTITIONS};
-use super::known_leader::KnownLeader;
+use super::batches::ValueGenerator;
+use super::copiers::{COPIES_PARTITIONS, COPIES_TOPIC};
+use super::leader_cache::LeaderCache;
 use super::requests::METADATA_VERSION;
-use super::users::GUARDED;
-use super::{Client, Crowd, TopicPartition, producer};
+use super::users::GUARDED_TOPIC;
+use super::{Client, TopicPartition, Workload, producer};
 use crate::plan::ClusterPlan;
 use crate::random::Random;
 
@@ -30,7 +30,7 @@ const DELETE_RECORDS_VERSION: i16 = 2;
 const TIMEOUT_MS: i32 = 5_000;
 
 /// The topic that is recreated.
-pub(super) const CHURNED: &str = "churned";
+pub(super) const CHURNED_TOPIC: &str = "churned";
 
 /// A topic of the run.
 pub(crate) struct Topic {
@@ -42,12 +42,12 @@ pub(crate) struct Topic {
 impl Topic {
     /// Whether copiers write to it, and nobody else.
     pub(crate) fn is_for_copies(&self) -> bool {
-        &*self.name == COPIES
+        &*self.name == COPIES_TOPIC
     }
 
     /// Whether users write to it, who keep no history.
     pub(crate) fn is_for_users(&self) -> bool {
-        &*self.name == GUARDED
+        &*self.name == GUARDED_TOPIC
     }
 
     pub(crate) fn topic_partitions(&self) -> impl Iterator<Item = TopicPartition> + '_ {
@@ -56,31 +56,31 @@ impl Topic {
 }
 
 /// Creates the topics of a plan; asks until each is there.
-pub(crate) async fn create_topics(crowd: Rc<Crowd>, plan: ClusterPlan, random: Random) -> Vec<Topic> {
-    let admin = Admin { client: Client::new(&crowd, "admin", None, random) };
+pub(crate) async fn create_topics(workload: Rc<Workload>, plan: ClusterPlan, random: Random) -> Vec<Topic> {
+    let admin = Admin { client: Client::new(&workload, "admin", None, random) };
     let mut topics = Vec::new();
     let numbered = plan.topics.iter().enumerate();
-    let mut requested: Vec<(Rc<str>, i32, Configs)> = numbered
-        .map(|(number, partitions)| (Rc::from(format!("topic{number}")), *partitions, configs_of(&plan)))
+    let mut requested: Vec<(Rc<str>, i32, TopicConfigs)> = numbered
+        .map(|(number, partitions)| (Rc::from(format!("topic{number}")), *partitions, topic_configs(&plan)))
         .collect();
-    if crowd.plan.copiers > 0 {
+    if workload.plan.copiers > 0 {
         // What was copied must stay, to be counted at the end.
         let segments = vec![("internal.segment.bytes", plan.segment_bytes.to_string())];
-        requested.push((Rc::from(COPIES), COPIES_PARTITIONS, segments));
+        requested.push((Rc::from(COPIES_TOPIC), COPIES_PARTITIONS, segments));
     }
-    if crowd.plan.users {
-        requested.push((Rc::from(GUARDED), 1, vec![("retention.ms", "-1".to_owned())]));
+    if workload.plan.users {
+        requested.push((Rc::from(GUARDED_TOPIC), 1, vec![("retention.ms", "-1".to_owned())]));
     }
     for (name, partitions, configs) in requested {
         loop {
-            let node = admin.client.some_node();
+            let node = admin.client.random_node();
             match admin.create(node, &name, partitions, &configs).await {
                 Ok(id) => {
                     topics.push(Topic { name, id, partitions });
                     break;
                 }
                 Err(ErrorCode::TOPIC_ALREADY_EXISTS) => {
-                    if let Some(id) = admin.id_of(node, &name).await {
+                    if let Some(id) = admin.fetch_topic_id(node, &name).await {
                         topics.push(Topic { name, id, partitions });
                         break;
                     }
@@ -93,9 +93,9 @@ pub(crate) async fn create_topics(crowd: Rc<Crowd>, plan: ClusterPlan, random: R
 }
 
 /// Names and values of what a topic is created with.
-type Configs = Vec<(&'static str, String)>;
+type TopicConfigs = Vec<(&'static str, String)>;
 
-fn configs_of(plan: &ClusterPlan) -> Configs {
+fn topic_configs(plan: &ClusterPlan) -> TopicConfigs {
     let mut configs = vec![("internal.segment.bytes", plan.segment_bytes.to_string())];
     if plan.min_insync > 1 {
         configs.push(("min.insync.replicas", plan.min_insync.to_string()));
@@ -115,36 +115,36 @@ fn configs_of(plan: &ClusterPlan) -> Configs {
 }
 
 /// Deletes and recreates a topic, writes a little each time, and asks other nodes whether they know it.
-pub(super) async fn churn(client: Client) {
-    let name: Rc<str> = Rc::from(CHURNED);
-    let writer = Client::new(&client.crowd, "churn-writer", None, client.random.fork(1));
-    let mut written = Values::default();
+pub(super) async fn churn_topic(client: Client) {
+    let name: Rc<str> = Rc::from(CHURNED_TOPIC);
+    let writer = Client::new(&client.workload, "churn-writer", None, client.random.fork(1));
+    let mut values = ValueGenerator::default();
     let admin = Admin { client };
     let client = &admin.client;
     while !client.is_closing() {
-        let Ok(id) = admin.create(client.some_node(), &name, 1, &[]).await else {
+        let Ok(id) = admin.create(client.random_node(), &name, 1, &[]).await else {
             // It may be there from an attempt whose answer was lost.
-            if let Some(id) = admin.id_of(client.some_node(), &name).await {
-                admin.delete(client.some_node(), id).await;
+            if let Some(id) = admin.fetch_topic_id(client.random_node(), &name).await {
+                admin.delete(client.random_node(), id).await;
             }
             client.back_off().await;
             continue;
         };
-        admin.record_topic_metadata(client.some_node(), &name, id).await;
+        admin.record_topic_metadata(client.random_node(), &name, id).await;
         // To create the topic thousands of times would cost time and show nothing that dozens do not.
-        client.rest().await;
+        client.long_pause().await;
         let partition = TopicPartition::new(&name, id, 0);
         for _ in 0..client.random.below(8) {
-            producer::write_one(&writer, &partition, &mut written).await;
-            let end = client.crowd.observations.proved_end(&partition);
+            producer::produce_one_batch(&writer, &partition, &mut values).await;
+            let end = client.workload.observations.confirmed_end(&partition);
             // Whatever the answer is, the checker judges it.
-            let _ = client.fetch(&partition, client.some_node(), (end - 1).max(0), 0, "").await;
+            let _ = client.fetch(&partition, client.random_node(), (end - 1).max(0), 0, "").await;
         }
         for _ in 0..20 {
-            if admin.delete(client.some_node(), id).await {
-                admin.record_topic_metadata(client.some_node(), &name, id).await;
+            if admin.delete(client.random_node(), id).await {
+                admin.record_topic_metadata(client.random_node(), &name, id).await;
                 // A client that does not know of the deletion reads on, and is told that there is no such topic.
-                let _ = client.fetch(&partition, client.some_node(), 0, 0, "").await;
+                let _ = client.fetch(&partition, client.random_node(), 0, 0, "").await;
                 break;
             }
             client.back_off().await;
@@ -153,38 +153,38 @@ pub(super) async fn churn(client: Client) {
 }
 
 /// Whether an event concerns the topic that is recreated.
-pub(super) fn is_about_churned(event: &Event) -> bool {
-    let is_of = |topic: &Text| topic.starts_with(CHURNED);
+pub(super) fn is_about_churned_topic(event: &Event) -> bool {
+    let is_churned = |topic: &Text| topic.starts_with(CHURNED_TOPIC);
     match &event.operation {
-        Operation::Create(call) => is_of(&call.args.name),
-        Operation::Delete(call) => is_of(&call.args.topic_id),
-        Operation::Meta(call) => call.args.topics.iter().flatten().any(is_of),
-        _ => is_of(&event.key),
+        Operation::Create(call) => is_churned(&call.args.name),
+        Operation::Delete(call) => is_churned(&call.args.topic_id),
+        Operation::Meta(call) => call.args.topics.iter().flatten().any(is_churned),
+        _ => is_churned(&event.key),
     }
 }
 
 /// Longest time from one deletion of records to the next, in microseconds.
-const DELETE_EVERY_US: u64 = 4_000_000;
+const DELETE_INTERVAL_US_MAX: u64 = 4_000_000;
 
 /// Now and then deletes records, so that a log begins at a later offset.
 pub(super) async fn delete_records(client: Client, partitions: Rc<[TopicPartition]>) {
-    let mut leader = KnownLeader::default();
+    let mut leader = LeaderCache::default();
     let admin = Admin { client };
     let client = &admin.client;
     while !client.is_closing() {
         let Some(partition) = client.random.pick(&partitions).cloned() else { return };
-        let node = leader.of(client, &partition).await;
-        let end = client.crowd.observations.proved_end(&partition);
+        let node = leader.get(client, &partition).await;
+        let end = client.workload.observations.confirmed_end(&partition);
         let before = client.random.below(end.unsigned_abs() + 1).cast_signed();
-        if admin.delete_before(&partition, node, before).await.is_none() {
-            leader.forget();
+        if admin.delete_records_before(&partition, node, before).await.is_none() {
+            leader.invalidate();
         }
-        let for_us = client.random.below(DELETE_EVERY_US);
+        let for_us = client.random.below(DELETE_INTERVAL_US_MAX);
         client.sleep(for_us).await;
     }
 }
 
-fn text_of(name: &str, id: TopicId) -> Text {
+fn history_topic_id(name: &str, id: TopicId) -> Text {
     Text::from(format!("{name}-{:x}", id.0 >> 96))
 }
 
@@ -202,7 +202,8 @@ impl Admin {
         configs: &[(&str, String)],
     ) -> Result<TopicId, ErrorCode> {
         let args = CreateArgs { name: Text::from(&**name), ..CreateArgs::default() };
-        let pending = self.client.invoked(node, &Text::default(), Operation::Create(Call::new(args)));
+        let pending =
+            self.client.record_invocation(node, &Text::default(), Operation::Create(Call::new(args)));
         let configs = configs.iter().map(|(name, value)| CreatableTopicConfig {
             name: (*name).to_owned(),
             value: Some(value.clone()),
@@ -211,7 +212,7 @@ impl Admin {
             topics: vec![CreatableTopic {
                 name: name.to_string(),
                 num_partitions: partitions,
-                replication_factor: self.client.crowd.initial_nodes() as i16,
+                replication_factor: self.client.workload.bootstrap_node_count() as i16,
                 configs: configs.collect(),
                 ..CreatableTopic::default()
             }],
@@ -221,7 +222,7 @@ impl Admin {
         let response = self.client.send_request(node, false, CREATE_VERSION, &request).await;
         let Some(topic) = response.ok().flatten().and_then(|response| response.topics.into_iter().next())
         else {
-            self.client.returned(&pending, 0, Status::Info, |_| ());
+            self.client.record_completion(&pending, 0, Status::Info, |_| ());
             return Err(ErrorCode::NETWORK_EXCEPTION);
         };
         let error = topic.error_code;
@@ -230,10 +231,11 @@ impl Admin {
             ErrorCode::TOPIC_ALREADY_EXISTS => Status::Fail,
             _ => Status::Info,
         };
-        self.client.returned(&pending, error.0, status, |operation| {
+        self.client.record_completion(&pending, error.0, status, |operation| {
             if let Operation::Create(call) = operation {
-                call.result =
-                    error.is_none().then(|| CreateResult { topic_id: text_of(name, topic.topic_id) });
+                call.result = error
+                    .is_none()
+                    .then(|| CreateResult { topic_id: history_topic_id(name, topic.topic_id) });
             }
         });
         if error.is_none() { Ok(topic.topic_id) } else { Err(error) }
@@ -241,8 +243,9 @@ impl Admin {
 
     /// Deletes a topic. True if it is known to be gone.
     async fn delete(&self, node: NodeId, id: TopicId) -> bool {
-        let args = DeleteArgs { topic_id: text_of(CHURNED, id), ..DeleteArgs::default() };
-        let pending = self.client.invoked(node, &Text::default(), Operation::Delete(Call::new(args)));
+        let args = DeleteArgs { topic_id: history_topic_id(CHURNED_TOPIC, id), ..DeleteArgs::default() };
+        let pending =
+            self.client.record_invocation(node, &Text::default(), Operation::Delete(Call::new(args)));
         let request = DeleteTopicsRequest {
             topics: vec![DeleteTopicState { name: None, topic_id: id }],
             timeout_ms: TIMEOUT_MS,
@@ -251,7 +254,7 @@ impl Admin {
         let response = self.client.send_request(node, false, DELETE_VERSION, &request).await;
         let result = response.ok().flatten().and_then(|response| response.responses.into_iter().next());
         let Some(result) = result else {
-            self.client.returned(&pending, 0, Status::Info, |_| ());
+            self.client.record_completion(&pending, 0, Status::Info, |_| ());
             return false;
         };
         let error = result.error_code;
@@ -263,20 +266,21 @@ impl Admin {
         } else {
             Status::Info
         };
-        self.client.returned(&pending, error.0, status, |_| ());
+        self.client.record_completion(&pending, error.0, status, |_| ());
         error.is_none() || gone
     }
 
     /// Deletes the records below an offset. The answer says where the log begins, and is written down as such.
-    async fn delete_before(
+    async fn delete_records_before(
         &self,
         topic_partition: &TopicPartition,
         node: NodeId,
         offset: i64,
     ) -> Option<i64> {
         let args = ListArgs { timestamp: EARLIEST, ..ListArgs::default() };
-        let pending = self.client.invoked(node, &topic_partition.key, Operation::List(Call::new(args)));
-        let partition = DeleteRecordsPartition { partition_index: topic_partition.partition, offset };
+        let pending =
+            self.client.record_invocation(node, &topic_partition.key, Operation::List(Call::new(args)));
+        let partition = DeleteRecordsPartition { partition_index: topic_partition.index, offset };
         let topic =
             DeleteRecordsTopic { name: topic_partition.topic.to_string(), partitions: vec![partition] };
         let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS };
@@ -287,19 +291,19 @@ impl Admin {
         let start = result.filter(|result| result.error_code.is_none()).map(|result| result.low_watermark);
         // Without an answer, or with a refusal, nobody knows where the log begins.
         let status = if start.is_some() { Status::Ok } else { Status::Info };
-        self.client.returned(&pending, 0, status, |operation| {
+        self.client.record_completion(&pending, 0, status, |operation| {
             if let Operation::List(call) = operation {
                 call.result = start.map(|offset| ListResult { offset });
             }
         });
         if start.is_some() {
-            self.client.crowd.observations.record_path("records_deleted");
+            self.client.workload.observations.record_path("records_deleted");
         }
         start
     }
 
     /// The id of a topic, as one node knows it.
-    async fn id_of(&self, node: NodeId, name: &str) -> Option<TopicId> {
+    async fn fetch_topic_id(&self, node: NodeId, name: &str) -> Option<TopicId> {
         let topic = MetadataRequestTopic { topic_id: TopicId::ZERO, name: Some(name.to_owned()) };
         let request = MetadataRequest {
             topics: Some(vec![topic]),
@@ -314,8 +318,8 @@ impl Admin {
 
     /// Asks one node about a topic by name and writes down whether it knows it.
     async fn record_topic_metadata(&self, node: NodeId, name: &str, id: TopicId) {
-        let args = MetaArgs { topics: Some(vec![text_of(name, id)]), ..MetaArgs::default() };
-        let pending = self.client.invoked(node, &Text::default(), Operation::Meta(Call::new(args)));
+        let args = MetaArgs { topics: Some(vec![history_topic_id(name, id)]), ..MetaArgs::default() };
+        let pending = self.client.record_invocation(node, &Text::default(), Operation::Meta(Call::new(args)));
         let by_name = self.client.random.chance(500);
         let topic = if by_name {
             MetadataRequestTopic { topic_id: TopicId::ZERO, name: Some(name.to_owned()) }
@@ -329,15 +333,15 @@ impl Admin {
         };
         let response = self.client.send_request(node, false, METADATA_VERSION, &request).await.ok().flatten();
         let Some(topic) = response.and_then(|response| response.topics.into_iter().next()) else {
-            self.client.returned(&pending, 0, Status::Info, |_| ());
+            self.client.record_completion(&pending, 0, Status::Info, |_| ());
             return;
         };
         let (known, status) = match topic.error_code {
-            ErrorCode::NONE => (vec![text_of(name, topic.topic_id)], Status::Ok),
+            ErrorCode::NONE => (vec![history_topic_id(name, topic.topic_id)], Status::Ok),
             ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => (Vec::new(), Status::Ok),
             _ => (Vec::new(), Status::Fail),
         };
-        self.client.returned(
+        self.client.record_completion(
             &pending,
             if status == Status::Ok { 0 } else { topic.error_code.0 },
             status,

@@ -8,30 +8,30 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::produce::PartitionProduceResponse;
 use chronik_wire::types::NodeId;
 
-use super::requests::{PRODUCE_VERSION, PRODUCE_VERSION_BEFORE_IDS, produce};
+use super::requests::{PRODUCE_VERSION, PRODUCE_VERSION_TRANSACTION_V1, produce_request};
 use super::{Client, REQUEST_TIMEOUT_US, TopicPartition};
-use crate::switchboard::CallError;
+use crate::environment::CallError;
 
 /// Longest time the broker has for a batch, in milliseconds.
-const TIMEOUT_MS: u64 = 2_000;
+const PRODUCE_TIMEOUT_MS: u64 = 2_000;
 const TIMESTAMP_MS: i64 = 1_700_000_000_000;
 
 /// A batch of records that is to be sent.
 pub(super) struct Batch {
     pub(super) values: Vec<Text>,
     pub(super) producer: Option<Producer>,
-    pub(super) membership: Option<Membership>,
+    pub(super) transaction: Option<BatchTransaction>,
     /// Each record is its own key.
     pub(super) keyed: bool,
 }
 
 /// The transaction that a batch belongs to.
-pub(super) struct Membership {
+pub(super) struct BatchTransaction {
     /// The transaction's name in the history.
-    pub(super) transaction: Text,
+    pub(super) name: Text,
     pub(super) transactional_id: Rc<str>,
     /// The producer is of the kind that leaves it to the broker to add partitions (KIP-890).
-    pub(super) raising: bool,
+    pub(super) uses_transaction_v2: bool,
 }
 
 impl Batch {
@@ -40,7 +40,7 @@ impl Batch {
         if let Some(Producer { id, epoch, sequence }) = self.producer {
             builder = builder.producer(id, epoch, sequence.unwrap_or_default());
         }
-        if self.membership.is_some() {
+        if self.transaction.is_some() {
             builder = builder.transactional();
         }
         self.values.iter().map(|value| value.as_bytes()).fold(builder, |builder, value| {
@@ -56,40 +56,41 @@ impl Batch {
         node: NodeId,
         pinned: bool,
     ) -> Result<(), ErrorCode> {
-        let membership = self.membership.as_ref();
+        let transaction = self.transaction.as_ref();
         let args = SendArgs {
             values: self.values.clone(),
             producer: self.producer,
-            transaction: membership.map(|membership| membership.transaction.clone()),
+            transaction: transaction.map(|transaction| transaction.name.clone()),
             ..SendArgs::default()
         };
-        let pending = client.invoked(node, &partition.key, Operation::Send(Call::new(args)));
-        let timeout_ms = if client.random.chance(200) { 30 + client.random.below(500) } else { TIMEOUT_MS };
-        let mut request = produce(partition, self.builder(), timeout_ms as i32);
-        request.transactional_id = membership.map(|membership| membership.transactional_id.to_string());
-        let keeps_epoch = membership.is_some_and(|membership| !membership.raising);
-        let version = if keeps_epoch { PRODUCE_VERSION_BEFORE_IDS } else { PRODUCE_VERSION };
+        let pending = client.record_invocation(node, &partition.key, Operation::Send(Call::new(args)));
+        let timeout_ms =
+            if client.random.chance(200) { 30 + client.random.below(500) } else { PRODUCE_TIMEOUT_MS };
+        let mut request = produce_request(partition, self.builder(), timeout_ms as i32);
+        request.transactional_id = transaction.map(|transaction| transaction.transactional_id.to_string());
+        let keeps_epoch = transaction.is_some_and(|transaction| !transaction.uses_transaction_v2);
+        let version = if keeps_epoch { PRODUCE_VERSION_TRANSACTION_V1 } else { PRODUCE_VERSION };
         // Some give up before the broker does, and send the batch again while the first attempt is still under way.
         let client_timeout_us =
             if client.random.chance(200) { 1_000 + client.random.below(200_000) } else { REQUEST_TIMEOUT_US };
         let response =
             client.connection.send_request(client_timeout_us, node, pinned, version, &request).await;
-        let bound_ms = client.crowd.observations.bound_ms(&pending, timeout_ms + 1_500);
+        let bound_ms = client.workload.observations.latency_bound_ms(&pending, timeout_ms + 1_500);
         let result = match response {
             Ok(response) => response.and_then(|response| {
                 response.responses.into_iter().next()?.partition_responses.into_iter().next()
             }),
             Err(error) => {
-                let status = if error == CallError::Refused { Status::Fail } else { Status::Info };
-                client.returned(&pending, 0, status, |_| ());
+                let status = if error == CallError::ConnectionRefused { Status::Fail } else { Status::Info };
+                client.record_completion(&pending, 0, status, |_| ());
                 return Err(ErrorCode::NETWORK_EXCEPTION);
             }
         };
         let Some(PartitionProduceResponse { error_code, base_offset, .. }) = result else {
-            client.returned(&pending, 0, Status::Info, |_| ());
+            client.record_completion(&pending, 0, Status::Info, |_| ());
             return Err(ErrorCode::UNKNOWN_SERVER_ERROR);
         };
-        client.returned(&pending, error_code.0, fate(error_code), |operation| {
+        client.record_completion(&pending, error_code.0, produce_status(error_code), |operation| {
             if let Operation::Send(call) = operation {
                 call.args.bound_ms = bound_ms;
                 call.result = error_code.is_none().then_some(SendResult { offset: Some(base_offset) });
@@ -98,20 +99,20 @@ impl Batch {
         if error_code.is_error() {
             return Err(error_code);
         }
-        client.crowd.observations.acknowledge();
-        client.crowd.observations.prove_end(partition, base_offset + self.values.len() as i64);
+        client.workload.observations.count_acknowledged();
+        client.workload.observations.confirm_end(partition, base_offset + self.values.len() as i64);
         Ok(())
     }
 }
 
 /// The values that one producer has written: how many.
 #[derive(Default)]
-pub(super) struct Values(u64);
+pub(super) struct ValueGenerator(u64);
 
-impl Values {
+impl ValueGenerator {
     /// The next ones of a client, for one batch.
-    pub(super) fn next(&mut self, client: &Client) -> Vec<Text> {
-        let count = 1 + client.random.below(client.crowd.plan.batch_records);
+    pub(super) fn next_batch(&mut self, client: &Client) -> Vec<Text> {
+        let count = 1 + client.random.below(client.workload.plan.batch_records);
         (0..count)
             .map(|_| {
                 self.0 += 1;
@@ -124,7 +125,7 @@ impl Values {
 /// What an error code says about a batch. After REQUEST_TIMED_OUT, NOT_ENOUGH_REPLICAS_AFTER_APPEND or
 /// UNKNOWN_SERVER_ERROR it may be in the log, after DUPLICATE_SEQUENCE_NUMBER an earlier attempt may be, and after the
 /// others it is not.
-fn fate(code: ErrorCode) -> Status {
+fn produce_status(code: ErrorCode) -> Status {
     match code {
         ErrorCode::NONE => Status::Ok,
         ErrorCode::REQUEST_TIMED_OUT

@@ -9,25 +9,25 @@ use chronik_wire::api::Request;
 use chronik_wire::header::{decode_response, request_frame};
 use chronik_wire::types::NodeId;
 
-use crate::switchboard::{CallError, Switchboard};
+use crate::environment::{CallError, Environment};
 
 /// A connection that is replaced when it fails.
 pub(super) struct Connection {
-    board: Rc<Switchboard>,
+    env: Rc<Environment>,
     client_id: Text,
     id: Cell<u64>,
 }
 
 impl Connection {
-    pub(super) fn new(board: &Rc<Switchboard>, client_id: &Text) -> Connection {
-        let id = Cell::new(board.connect());
-        Connection { board: Rc::clone(board), client_id: client_id.clone(), id }
+    pub(super) fn new(env: &Rc<Environment>, client_id: &Text) -> Connection {
+        let id = Cell::new(env.allocate_id());
+        Connection { env: Rc::clone(env), client_id: client_id.clone(), id }
     }
 
     /// A connection to a listener that asks for a login. It is of no use after a failure.
-    pub(super) fn with_sasl(board: &Rc<Switchboard>, client_id: &Text) -> Connection {
-        let connection = Connection::new(board, client_id);
-        board.sasl_connections.borrow_mut().insert(connection.id.get(), None);
+    pub(super) fn with_sasl(env: &Rc<Environment>, client_id: &Text) -> Connection {
+        let connection = Connection::new(env, client_id);
+        env.sasl_connections.borrow_mut().insert(connection.id.get(), None);
         connection
     }
 
@@ -44,7 +44,7 @@ impl Connection {
         let chunks =
             request_frame(version, 7, Some(&self.client_id), request).expect("a request of our own encodes");
         let frame = Bytes::from(chunks.concat()).slice(4..);
-        let result = self.board.call(self.id.get(), node, pinned, frame, timeout_us).await;
+        let result = self.env.call(self.id.get(), node, pinned, frame, timeout_us).await;
         match result {
             Ok(None) => Ok(None),
             Ok(Some(frame)) => {
@@ -53,8 +53,8 @@ impl Connection {
                 Ok(Some(response))
             }
             Err(error) => {
-                self.board.disconnect(self.id.get());
-                self.id.set(self.board.connect());
+                self.env.disconnect(self.id.get());
+                self.id.set(self.env.allocate_id());
                 Err(error)
             }
         }

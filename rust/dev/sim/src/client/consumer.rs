@@ -10,26 +10,26 @@ use chronik_wire::types::NodeId;
 use super::{Client, TopicPartition};
 
 /// Reads one partition from its start until the run closes.
-pub(super) async fn follow(client: Client, partitions: Rc<[TopicPartition]>) {
+pub(super) async fn consume(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(partition) = client.random.pick(&partitions).cloned() else { return };
-    let rack = format!("rack-{}", client.some_node().0);
-    let mut node = client.some_node();
+    let rack = format!("rack-{}", client.random_node().0);
+    let mut node = client.random_node();
     let mut position = None;
     while !client.is_closing() {
-        let at = match position {
-            Some(at) => at,
+        let offset = match position {
+            Some(offset) => offset,
             None => {
-                let Some(start) = client.list(&partition, node, EARLIEST).await else {
+                let Some(start) = client.list_offset(&partition, node, EARLIEST).await else {
                     client.back_off().await;
-                    node = client.some_node();
+                    node = client.random_node();
                     continue;
                 };
-                client.assign(&partition, start);
+                client.record_position(&partition, start);
                 position = Some(start);
                 start
             }
         };
-        match client.fetch(&partition, node, at, 300, &rack).await {
+        match client.fetch(&partition, node, offset, 300, &rack).await {
             Ok(fetched) => {
                 position = Some(fetched.next);
                 node = next_node(&client, node, fetched.preferred);
@@ -39,7 +39,7 @@ pub(super) async fn follow(client: Client, partitions: Rc<[TopicPartition]>) {
             Err(ErrorCode::OFFSET_NOT_AVAILABLE) => client.back_off().await,
             Err(_) => {
                 client.back_off().await;
-                node = client.some_node();
+                node = client.random_node();
             }
         }
     }
@@ -47,5 +47,5 @@ pub(super) async fn follow(client: Client, partitions: Rc<[TopicPartition]>) {
 
 fn next_node(client: &Client, node: NodeId, preferred: Option<NodeId>) -> NodeId {
     // Clients forget the preferred replica when their metadata expires.
-    if client.random.chance(20) { client.some_node() } else { preferred.unwrap_or(node) }
+    if client.random.chance(20) { client.random_node() } else { preferred.unwrap_or(node) }
 }

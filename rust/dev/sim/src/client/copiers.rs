@@ -9,18 +9,22 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
 use chronik_wire::types::NodeId;
 
-use super::group_requests::transactional_commit;
-use super::members::{Member, Tended, committed_offset, fate, is_fenced, recorded};
-use super::transactions::{ATTEMPTS, Identity, Step, Worker, is_final};
-use super::{Client, Crowd, TopicPartition};
+use super::group_requests::txn_offset_commit_request;
+use super::members::{
+    AssignmentStatus, GroupMember, commit_status, fetch_committed_offset, history_error_code, is_fenced,
+};
+use super::transactions::{
+    ATTEMPTS_MAX, ProducerIdentity, StepOutcome, TransactionalProducer, is_non_retriable,
+};
+use super::{Client, TopicPartition, Workload};
 use crate::random::Random;
 
 /// The topic that copies go to.
-pub(super) const COPIES: &str = "copies";
+pub(super) const COPIES_TOPIC: &str = "copies";
 /// Its partitions.
 pub(super) const COPIES_PARTITIONS: i32 = 2;
 /// The group of the copiers.
-pub(crate) const COPIERS: &str = "copiers";
+pub(crate) const COPIERS_GROUP: &str = "copiers";
 
 const ADD_OFFSETS_VERSION: i16 = 3;
 /// TxnOffsetCommit of a producer that has added the group to its transaction, and of one that leaves it to the broker.
@@ -30,36 +34,46 @@ const STALL_US_MAX: u64 = 3_000_000;
 /// Records copied in one transaction at most.
 const RECORDS_MAX: usize = 8;
 
-fn copy_of(partition: &TopicPartition, offset: i64) -> Text {
+fn copy_value(partition: &TopicPartition, offset: i64) -> Text {
     Text::from(format!("copy:{}:{offset}", partition.key))
 }
 
 /// Copies what its group gives it, under a transactional id of its own.
-pub(super) async fn copy(mut member: Member, mut worker: Worker, outputs: Vec<TopicPartition>) {
-    while !worker.client.is_closing() {
-        let Some(mut identity) = worker.init().await else {
-            worker.client.back_off().await;
+pub(super) async fn run_copier(
+    mut member: GroupMember,
+    mut producer: TransactionalProducer,
+    outputs: Vec<TopicPartition>,
+) {
+    while !producer.client.is_closing() {
+        let Some(mut identity) = producer.init().await else {
+            producer.client.back_off().await;
             continue;
         };
         let mut positions: BTreeMap<Text, i64> = BTreeMap::new();
-        let mut goes_on = true;
-        while goes_on && !worker.client.is_closing() {
-            match member.tend().await {
-                Tended::Stays => {}
-                Tended::Changed => positions.clear(),
-                Tended::Lost => {
+        let mut can_continue = true;
+        while can_continue && !producer.client.is_closing() {
+            match member.join_or_heartbeat().await {
+                AssignmentStatus::Unchanged => {}
+                AssignmentStatus::Changed => positions.clear(),
+                AssignmentStatus::Lost => {
                     positions.clear();
                     member.client.back_off().await;
                     continue;
                 }
             }
             if let Some(partition) = member.client.random.pick(member.owned()).cloned() {
-                goes_on =
-                    copy_some(&mut member, &mut worker, &mut identity, &partition, &outputs, &mut positions)
-                        .await;
+                can_continue = copy_batch(
+                    &mut member,
+                    &mut producer,
+                    &mut identity,
+                    &partition,
+                    &outputs,
+                    &mut positions,
+                )
+                .await;
             }
             if member.client.random.chance(15) {
-                member.forget();
+                member.reset();
             }
             member.client.pause().await;
         }
@@ -68,27 +82,30 @@ pub(super) async fn copy(mut member: Member, mut worker: Worker, outputs: Vec<To
 }
 
 /// One transaction. False if the producer must begin anew: then nobody knows how far the group has come.
-async fn copy_some(
-    member: &mut Member,
-    worker: &mut Worker,
-    identity: &mut Identity,
+async fn copy_batch(
+    member: &mut GroupMember,
+    producer: &mut TransactionalProducer,
+    identity: &mut ProducerIdentity,
     partition: &TopicPartition,
     outputs: &[TopicPartition],
     positions: &mut BTreeMap<Text, i64>,
 ) -> bool {
     let position = match positions.get(&partition.key) {
         Some(position) => *position,
-        None => match member.committed(partition, true).await {
+        None => match member.committed_offset(partition, true).await {
             None => return true,
-            Some(..0) => match member.client.list(partition, member.client.some_node(), EARLIEST).await {
-                Some(start) => start,
-                None => return true,
-            },
+            Some(..0) => {
+                match member.client.list_offset(partition, member.client.random_node(), EARLIEST).await {
+                    Some(start) => start,
+                    None => return true,
+                }
+            }
             Some(committed) => committed,
         },
     };
-    let node = member.client.some_node();
-    let fetched = member.client.fetch_as(partition, node, position, 0, "", Isolation::ReadCommitted).await;
+    let node = member.client.random_node();
+    let fetched =
+        member.client.fetch_with_isolation(partition, node, position, 0, "", Isolation::ReadCommitted).await;
     let Ok(fetched) = fetched else { return true };
     let records = fetched.records.get(..fetched.records.len().min(RECORDS_MAX)).unwrap_or_default();
     let next = match records.last() {
@@ -96,17 +113,18 @@ async fn copy_some(
         _ => fetched.next,
     };
     positions.insert(partition.key.clone(), position);
-    let Some(output) = outputs.get(partition.partition as usize % outputs.len().max(1)) else { return false };
+    let Some(output) = outputs.get(partition.index as usize % outputs.len().max(1)) else { return false };
     if records.is_empty() {
         return true;
     }
-    let values: Vec<Text> = records.iter().map(|record| copy_of(partition, record.offset)).collect();
-    let name = worker.begin();
-    if let Step::Failed = worker.write_values(identity, &name, output, values, &mut Vec::new()).await {
+    let values: Vec<Text> = records.iter().map(|record| copy_value(partition, record.offset)).collect();
+    let name = producer.begin();
+    if let StepOutcome::Failed = producer.write_values(identity, &name, output, values, &mut Vec::new()).await
+    {
         return false;
     }
-    if let Step::Failed = commit_position(member, worker, identity, &name, partition, next).await {
-        worker.end(identity, &name, false).await;
+    if let StepOutcome::Failed = commit_position(member, producer, identity, &name, partition, next).await {
+        producer.end(identity, &name, false).await;
         return false;
     }
     if member.client.random.chance(60) {
@@ -116,12 +134,12 @@ async fn copy_some(
     if !member.client.is_closing() && member.client.random.chance(50) {
         return false;
     }
-    let commits = member.client.random.chance(850);
-    if !worker.end(identity, &name, commits).await {
+    let should_commit = member.client.random.chance(850);
+    if !producer.end(identity, &name, should_commit).await {
         return false;
     }
-    if commits {
-        member.client.crowd.observations.record_path("records_copied");
+    if should_commit {
+        member.client.workload.observations.record_path("records_copied");
         positions.insert(partition.key.clone(), next);
     }
     true
@@ -129,23 +147,23 @@ async fn copy_some(
 
 /// Puts the group's position into the transaction.
 async fn commit_position(
-    member: &mut Member,
-    worker: &mut Worker,
-    identity: &Identity,
+    member: &mut GroupMember,
+    producer: &mut TransactionalProducer,
+    identity: &ProducerIdentity,
     name: &Text,
     topic_partition: &TopicPartition,
     offset: i64,
-) -> Step {
-    if !worker.raising
-        && let Step::Failed = add_group(member, worker, identity).await
+) -> StepOutcome {
+    if !producer.uses_transaction_v2
+        && let StepOutcome::Failed = add_offsets_to_transaction(member, producer, identity).await
     {
-        return Step::Failed;
+        return StepOutcome::Failed;
     }
-    let version = if worker.raising { COMMIT_VERSIONS.1 } else { COMMIT_VERSIONS.0 };
+    let version = if producer.uses_transaction_v2 { COMMIT_VERSIONS.1 } else { COMMIT_VERSIONS.0 };
     let identity_in_group = member.identity().clone();
-    let producer = (&*worker.transactional_id, identity.id, identity.epoch);
-    let request = transactional_commit(producer, &identity_in_group, topic_partition, offset);
-    for _ in 0..ATTEMPTS {
+    let producer_fields = (&*producer.transactional_id, identity.id, identity.epoch);
+    let request = txn_offset_commit_request(producer_fields, &identity_in_group, topic_partition, offset);
+    for _ in 0..ATTEMPTS_MAX {
         let node = member.coordinator().await;
         let args = TxnOffsetCommitArgs {
             transaction: name.clone(),
@@ -154,84 +172,92 @@ async fn commit_position(
             offset,
             bound_ms: None,
         };
-        let pending =
-            member.client.invoked(node, &topic_partition.key, Operation::TxnOffsetCommit(Call::new(args)));
+        let pending = member.client.record_invocation(
+            node,
+            &topic_partition.key,
+            Operation::TxnOffsetCommit(Call::new(args)),
+        );
         let response = member.client.send_request(node, false, version, &request).await.ok().flatten();
         let code = response
             .and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next())
             .map_or(ErrorCode::NETWORK_EXCEPTION, |partition| partition.error_code);
-        member.client.returned(&pending, recorded(code), fate(code), |_| ());
-        member.heed(code);
+        member.client.record_completion(&pending, history_error_code(code), commit_status(code), |_| ());
+        member.handle_error(code);
         if code.is_none() {
-            return Step::Done;
+            return StepOutcome::Done;
         }
         if is_fenced(code) {
-            member.client.crowd.observations.record_path("positions_fenced");
+            member.client.workload.observations.record_path("positions_fenced");
         }
-        if is_fenced(code) || code == ErrorCode::REBALANCE_IN_PROGRESS || is_final(code) {
-            return Step::Failed;
+        if is_fenced(code) || code == ErrorCode::REBALANCE_IN_PROGRESS || is_non_retriable(code) {
+            return StepOutcome::Failed;
         }
         member.client.back_off().await;
     }
-    Step::Failed
+    StepOutcome::Failed
 }
 
 /// Tells the transaction's coordinator which group's position will be committed.
-async fn add_group(member: &Member, worker: &mut Worker, identity: &Identity) -> Step {
+async fn add_offsets_to_transaction(
+    member: &GroupMember,
+    producer: &mut TransactionalProducer,
+    identity: &ProducerIdentity,
+) -> StepOutcome {
     let request = AddOffsetsToTxnRequest {
-        transactional_id: worker.transactional_id.to_string(),
+        transactional_id: producer.transactional_id.to_string(),
         producer_id: identity.id,
         producer_epoch: identity.epoch,
         group_id: member.identity().group.clone(),
     };
-    for _ in 0..ATTEMPTS {
-        let node = worker.coordinator().await;
+    for _ in 0..ATTEMPTS_MAX {
+        let node = producer.coordinator().await;
         let response =
-            worker.client.send_request(node, false, ADD_OFFSETS_VERSION, &request).await.ok().flatten();
+            producer.client.send_request(node, false, ADD_OFFSETS_VERSION, &request).await.ok().flatten();
         let code = response.map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
         if code.is_none() {
-            return Step::Done;
+            return StepOutcome::Done;
         }
-        if is_final(code) {
-            return Step::Failed;
+        if is_non_retriable(code) {
+            return StepOutcome::Failed;
         }
-        worker.heed(code);
-        worker.client.back_off().await;
+        producer.handle_error(code);
+        producer.client.back_off().await;
     }
-    Step::Failed
+    StepOutcome::Failed
 }
 
 /// Complains of records below the group's position that were not copied, and of copies that are there twice. The logs
 /// must hold everything that was ever read.
 pub(crate) async fn check_copies(
-    crowd: Rc<Crowd>,
+    workload: Rc<Workload>,
     replicas: Vec<(TopicPartition, Vec<NodeId>)>,
     random: Random,
 ) {
-    let client = Client::new(&crowd, "auditor-of-copies", None, random);
-    let held = |copies: bool| {
-        let of_kind = replicas.iter().filter(move |(partition, _)| (&*partition.topic == COPIES) == copies);
+    let client = Client::new(&workload, "auditor-of-copies", None, random);
+    let first_replicas = |copies: bool| {
+        let of_kind =
+            replicas.iter().filter(move |(partition, _)| (&*partition.topic == COPIES_TOPIC) == copies);
         of_kind.filter_map(|(partition, nodes)| Some((partition, *nodes.first()?)))
     };
     let mut copies: BTreeMap<Text, u64> = BTreeMap::new();
-    for (partition, node) in held(true) {
+    for (partition, node) in first_replicas(true) {
         for (_, value) in read_all(&client, partition, node).await {
             *copies.entry(value).or_default() += 1;
         }
     }
     for (copy, times) in copies.iter().filter(|(_, times)| **times > 1) {
-        client.complain(&format!("{copy} is there {times} times"));
+        client.report_violation(&format!("{copy} is there {times} times"));
     }
-    for (partition, node) in held(false) {
+    for (partition, node) in first_replicas(false) {
         let position = loop {
-            match committed_offset(&client, COPIERS, partition, (node, true), true).await {
+            match fetch_committed_offset(&client, COPIERS_GROUP, partition, (node, true), true).await {
                 Ok(position) => break position,
                 Err(_) => client.back_off().await,
             }
         };
         for (offset, _) in read_all(&client, partition, node).await {
-            if offset < position && !copies.contains_key(&copy_of(partition, offset)) {
-                client.complain(&format!(
+            if offset < position && !copies.contains_key(&copy_value(partition, offset)) {
+                client.report_violation(&format!(
                     "record {offset} of {} was not copied, and the position is {position}",
                     partition.key
                 ));
@@ -244,21 +270,21 @@ pub(crate) async fn check_copies(
 async fn read_all(client: &Client, partition: &TopicPartition, node: NodeId) -> Vec<(i64, Text)> {
     let mut records = Vec::new();
     let mut position = loop {
-        match client.list(partition, node, EARLIEST).await {
+        match client.list_offset(partition, node, EARLIEST).await {
             Some(start) => break start,
             None => client.back_off().await,
         }
     };
     loop {
-        match client.fetch_as(partition, node, position, 0, "", Isolation::ReadCommitted).await {
+        match client.fetch_with_isolation(partition, node, position, 0, "", Isolation::ReadCommitted).await {
             Ok(fetched) => {
-                let stands = fetched.next == position;
+                let is_blocked = fetched.next == position;
                 position = fetched.next;
                 records.extend(fetched.records.into_iter().map(|record| (record.offset, record.value)));
                 if position >= fetched.high_watermark {
                     return records;
                 }
-                if stands {
+                if is_blocked {
                     // A transaction that its producer left open is aborted soon.
                     client.back_off().await;
                 }

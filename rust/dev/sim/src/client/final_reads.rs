@@ -6,19 +6,19 @@ use chronik_history::EARLIEST;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 
-use super::{Client, Crowd, TopicPartition};
+use super::{Client, TopicPartition, Workload};
 use crate::random::Random;
 
 /// Reads these replicas. Ends when each was read to the end.
-pub(crate) async fn read_everything(
-    crowd: Rc<Crowd>,
+pub(crate) async fn read_all_replicas(
+    workload: Rc<Workload>,
     replicas: Vec<(TopicPartition, Vec<NodeId>)>,
     mut random: Random,
 ) {
     for (partition, nodes) in &replicas {
         for node in nodes {
             let name = format!("final-{}-{}", node.0, partition.key);
-            let client = Client::new(&crowd, &name, Some(*node), random.fork(node.0 as u64));
+            let client = Client::new(&workload, &name, Some(*node), random.fork(node.0 as u64));
             read_replica(&client, partition, *node).await;
         }
     }
@@ -27,15 +27,15 @@ pub(crate) async fn read_everything(
 async fn read_replica(client: &Client, partition: &TopicPartition, node: NodeId) {
     let mut position = None;
     loop {
-        let Some(at) = position else {
-            position = client.list(partition, node, EARLIEST).await;
+        let Some(offset) = position else {
+            position = client.list_offset(partition, node, EARLIEST).await;
             match position {
-                Some(start) => client.assign(partition, start),
+                Some(start) => client.record_position(partition, start),
                 None => client.back_off().await,
             }
             continue;
         };
-        match client.fetch(partition, node, at, 0, "").await {
+        match client.fetch(partition, node, offset, 0, "").await {
             Ok(fetched) if fetched.next >= fetched.high_watermark => return,
             Ok(fetched) => position = Some(fetched.next),
             Err(ErrorCode::OFFSET_OUT_OF_RANGE) => position = None,

@@ -7,32 +7,32 @@ use std::rc::Rc;
 use chronik_history::{EARLIEST, Text};
 use chronik_wire::error_code::ErrorCode;
 
-use super::copiers::COPIERS;
-use super::members::{Member, Tended, committed_offset};
+use super::copiers::COPIERS_GROUP;
+use super::members::{AssignmentStatus, GroupMember, fetch_committed_offset};
 use super::{Client, TopicPartition};
 
 /// The groups, by the protocol that their members speak.
-pub(super) const CLASSIC: &str = "classic";
-pub(super) const NEWER: &str = "newer";
+pub(super) const CLASSIC_GROUP: &str = "classic";
+pub(super) const CONSUMER_PROTOCOL_GROUP: &str = "newer";
 
 /// Longest sleep of a member that sends no heartbeats meanwhile, in microseconds: about two sessions.
 const STALL_US_MAX: u64 = 3_000_000;
 
 /// Reads what its group gives it, and commits how far it has come.
-pub(super) async fn consume(mut member: Member) {
+pub(super) async fn consume(mut member: GroupMember) {
     let mut positions: BTreeMap<Text, i64> = BTreeMap::new();
     while !member.client.is_closing() {
-        match member.tend().await {
-            Tended::Stays => {}
-            Tended::Changed => positions.clear(),
-            Tended::Lost => {
+        match member.join_or_heartbeat().await {
+            AssignmentStatus::Unchanged => {}
+            AssignmentStatus::Changed => positions.clear(),
+            AssignmentStatus::Lost => {
                 positions.clear();
                 member.client.back_off().await;
                 continue;
             }
         }
         for partition in member.owned().to_vec() {
-            read_on(&mut member, &partition, &mut positions).await;
+            fetch_and_commit(&mut member, &partition, &mut positions).await;
             if !member.owned().contains(&partition) {
                 break;
             }
@@ -41,7 +41,7 @@ pub(super) async fn consume(mut member: Member) {
             let for_us = member.client.random.below(STALL_US_MAX);
             member.client.sleep(for_us).await;
         } else if member.client.random.chance(15) {
-            member.forget();
+            member.reset();
         } else if member.client.random.chance(15) {
             member.leave().await;
         }
@@ -50,16 +50,20 @@ pub(super) async fn consume(mut member: Member) {
     member.leave().await;
 }
 
-async fn read_on(member: &mut Member, partition: &TopicPartition, positions: &mut BTreeMap<Text, i64>) {
+async fn fetch_and_commit(
+    member: &mut GroupMember,
+    partition: &TopicPartition,
+    positions: &mut BTreeMap<Text, i64>,
+) {
     let position = match positions.get(&partition.key) {
         Some(position) => *position,
         None => {
-            let Some(begin) = begin(member, partition).await else { return };
-            member.client.assign(partition, begin);
-            begin
+            let Some(offset) = start_offset(member, partition).await else { return };
+            member.client.record_position(partition, offset);
+            offset
         }
     };
-    let node = member.client.some_node();
+    let node = member.client.random_node();
     match member.client.fetch(partition, node, position, 0, "").await {
         Ok(fetched) => {
             positions.insert(partition.key.clone(), fetched.next);
@@ -74,8 +78,8 @@ async fn read_on(member: &mut Member, partition: &TopicPartition, positions: &mu
         Err(ErrorCode::OFFSET_OUT_OF_RANGE) => {
             positions.remove(&partition.key);
             // Retention has deleted what the group was to read next.
-            if let Some(start) = member.client.list(partition, node, EARLIEST).await {
-                member.client.assign(partition, start);
+            if let Some(start) = member.client.list_offset(partition, node, EARLIEST).await {
+                member.client.record_position(partition, start);
                 positions.insert(partition.key.clone(), start);
             }
         }
@@ -84,12 +88,12 @@ async fn read_on(member: &mut Member, partition: &TopicPartition, positions: &mu
 }
 
 /// Where the group's reading of a place goes on; `None` if nobody could say.
-async fn begin(member: &mut Member, partition: &TopicPartition) -> Option<i64> {
+async fn start_offset(member: &mut GroupMember, partition: &TopicPartition) -> Option<i64> {
     let require_stable = member.client.random.chance(500);
-    match member.committed(partition, require_stable).await? {
+    match member.committed_offset(partition, require_stable).await? {
         ..0 => {
-            let node = member.client.some_node();
-            member.client.list(partition, node, EARLIEST).await
+            let node = member.client.random_node();
+            member.client.list_offset(partition, node, EARLIEST).await
         }
         committed => Some(committed),
     }
@@ -97,14 +101,17 @@ async fn begin(member: &mut Member, partition: &TopicPartition) -> Option<i64> {
 
 /// Asks one node for the groups' offsets, whether it coordinates them or not. It may have been deposed and not know it:
 /// then it must not answer from what it remembers.
-pub(super) async fn watch_offsets(client: Client, partitions: Rc<[TopicPartition]>) {
+pub(super) async fn poll_committed_offsets(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(home) = client.home else { return };
     while !client.is_closing() {
         let Some(partition) = client.random.pick(&partitions) else { return };
-        let group = *client.random.pick(&[CLASSIC, NEWER, COPIERS]).unwrap_or(&CLASSIC);
+        let group = *client
+            .random
+            .pick(&[CLASSIC_GROUP, CONSUMER_PROTOCOL_GROUP, COPIERS_GROUP])
+            .unwrap_or(&CLASSIC_GROUP);
         let (pinned, require_stable) = (client.random.chance(300), client.random.chance(300));
         // What is answered is written down.
-        let _ = committed_offset(&client, group, partition, (home, pinned), require_stable).await;
+        let _ = fetch_committed_offset(&client, group, partition, (home, pinned), require_stable).await;
         client.pause().await;
     }
 }

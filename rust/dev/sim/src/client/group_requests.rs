@@ -19,39 +19,42 @@ use chronik_wire::messages::txn_offset_commit::{
 use super::TopicPartition;
 
 /// Time after which a silent member of the classic protocol is gone, in milliseconds.
-const SESSION_MS: i32 = 1_500;
+const SESSION_TIMEOUT_MS: i32 = 1_500;
 /// Time that members have to join the next generation, in milliseconds.
-const REBALANCE_MS: i32 = 2_000;
+const REBALANCE_TIMEOUT_MS: i32 = 2_000;
 const PROTOCOL_TYPE: &str = "consumer";
 /// The assignor: the leader deals the partitions out in turn.
 const PROTOCOL: &str = "in-turn";
 
 /// Who asks: a group, a member of it, and the generation or epoch it knows.
 #[derive(Clone, Debug)]
-pub(super) struct Identity {
+pub(super) struct GroupIdentity {
     pub(super) group: String,
     pub(super) member_id: String,
     pub(super) generation: i32,
 }
 
-pub(super) fn join(identity: &Identity, partitions: &[TopicPartition]) -> JoinGroupRequest {
+pub(super) fn join_group_request(
+    identity: &GroupIdentity,
+    partitions: &[TopicPartition],
+) -> JoinGroupRequest {
     JoinGroupRequest {
         group_id: identity.group.clone(),
-        session_timeout_ms: SESSION_MS,
-        rebalance_timeout_ms: REBALANCE_MS,
+        session_timeout_ms: SESSION_TIMEOUT_MS,
+        rebalance_timeout_ms: REBALANCE_TIMEOUT_MS,
         member_id: identity.member_id.clone(),
         protocol_type: PROTOCOL_TYPE.to_owned(),
         protocols: vec![JoinGroupRequestProtocol {
             name: PROTOCOL.to_owned(),
-            metadata: subscription(partitions),
+            metadata: encode_subscription(partitions),
         }],
         ..JoinGroupRequest::default()
     }
 }
 
 /// A subscription as consumers write it: version 0, topics, no data of the user's own.
-fn subscription(partitions: &[TopicPartition]) -> Bytes {
-    let topics = topics_of(partitions);
+fn encode_subscription(partitions: &[TopicPartition]) -> Bytes {
+    let topics = topic_names(partitions);
     let mut bytes = BytesMut::new();
     bytes.put_i16(0);
     bytes.put_i32(topics.len() as i32);
@@ -63,7 +66,7 @@ fn subscription(partitions: &[TopicPartition]) -> Bytes {
     bytes.freeze()
 }
 
-fn topics_of(partitions: &[TopicPartition]) -> Vec<String> {
+fn topic_names(partitions: &[TopicPartition]) -> Vec<String> {
     let mut topics: Vec<String> =
         partitions.iter().map(|topic_partition| topic_partition.topic.to_string()).collect();
     topics.sort();
@@ -73,13 +76,14 @@ fn topics_of(partitions: &[TopicPartition]) -> Vec<String> {
 
 /// The leader's assignment: every partition to one of the members, in turn. Only members read it, so it is a list of
 /// numbers of partitions.
-pub(super) fn sync(
-    identity: &Identity,
+pub(super) fn sync_group_request(
+    identity: &GroupIdentity,
     members: &[JoinGroupResponseMember],
     partition_count: usize,
 ) -> SyncGroupRequest {
-    let assignments = members.iter().enumerate().map(|(turn, member)| {
-        let own = (0..partition_count).skip(turn).step_by(members.len().max(1)).map(|number| number as u8);
+    let assignments = members.iter().enumerate().map(|(position, member)| {
+        let own =
+            (0..partition_count).skip(position).step_by(members.len().max(1)).map(|number| number as u8);
         SyncGroupRequestAssignment { member_id: member.member_id.clone(), assignment: own.collect() }
     });
     SyncGroupRequest {
@@ -93,51 +97,51 @@ pub(super) fn sync(
     }
 }
 
-/// The places of an assignment that [`sync`] wrote.
-pub(super) fn assigned(assignment: &Bytes, partitions: &[TopicPartition]) -> Vec<TopicPartition> {
+/// The places of an assignment that [`sync_group_request`] wrote.
+pub(super) fn decode_assignment(assignment: &Bytes, partitions: &[TopicPartition]) -> Vec<TopicPartition> {
     assignment.iter().filter_map(|number| partitions.get(usize::from(*number)).cloned()).collect()
 }
 
 /// A heartbeat of the newer protocol. Who joins says all it wants, who stays what it has.
-pub(super) fn newer_heartbeat(
-    identity: &Identity,
+pub(super) fn consumer_heartbeat_request(
+    identity: &GroupIdentity,
     partitions: &[TopicPartition],
     owned: &[TopicPartition],
 ) -> ConsumerGroupHeartbeatRequest {
-    let joins = identity.generation == 0;
+    let is_joining = identity.generation == 0;
     ConsumerGroupHeartbeatRequest {
         group_id: identity.group.clone(),
         member_id: identity.member_id.clone(),
         member_epoch: identity.generation,
-        rebalance_timeout_ms: if joins { REBALANCE_MS } else { -1 },
-        subscribed_topic_names: joins.then(|| topics_of(partitions)),
-        topic_partitions: Some(lists_of(owned)),
+        rebalance_timeout_ms: if is_joining { REBALANCE_TIMEOUT_MS } else { -1 },
+        subscribed_topic_names: is_joining.then(|| topic_names(partitions)),
+        topic_partitions: Some(to_topic_partitions(owned)),
         ..ConsumerGroupHeartbeatRequest::default()
     }
 }
 
-fn lists_of(partitions: &[TopicPartition]) -> Vec<TopicPartitions> {
+fn to_topic_partitions(partitions: &[TopicPartition]) -> Vec<TopicPartitions> {
     let list = |topic_partition: &TopicPartition| TopicPartitions {
-        topic_id: topic_partition.id,
-        partitions: vec![topic_partition.partition],
+        topic_id: topic_partition.topic_id,
+        partitions: vec![topic_partition.index],
     };
     partitions.iter().map(list).collect()
 }
 
-pub(super) fn commit(
-    identity: &Identity,
+pub(super) fn offset_commit_request(
+    identity: &GroupIdentity,
     topic_partition: &TopicPartition,
     offset: i64,
 ) -> OffsetCommitRequest {
     let partition = OffsetCommitRequestPartition {
-        partition_index: topic_partition.partition,
+        partition_index: topic_partition.index,
         committed_offset: offset,
         committed_metadata: Some(String::new()),
         ..OffsetCommitRequestPartition::default()
     };
     let topic = OffsetCommitRequestTopic {
         name: topic_partition.topic.to_string(),
-        topic_id: topic_partition.id,
+        topic_id: topic_partition.topic_id,
         partitions: vec![partition],
     };
     OffsetCommitRequest {
@@ -149,14 +153,14 @@ pub(super) fn commit(
     }
 }
 
-pub(super) fn transactional_commit(
+pub(super) fn txn_offset_commit_request(
     (transactional_id, producer_id, producer_epoch): (&str, i64, i16),
-    identity: &Identity,
+    identity: &GroupIdentity,
     topic_partition: &TopicPartition,
     offset: i64,
 ) -> TxnOffsetCommitRequest {
     let partition = TxnOffsetCommitRequestPartition {
-        partition_index: topic_partition.partition,
+        partition_index: topic_partition.index,
         committed_offset: offset,
         committed_metadata: Some(String::new()),
         ..TxnOffsetCommitRequestPartition::default()
@@ -176,15 +180,15 @@ pub(super) fn transactional_commit(
 }
 
 /// Asks for one offset, without being a member.
-pub(super) fn offset_fetch(
+pub(super) fn offset_fetch_request(
     group: &str,
     topic_partition: &TopicPartition,
     require_stable: bool,
 ) -> OffsetFetchRequest {
     let topic = OffsetFetchRequestTopics {
         name: topic_partition.topic.to_string(),
-        topic_id: topic_partition.id,
-        partition_indexes: vec![topic_partition.partition],
+        topic_id: topic_partition.topic_id,
+        partition_indexes: vec![topic_partition.index],
     };
     let group = OffsetFetchRequestGroup {
         group_id: group.to_owned(),

@@ -13,7 +13,10 @@ use chronik_wire::messages::heartbeat::HeartbeatRequest;
 use chronik_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 use chronik_wire::types::NodeId;
 
-use super::group_requests::{Identity, assigned, commit, join, newer_heartbeat, offset_fetch, sync};
+use super::group_requests::{
+    GroupIdentity, consumer_heartbeat_request, decode_assignment, join_group_request, offset_commit_request,
+    offset_fetch_request, sync_group_request,
+};
 use super::{Client, TopicPartition};
 
 const FIND_VERSION: i16 = 4;
@@ -21,18 +24,18 @@ const JOIN_VERSION: i16 = 9;
 const SYNC_VERSION: i16 = 5;
 const HEARTBEAT_VERSION: i16 = 4;
 const LEAVE_VERSION: i16 = 5;
-const NEWER_HEARTBEAT_VERSION: i16 = 1;
+const CONSUMER_HEARTBEAT_VERSION: i16 = 1;
 /// With names and with ids; the newer protocol needs the first of them at least.
 const COMMIT_VERSIONS: &[i16] = &[9, 10];
-const FETCH_OFFSETS_VERSIONS: &[i16] = &[8, 9, 10];
+const OFFSET_FETCH_VERSIONS: &[i16] = &[8, 9, 10];
 /// What a member of the newer protocol says when it leaves.
-const LEAVES: i32 = -1;
+const LEAVE_GROUP_EPOCH: i32 = -1;
 
 /// What a member has heard from its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Tended {
+pub(super) enum AssignmentStatus {
     /// It reads the partitions that it read before.
-    Stays,
+    Unchanged,
     /// It reads others.
     Changed,
     /// It reads nothing for now.
@@ -40,32 +43,37 @@ pub(super) enum Tended {
 }
 
 /// A member, or a client that tries to become one.
-pub(super) struct Member {
+pub(super) struct GroupMember {
     pub(super) client: Client,
-    identity: Identity,
-    newer: bool,
+    identity: GroupIdentity,
+    uses_consumer_protocol: bool,
     /// All that the group reads.
     partitions: Rc<[TopicPartition]>,
     coordinator: Option<NodeId>,
-    is_in: bool,
+    is_joined: bool,
     incarnations: u64,
     owned: Vec<TopicPartition>,
 }
 
-impl Member {
-    pub(super) fn new(client: Client, group: &str, newer: bool, partitions: Rc<[TopicPartition]>) -> Member {
-        let identity = Identity { group: group.to_owned(), member_id: String::new(), generation: -1 };
-        let mut member = Member {
+impl GroupMember {
+    pub(super) fn new(
+        client: Client,
+        group: &str,
+        uses_consumer_protocol: bool,
+        partitions: Rc<[TopicPartition]>,
+    ) -> GroupMember {
+        let identity = GroupIdentity { group: group.to_owned(), member_id: String::new(), generation: -1 };
+        let mut member = GroupMember {
             client,
             identity,
-            newer,
+            uses_consumer_protocol,
             partitions,
             coordinator: None,
-            is_in: false,
+            is_joined: false,
             incarnations: 0,
             owned: Vec::new(),
         };
-        member.forget();
+        member.reset();
         member
     }
 
@@ -75,35 +83,38 @@ impl Member {
     }
 
     /// Who it is in its group.
-    pub(super) fn identity(&self) -> &Identity {
+    pub(super) fn identity(&self) -> &GroupIdentity {
         &self.identity
     }
 
     /// It vanishes without leaving the group, and begins again as a new member.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn reset(&mut self) {
         self.incarnations += 1;
-        self.is_in = false;
+        self.is_joined = false;
         self.owned.clear();
-        let own_id =
-            if self.newer { format!("{}/{}", self.client.name, self.incarnations) } else { String::new() };
-        self.identity = Identity {
+        let own_id = if self.uses_consumer_protocol {
+            format!("{}/{}", self.client.name, self.incarnations)
+        } else {
+            String::new()
+        };
+        self.identity = GroupIdentity {
             group: std::mem::take(&mut self.identity.group),
             member_id: own_id,
-            generation: if self.newer { 0 } else { -1 },
+            generation: if self.uses_consumer_protocol { 0 } else { -1 },
         };
     }
 
     /// Joins, or shows that it lives and hears whether anything has changed.
-    pub(super) async fn tend(&mut self) -> Tended {
-        if self.newer {
-            return self.heartbeat_newer().await;
+    pub(super) async fn join_or_heartbeat(&mut self) -> AssignmentStatus {
+        if self.uses_consumer_protocol {
+            return self.consumer_heartbeat().await;
         }
-        if self.is_in && self.heartbeat().await {
-            Tended::Stays
+        if self.is_joined && self.heartbeat().await {
+            AssignmentStatus::Unchanged
         } else if self.join().await {
-            Tended::Changed
+            AssignmentStatus::Changed
         } else {
-            Tended::Lost
+            AssignmentStatus::Lost
         }
     }
 
@@ -117,7 +128,7 @@ impl Member {
             coordinator_keys: vec![self.identity.group.clone()],
             ..FindCoordinatorRequest::default()
         };
-        let queried = self.client.some_node();
+        let queried = self.client.random_node();
         let response = self.client.send_request(queried, false, FIND_VERSION, &request).await.ok().flatten();
         let found = response
             .and_then(|response| response.coordinators.into_iter().next())
@@ -127,26 +138,26 @@ impl Member {
     }
 
     /// Does what an error code asks for: looks for the coordinator again, joins again, or begins as a new member.
-    pub(super) fn heed(&mut self, code: ErrorCode) {
+    pub(super) fn handle_error(&mut self, code: ErrorCode) {
         match code {
             ErrorCode::NETWORK_EXCEPTION
             | ErrorCode::NOT_COORDINATOR
             | ErrorCode::COORDINATOR_NOT_AVAILABLE
             | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => {
                 if code == ErrorCode::NOT_COORDINATOR {
-                    self.client.crowd.observations.record_path("coordinators_moved");
+                    self.client.workload.observations.record_path("coordinators_moved");
                 }
                 self.coordinator = None;
             }
-            ErrorCode::REBALANCE_IN_PROGRESS if !self.newer => {
-                self.client.crowd.observations.record_path("rebalances_heard");
-                self.is_in = false;
+            ErrorCode::REBALANCE_IN_PROGRESS if !self.uses_consumer_protocol => {
+                self.client.workload.observations.record_path("rebalances_heard");
+                self.is_joined = false;
                 self.owned.clear();
             }
             ErrorCode::ILLEGAL_GENERATION
             | ErrorCode::UNKNOWN_MEMBER_ID
             | ErrorCode::FENCED_MEMBER_EPOCH
-            | ErrorCode::GROUP_ID_NOT_FOUND => self.forget(),
+            | ErrorCode::GROUP_ID_NOT_FOUND => self.reset(),
             _ => {}
         }
     }
@@ -162,18 +173,18 @@ impl Member {
         let response =
             self.client.send_request(node, false, HEARTBEAT_VERSION, &request).await.ok().flatten();
         let code = response.map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
-        self.heed(code);
+        self.handle_error(code);
         // A member that has no answer reads on until its session is over.
-        self.is_in && code != ErrorCode::REBALANCE_IN_PROGRESS
+        self.is_joined && code != ErrorCode::REBALANCE_IN_PROGRESS
     }
 
     /// One attempt to join the next generation.
     async fn join(&mut self) -> bool {
         let node = self.coordinator().await;
-        let request = join(&self.identity, &self.partitions);
+        let request = join_group_request(&self.identity, &self.partitions);
         let response = self.client.send_request(node, false, JOIN_VERSION, &request).await.ok().flatten();
         let Some(response) = response else {
-            self.heed(ErrorCode::NETWORK_EXCEPTION);
+            self.handle_error(ErrorCode::NETWORK_EXCEPTION);
             return false;
         };
         if response.error_code == ErrorCode::MEMBER_ID_REQUIRED {
@@ -181,59 +192,60 @@ impl Member {
             return false;
         }
         if response.error_code.is_error() {
-            self.heed(response.error_code);
+            self.handle_error(response.error_code);
             return false;
         }
         self.identity.member_id = response.member_id;
         self.identity.generation = response.generation_id;
-        let request = sync(&self.identity, &response.members, self.partitions.len());
+        let request = sync_group_request(&self.identity, &response.members, self.partitions.len());
         let response = self.client.send_request(node, false, SYNC_VERSION, &request).await.ok().flatten();
         let code = response.as_ref().map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
-        self.heed(code);
+        self.handle_error(code);
         let Some(response) = response.filter(|_| code.is_none()) else { return false };
-        self.is_in = true;
-        self.owned = assigned(&response.assignment, &self.partitions);
-        self.note_owned(node);
+        self.is_joined = true;
+        self.owned = decode_assignment(&response.assignment, &self.partitions);
+        self.record_assignment(node);
         true
     }
 
     /// A heartbeat of the newer protocol, by which a member joins, stays and hears what to read.
-    async fn heartbeat_newer(&mut self) -> Tended {
+    async fn consumer_heartbeat(&mut self) -> AssignmentStatus {
         let node = self.coordinator().await;
-        let request = newer_heartbeat(&self.identity, &self.partitions, &self.owned);
+        let request = consumer_heartbeat_request(&self.identity, &self.partitions, &self.owned);
         let response =
-            self.client.send_request(node, false, NEWER_HEARTBEAT_VERSION, &request).await.ok().flatten();
+            self.client.send_request(node, false, CONSUMER_HEARTBEAT_VERSION, &request).await.ok().flatten();
         let code = response.as_ref().map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
-        self.heed(code);
+        self.handle_error(code);
         let Some(response) = response.filter(|_| code.is_none()) else {
-            return if self.is_in { Tended::Stays } else { Tended::Lost };
+            return if self.is_joined { AssignmentStatus::Unchanged } else { AssignmentStatus::Lost };
         };
-        self.is_in = true;
-        let moved = self.identity.generation != response.member_epoch;
+        self.is_joined = true;
+        let epoch_changed = self.identity.generation != response.member_epoch;
         self.identity.generation = response.member_epoch;
         let Some(assignment) = response.assignment else {
-            if moved {
-                self.note_owned(node);
+            if epoch_changed {
+                self.record_assignment(node);
             }
-            return Tended::Stays;
+            return AssignmentStatus::Unchanged;
         };
-        let is_own = |partition: &&TopicPartition| {
+        let is_assigned = |partition: &&TopicPartition| {
             assignment
                 .topic_partitions
                 .iter()
-                .any(|list| list.topic_id == partition.id && list.partitions.contains(&partition.partition))
+                .any(|list| list.topic_id == partition.topic_id && list.partitions.contains(&partition.index))
         };
-        self.owned = self.partitions.iter().filter(is_own).cloned().collect();
-        self.note_owned(node);
-        Tended::Changed
+        self.owned = self.partitions.iter().filter(is_assigned).cloned().collect();
+        self.record_assignment(node);
+        AssignmentStatus::Changed
     }
 
     /// Writes down what the member was told.
-    fn note_owned(&self, node: NodeId) {
+    fn record_assignment(&self, node: NodeId) {
         for partition in &self.owned {
             let args = JoinArgs { group: Text::from(&*self.identity.group), bound_ms: None };
-            let pending = self.client.invoked(node, &partition.key, Operation::Join(Call::new(args)));
-            self.client.returned(&pending, 0, Status::Ok, |operation| {
+            let pending =
+                self.client.record_invocation(node, &partition.key, Operation::Join(Call::new(args)));
+            self.client.record_completion(&pending, 0, Status::Ok, |operation| {
                 if let Operation::Join(call) = operation {
                     call.result = Some(JoinResult { generation: self.identity.generation });
                 }
@@ -245,10 +257,10 @@ impl Member {
     pub(super) async fn leave(&mut self) {
         let node = self.coordinator().await;
         // If the request is lost, the membership ends with the session.
-        if self.newer {
-            let identity = Identity { generation: LEAVES, ..self.identity.clone() };
-            let request = newer_heartbeat(&identity, &self.partitions, &[]);
-            let _ = self.client.send_request(node, false, NEWER_HEARTBEAT_VERSION, &request).await;
+        if self.uses_consumer_protocol {
+            let identity = GroupIdentity { generation: LEAVE_GROUP_EPOCH, ..self.identity.clone() };
+            let request = consumer_heartbeat_request(&identity, &self.partitions, &[]);
+            let _ = self.client.send_request(node, false, CONSUMER_HEARTBEAT_VERSION, &request).await;
         } else {
             let member = MemberIdentity { member_id: self.identity.member_id.clone(), ..Default::default() };
             let request = LeaveGroupRequest {
@@ -258,7 +270,7 @@ impl Member {
             };
             let _ = self.client.send_request(node, false, LEAVE_VERSION, &request).await;
         }
-        self.forget();
+        self.reset();
     }
 
     /// Commits a position once and writes down what became of it.
@@ -274,40 +286,46 @@ impl Member {
             offset,
             bound_ms: None,
         };
-        let pending = self.client.invoked(node, &topic_partition.key, Operation::Commit(Call::new(args)));
-        let request = commit(&self.identity, topic_partition, offset);
+        let pending =
+            self.client.record_invocation(node, &topic_partition.key, Operation::Commit(Call::new(args)));
+        let request = offset_commit_request(&self.identity, topic_partition, offset);
         let version = *self.client.random.pick(COMMIT_VERSIONS).unwrap_or(&9);
         let response = self.client.send_request(node, false, version, &request).await.ok().flatten();
         let code = response
             .and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next())
             .map_or(ErrorCode::NETWORK_EXCEPTION, |partition| partition.error_code);
-        self.client.returned(&pending, recorded(code), fate(code), |_| ());
+        self.client.record_completion(&pending, history_error_code(code), commit_status(code), |_| ());
         if is_fenced(code) {
-            self.client.crowd.observations.record_path("commits_fenced");
+            self.client.workload.observations.record_path("commits_fenced");
         }
-        self.heed(code);
+        self.handle_error(code);
         if code.is_none() { Ok(()) } else { Err(code) }
     }
 
     /// The group's offset, from its coordinator or from a node that forwards the request there.
     /// `None` if there is no answer; -1 if nobody has committed one.
-    pub(super) async fn committed(
+    pub(super) async fn committed_offset(
         &mut self,
         partition: &TopicPartition,
         require_stable: bool,
     ) -> Option<i64> {
-        let anywhere = self.client.random.chance(400);
-        let node = if anywhere { self.client.some_node() } else { self.coordinator().await };
-        let code =
-            committed_offset(&self.client, &self.identity.group, partition, (node, anywhere), require_stable)
-                .await;
+        let via_pinned_address = self.client.random.chance(400);
+        let node = if via_pinned_address { self.client.random_node() } else { self.coordinator().await };
+        let code = fetch_committed_offset(
+            &self.client,
+            &self.identity.group,
+            partition,
+            (node, via_pinned_address),
+            require_stable,
+        )
+        .await;
         match code {
             Ok(offset) => Some(offset),
             Err(code) => {
                 if code == ErrorCode::UNSTABLE_OFFSET_COMMIT {
-                    self.client.crowd.observations.record_path("offsets_unstable");
+                    self.client.workload.observations.record_path("offsets_unstable");
                 }
-                self.heed(code);
+                self.handle_error(code);
                 None
             }
         }
@@ -315,7 +333,7 @@ impl Member {
 }
 
 /// Asks a node once for a group's position, at its pinned address or not, and writes down what it says.
-pub(super) async fn committed_offset(
+pub(super) async fn fetch_committed_offset(
     client: &Client,
     group: &str,
     partition: &TopicPartition,
@@ -323,9 +341,9 @@ pub(super) async fn committed_offset(
     require_stable: bool,
 ) -> Result<i64, ErrorCode> {
     let args = OffsetFetchArgs { group: Text::from(group), bound_ms: None };
-    let pending = client.invoked(node, &partition.key, Operation::OffsetFetch(Call::new(args)));
-    let request = offset_fetch(group, partition, require_stable);
-    let version = *client.random.pick(FETCH_OFFSETS_VERSIONS).unwrap_or(&8);
+    let pending = client.record_invocation(node, &partition.key, Operation::OffsetFetch(Call::new(args)));
+    let request = offset_fetch_request(group, partition, require_stable);
+    let version = *client.random.pick(OFFSET_FETCH_VERSIONS).unwrap_or(&8);
     let response = client.send_request(node, pinned, version, &request).await.ok().flatten();
     let group = response.and_then(|response| response.groups.into_iter().next());
     let (code, offset) = match group {
@@ -343,7 +361,7 @@ pub(super) async fn committed_offset(
         ErrorCode::NETWORK_EXCEPTION => Status::Info,
         _ => Status::Fail,
     };
-    client.returned(&pending, recorded(code), status, |operation| {
+    client.record_completion(&pending, history_error_code(code), status, |operation| {
         if let (Operation::OffsetFetch(call), true) = (operation, code.is_none()) {
             call.result = Some(OffsetFetchResult { offset });
         }
@@ -360,13 +378,13 @@ pub(super) fn is_fenced(code: ErrorCode) -> bool {
 }
 
 /// The code of an answer as a history has it: none if there was no answer.
-pub(super) fn recorded(code: ErrorCode) -> i16 {
+pub(super) fn history_error_code(code: ErrorCode) -> i16 {
     if code == ErrorCode::NETWORK_EXCEPTION { 0 } else { code.0 }
 }
 
 /// What an error code says about a commit. A coordinator that is replaced while the commit is under way says so, and
 /// its successor may have it.
-pub(super) fn fate(code: ErrorCode) -> Status {
+pub(super) fn commit_status(code: ErrorCode) -> Status {
     match code {
         ErrorCode::NONE => Status::Ok,
         ErrorCode::NETWORK_EXCEPTION

@@ -7,24 +7,24 @@ use chronik_history::Producer;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::init_producer_id::InitProducerIdRequest;
 
-use super::batches::{Batch, Values};
-use super::known_leader::KnownLeader;
+use super::batches::{Batch, ValueGenerator};
+use super::leader_cache::LeaderCache;
 use super::{Client, TopicPartition};
 
 const INIT_VERSION: i16 = 4;
 
 /// Writes to all places, a batch at a time, each batch once.
-pub(super) async fn write(client: Client, partitions: Rc<[TopicPartition]>) {
-    let mut values = Values::default();
-    let mut leader = KnownLeader::default();
+pub(super) async fn produce_without_retries(client: Client, partitions: Rc<[TopicPartition]>) {
+    let mut values = ValueGenerator::default();
+    let mut leader = LeaderCache::default();
     while !client.is_closing() {
         let Some(partition) = client.random.pick(&partitions) else { return };
-        let values = values.next(&client);
-        let pinned = client.crowd.plan.pinned_writes && client.random.chance(300);
-        let node = if pinned { client.some_node() } else { leader.of(&client, partition).await };
-        let batch = Batch { values, producer: None, membership: None, keyed: client.crowd.plan.keyed };
+        let values = values.next_batch(&client);
+        let pinned = client.workload.plan.pinned_writes && client.random.chance(300);
+        let node = if pinned { client.random_node() } else { leader.get(&client, partition).await };
+        let batch = Batch { values, producer: None, transaction: None, keyed: client.workload.plan.keyed };
         if batch.send(&client, partition, node, pinned).await.is_err() {
-            leader.forget();
+            leader.invalidate();
             client.back_off().await;
         }
         client.pause().await;
@@ -32,35 +32,39 @@ pub(super) async fn write(client: Client, partitions: Rc<[TopicPartition]>) {
 }
 
 /// Writes one batch to the leader of a partition.
-pub(super) async fn write_one(client: &Client, partition: &TopicPartition, values: &mut Values) {
-    let node = KnownLeader::default().of(client, partition).await;
-    let keyed = client.crowd.plan.keyed;
-    let batch = Batch { values: values.next(client), producer: None, membership: None, keyed };
+pub(super) async fn produce_one_batch(
+    client: &Client,
+    partition: &TopicPartition,
+    values: &mut ValueGenerator,
+) {
+    let node = LeaderCache::default().get(client, partition).await;
+    let keyed = client.workload.plan.keyed;
+    let batch = Batch { values: values.next_batch(client), producer: None, transaction: None, keyed };
     // What became of it is written down.
     let _ = batch.send(client, partition, node, false).await;
 }
 
 /// Writes to one place with several batches under way, each repeated until it is acknowledged.
-pub(super) async fn write_exactly_once(client: Client, partition: TopicPartition) {
-    let mut values = Values::default();
-    let mut leader = KnownLeader::default();
+pub(super) async fn produce_idempotently(client: Client, partition: TopicPartition) {
+    let mut values = ValueGenerator::default();
+    let mut leader = LeaderCache::default();
     'identity: while !client.is_closing() {
         let Some((id, epoch)) = init_producer(&client).await else { continue };
         let mut sequence = 0;
         while !client.is_closing() {
             let mut batches: VecDeque<Batch> = VecDeque::new();
-            for _ in 0..client.crowd.plan.pipeline {
-                let values = values.next(&client);
+            for _ in 0..client.workload.plan.pipeline {
+                let values = values.next_batch(&client);
                 let count = values.len() as i32;
                 batches.push_back(Batch {
                     values,
                     producer: Some(Producer { id, epoch, sequence: Some(sequence) }),
-                    membership: None,
-                    keyed: client.crowd.plan.keyed,
+                    transaction: None,
+                    keyed: client.workload.plan.keyed,
                 });
                 sequence += count;
             }
-            if !deliver(&client, &partition, batches, &mut leader).await {
+            if !send_until_acknowledged(&client, &partition, batches, &mut leader).await {
                 continue 'identity;
             }
             client.pause().await;
@@ -72,7 +76,7 @@ async fn init_producer(client: &Client) -> Option<(i64, i16)> {
     let request =
         InitProducerIdRequest { transaction_timeout_ms: 60_000, ..InitProducerIdRequest::default() };
     let response =
-        client.send_request(client.some_node(), false, INIT_VERSION, &request).await.ok().flatten();
+        client.send_request(client.random_node(), false, INIT_VERSION, &request).await.ok().flatten();
     match response {
         Some(response) if response.error_code == ErrorCode::NONE => {
             Some((response.producer_id, response.producer_epoch))
@@ -86,47 +90,49 @@ async fn init_producer(client: &Client) -> Option<(i64, i16)> {
 
 /// Sends batches of one producer id, several under way, until each is acknowledged. False if the producer needs a
 /// new id: then what became of some batches stays open.
-async fn deliver(
+async fn send_until_acknowledged(
     client: &Client,
     partition: &TopicPartition,
     mut batches: VecDeque<Batch>,
-    leader: &mut KnownLeader,
+    leader: &mut LeaderCache,
 ) -> bool {
     while !batches.is_empty() {
-        let node = leader.of(client, partition).await;
+        let node = leader.get(client, partition).await;
         // All leave before the first answer is waited for.
         let mut in_flight: Vec<_> =
             batches.iter().map(|batch| Box::pin(batch.send(client, partition, node, false))).collect();
         let results = join_all(&mut in_flight).await;
         drop(in_flight);
-        let mut kept = VecDeque::new();
+        let mut to_retry = VecDeque::new();
         for (batch, result) in batches.into_iter().zip(results) {
             match result {
                 Ok(()) => {}
                 // A batch behind one that failed is out of order. It is in order once both are sent again.
-                Err(code) if code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER && !kept.is_empty() => {
-                    kept.push_back(batch);
+                Err(code) if code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER && !to_retry.is_empty() => {
+                    to_retry.push_back(batch);
                 }
                 Err(code)
                     if code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
                         || code == ErrorCode::UNKNOWN_PRODUCER_ID
                         || code == ErrorCode::INVALID_PRODUCER_EPOCH =>
                 {
-                    client
-                        .complain(&format!("a batch in order was refused with {code} on {}", partition.key));
+                    client.report_violation(&format!(
+                        "a batch in order was refused with {code} on {}",
+                        partition.key
+                    ));
                     return false;
                 }
                 // The broker's wall clock is an hour wrong: it would refuse the batch again.
                 Err(ErrorCode::INVALID_TIMESTAMP) => return false,
-                Err(_) => kept.push_back(batch),
+                Err(_) => to_retry.push_back(batch),
             }
         }
-        batches = kept;
+        batches = to_retry;
         if !batches.is_empty() && client.random.chance(500) {
             // Again at once, and to the same node: the first attempt may still be under way there.
             client.sleep(1 + client.random.below(20_000)).await;
         } else if !batches.is_empty() {
-            leader.forget();
+            leader.invalidate();
             client.back_off().await;
         }
     }

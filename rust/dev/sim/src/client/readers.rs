@@ -8,30 +8,30 @@ use chronik_wire::error_code::ErrorCode;
 use super::{Client, TopicPartition};
 
 /// Asks one node about the end of the log, in every way there is, starting from the largest end that is proved.
-pub(super) async fn watch_the_end(client: Client, partitions: Rc<[TopicPartition]>) {
+pub(super) async fn poll_log_end(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(home) = client.home else { return };
     while !client.is_closing() {
         let Some(partition) = client.random.pick(&partitions) else { return };
-        let proved = client.crowd.observations.proved_end(partition);
-        let good = match client.random.below(10) {
-            0..=2 => client.fetch(partition, home, (proved - 1).max(0), 0, "").await.is_ok(),
-            3..=5 => client.fetch(partition, home, proved, 0, "").await.is_ok(),
+        let confirmed_end = client.workload.observations.confirmed_end(partition);
+        let succeeded = match client.random.below(10) {
+            0..=2 => client.fetch(partition, home, (confirmed_end - 1).max(0), 0, "").await.is_ok(),
+            3..=5 => client.fetch(partition, home, confirmed_end, 0, "").await.is_ok(),
             6 => {
                 let wait_ms = 50 + client.random.below(900);
-                client.fetch(partition, home, proved, wait_ms, "").await.is_ok()
+                client.fetch(partition, home, confirmed_end, wait_ms, "").await.is_ok()
             }
             7 if client.random.chance(300) => {
-                client.probe_epochs(partition, home, proved).await;
+                client.fetch_with_random_epochs(partition, home, confirmed_end).await;
                 true
             }
-            7 | 8 => client.list(partition, home, LATEST).await.is_some(),
+            7 | 8 => client.list_offset(partition, home, LATEST).await.is_some(),
             _ => {
-                client.list(partition, home, EARLIEST).await;
+                client.list_offset(partition, home, EARLIEST).await;
                 let epoch = client.random.below(6) as i32;
-                client.epoch_end(partition, home, epoch).await
+                client.query_epoch_end(partition, home, epoch).await
             }
         };
-        if good {
+        if succeeded {
             client.pause().await;
         } else {
             client.back_off().await;
@@ -40,22 +40,22 @@ pub(super) async fn watch_the_end(client: Client, partitions: Rc<[TopicPartition
 }
 
 /// Records that a scan from somewhere in the middle has before it.
-const SCANNED: i64 = 100;
+const TAIL_SCAN_RECORDS: i64 = 100;
 
 /// Reads one node from the start, or from somewhere in the middle, to the end, again and again.
 pub(super) async fn scan(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(home) = client.home else { return };
     while !client.is_closing() {
         let Some(partition) = client.random.pick(&partitions) else { return };
-        let Some(start) = client.list(partition, home, EARLIEST).await else {
+        let Some(start) = client.list_offset(partition, home, EARLIEST).await else {
             client.back_off().await;
             continue;
         };
         let mut position = start;
         if client.random.chance(900) {
-            position = start.max(client.crowd.observations.proved_end(partition) - SCANNED);
+            position = start.max(client.workload.observations.confirmed_end(partition) - TAIL_SCAN_RECORDS);
         }
-        client.assign(partition, position);
+        client.record_position(partition, position);
         while !client.is_closing() {
             match client.fetch(partition, home, position, 0, "").await {
                 Ok(fetched) if fetched.records.is_empty() => break,

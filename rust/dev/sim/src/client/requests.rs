@@ -17,18 +17,18 @@ use super::TopicPartition;
 /// A version with topic ids.
 pub(super) const PRODUCE_VERSION: i16 = 13;
 /// With names; the last whose producers add partitions to their transactions themselves.
-pub(super) const PRODUCE_VERSION_BEFORE_IDS: i16 = 11;
+pub(super) const PRODUCE_VERSION_TRANSACTION_V1: i16 = 11;
 /// Versions with topic names only, with fetch sessions (KIP-227), with preferred replicas (KIP-392), and with topic
 /// ids.
 pub(super) const FETCH_VERSIONS: &[i16] = &[6, 10, 12, 16];
 pub(super) const LIST_OFFSETS_VERSION: i16 = 7;
-pub(super) const EPOCH_VERSION: i16 = 4;
+pub(super) const OFFSET_FOR_LEADER_EPOCH_VERSION: i16 = 4;
 pub(super) const METADATA_VERSION: i16 = 12;
 
 /// Bytes a fetch asks for.
 const FETCH_BYTES: i32 = 64 << 10;
 
-pub(super) fn produce(
+pub(super) fn produce_request(
     topic_partition: &TopicPartition,
     batch: BatchBuilder,
     timeout_ms: i32,
@@ -39,14 +39,14 @@ pub(super) fn produce(
         timeout_ms,
         topic_data: vec![TopicProduceData {
             name: topic_partition.topic.to_string(),
-            topic_id: topic_partition.id,
-            partition_data: vec![PartitionProduceData { index: topic_partition.partition, records }],
+            topic_id: topic_partition.topic_id,
+            partition_data: vec![PartitionProduceData { index: topic_partition.index, records }],
         }],
         ..ProduceRequest::default()
     }
 }
 
-pub(super) fn fetch(
+pub(super) fn fetch_request(
     topic_partition: &TopicPartition,
     offset: i64,
     max_wait_ms: i32,
@@ -65,21 +65,21 @@ pub(super) fn fetch(
 /// One partition of a fetch.
 pub(super) fn fetch_topic(topic_partition: &TopicPartition, offset: i64) -> FetchTopic {
     let partition = FetchPartition {
-        partition: topic_partition.partition,
+        partition: topic_partition.index,
         fetch_offset: offset,
         partition_max_bytes: FETCH_BYTES,
         ..FetchPartition::default()
     };
     FetchTopic {
         topic: topic_partition.topic.to_string(),
-        topic_id: topic_partition.id,
+        topic_id: topic_partition.topic_id,
         partitions: vec![partition],
     }
 }
 
-pub(super) fn list(topic_partition: &TopicPartition, timestamp: i64) -> ListOffsetsRequest {
+pub(super) fn list_offsets_request(topic_partition: &TopicPartition, timestamp: i64) -> ListOffsetsRequest {
     let partition = ListOffsetsPartition {
-        partition_index: topic_partition.partition,
+        partition_index: topic_partition.index,
         timestamp,
         ..ListOffsetsPartition::default()
     };
@@ -87,9 +87,12 @@ pub(super) fn list(topic_partition: &TopicPartition, timestamp: i64) -> ListOffs
     ListOffsetsRequest { topics: vec![topic], ..ListOffsetsRequest::default() }
 }
 
-pub(super) fn epoch_end(topic_partition: &TopicPartition, epoch: i32) -> OffsetForLeaderEpochRequest {
+pub(super) fn offset_for_leader_epoch_request(
+    topic_partition: &TopicPartition,
+    epoch: i32,
+) -> OffsetForLeaderEpochRequest {
     let partition = OffsetForLeaderPartition {
-        partition: topic_partition.partition,
+        partition: topic_partition.index,
         leader_epoch: epoch,
         ..OffsetForLeaderPartition::default()
     };
@@ -98,8 +101,8 @@ pub(super) fn epoch_end(topic_partition: &TopicPartition, epoch: i32) -> OffsetF
     OffsetForLeaderEpochRequest { replica_id: -1, topics: vec![topic] }
 }
 
-pub(super) fn metadata_of(topic_partition: &TopicPartition) -> MetadataRequest {
-    let topic = MetadataRequestTopic { topic_id: topic_partition.id, name: None };
+pub(super) fn metadata_request(topic_partition: &TopicPartition) -> MetadataRequest {
+    let topic = MetadataRequestTopic { topic_id: topic_partition.topic_id, name: None };
     MetadataRequest {
         topics: Some(vec![topic]),
         allow_auto_topic_creation: false,
@@ -109,24 +112,26 @@ pub(super) fn metadata_of(topic_partition: &TopicPartition) -> MetadataRequest {
 
 /// The records of an answer that an application is shown, from `offset` on, and where the next fetch goes on. Markers
 /// are hidden, and so is what the answer says was aborted.
-pub(super) fn records_of(data: &PartitionData, offset: i64) -> (Vec<Record>, Option<i64>) {
+pub(super) fn visible_records(data: &PartitionData, offset: i64) -> (Vec<Record>, Option<i64>) {
     let mut records = Vec::new();
     let mut next = None;
-    let mut aborted = Aborted::new(data);
+    let mut aborted = AbortedFilter::new(data);
     for batch in split_batches(data.records.to_bytes()) {
         let batch = batch.expect("an answer holds whole batches");
         batch.verify_checksum().expect("an answer holds the bytes that were sent");
         next = Some(batch.header().next_offset().0);
-        if aborted.hides(&batch) {
+        if aborted.should_skip(&batch) {
             continue;
         }
         for record in batch.records().expect("batches here are not compressed") {
             let record = record.expect("records of our own decode");
             let value = record.value.as_deref().unwrap_or_default();
-            let at = record.offset.0;
-            if at >= offset {
-                records
-                    .push(Record { offset: at, value: Text::from(String::from_utf8_lossy(value).as_ref()) });
+            let record_offset = record.offset.0;
+            if record_offset >= offset {
+                records.push(Record {
+                    offset: record_offset,
+                    value: Text::from(String::from_utf8_lossy(value).as_ref()),
+                });
             }
         }
     }
@@ -134,22 +139,22 @@ pub(super) fn records_of(data: &PartitionData, offset: i64) -> (Vec<Record>, Opt
 }
 
 /// Which producers' transactions were aborted, at the present place of an answer.
-struct Aborted {
+struct AbortedFilter {
     /// First offset and producer id, the earliest last.
     upcoming: Vec<(i64, i64)>,
     producers: BTreeSet<i64>,
 }
 
-impl Aborted {
-    fn new(data: &PartitionData) -> Aborted {
+impl AbortedFilter {
+    fn new(data: &PartitionData) -> AbortedFilter {
         let list = data.aborted_transactions.iter().flatten();
         let mut upcoming: Vec<_> = list.map(|aborted| (aborted.first_offset, aborted.producer_id)).collect();
         upcoming.sort_unstable_by(|one, other| other.cmp(one));
-        Aborted { upcoming, producers: BTreeSet::new() }
+        AbortedFilter { upcoming, producers: BTreeSet::new() }
     }
 
     /// Whether an application does not see the batch that comes next.
-    fn hides(&mut self, batch: &BatchView) -> bool {
+    fn should_skip(&mut self, batch: &BatchView) -> bool {
         let header = batch.header();
         while let Some((first_offset, producer)) = self.upcoming.last().copied() {
             if first_offset >= header.next_offset().0 {

@@ -12,8 +12,8 @@ use chronik_wire::messages::find_coordinator::{FindCoordinatorRequest, TRANSACTI
 use chronik_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use chronik_wire::types::NodeId;
 
-use super::batches::{Batch, Membership, Values};
-use super::known_leader::KnownLeader;
+use super::batches::{Batch, BatchTransaction, ValueGenerator};
+use super::leader_cache::LeaderCache;
 use super::{Client, TopicPartition};
 
 const FIND_VERSION: i16 = 4;
@@ -23,67 +23,75 @@ const ADD_VERSION: i16 = 3;
 const END_VERSIONS: (i16, i16) = (3, 5);
 /// Time after which the coordinator aborts, in milliseconds: short, so that transactions left open end within a
 /// schedule.
-const TIMEOUT_MS: i32 = 4_000;
+const TRANSACTION_TIMEOUT_MS: i32 = 4_000;
 /// Attempts of one request before a producer gives its transaction up.
-pub(super) const ATTEMPTS: u64 = 8;
+pub(super) const ATTEMPTS_MAX: u64 = 8;
 /// Longest pause of a producer that was fenced before it begins again, in microseconds.
 const FENCED_PAUSE_US: u64 = 4_000_000;
 
 /// A producer id, its epoch, and the sequences of its next batches.
-pub(super) struct Identity {
+pub(super) struct ProducerIdentity {
     pub(super) id: i64,
     pub(super) epoch: i16,
     sequences: BTreeMap<Text, i32>,
 }
 
 /// How a step of a transaction came out.
-pub(super) enum Step {
+pub(super) enum StepOutcome {
     Done,
     /// The transaction cannot go on.
     Failed,
 }
 
 /// A producer that works in transactions until the run closes.
-pub(super) struct Worker {
+pub(super) struct TransactionalProducer {
     pub(super) client: Client,
     pub(super) transactional_id: Rc<str>,
     /// Its ends raise its epoch, and the broker adds what it writes to its transactions (KIP-890).
-    pub(super) raising: bool,
+    pub(super) uses_transaction_v2: bool,
     partitions: Rc<[TopicPartition]>,
     coordinator: Option<NodeId>,
     transactions: u64,
-    values: Values,
+    values: ValueGenerator,
 }
 
 /// Works in transactions under one transactional id.
-pub(super) async fn transact(client: Client, transactional_id: Rc<str>, partitions: Rc<[TopicPartition]>) {
-    let mut worker = Worker::new(client, transactional_id, partitions);
-    while !worker.client.is_closing() {
-        let Some(mut identity) = worker.init().await else {
-            worker.client.back_off().await;
+pub(super) async fn run_transactions(
+    client: Client,
+    transactional_id: Rc<str>,
+    partitions: Rc<[TopicPartition]>,
+) {
+    let mut producer = TransactionalProducer::new(client, transactional_id, partitions);
+    while !producer.client.is_closing() {
+        let Some(mut identity) = producer.init().await else {
+            producer.client.back_off().await;
             continue;
         };
-        while !worker.client.is_closing() && worker.one_transaction(&mut identity).await {
-            worker.client.pause().await;
+        while !producer.client.is_closing() && producer.run_transaction(&mut identity).await {
+            producer.client.pause().await;
         }
-        if !worker.client.is_closing() {
-            let for_us = worker.client.random.below(FENCED_PAUSE_US);
-            worker.client.sleep(for_us).await;
+        if !producer.client.is_closing() {
+            let for_us = producer.client.random.below(FENCED_PAUSE_US);
+            producer.client.sleep(for_us).await;
         }
     }
 }
 
-impl Worker {
-    pub(super) fn new(client: Client, transactional_id: Rc<str>, partitions: Rc<[TopicPartition]>) -> Worker {
-        let raising = client.random.chance(500);
-        Worker {
+impl TransactionalProducer {
+    pub(super) fn new(
+        client: Client,
+        transactional_id: Rc<str>,
+        partitions: Rc<[TopicPartition]>,
+    ) -> TransactionalProducer {
+        let uses_transaction_v2 = client.random.chance(500);
+        TransactionalProducer {
             client,
             transactional_id,
-            raising,
+            uses_transaction_v2,
             partitions,
             coordinator: None,
             transactions: 0,
-            values: Values::default(),
+            values: ValueGenerator::default(),
         }
     }
 
@@ -97,7 +105,7 @@ impl Worker {
             coordinator_keys: vec![self.transactional_id.to_string()],
             ..FindCoordinatorRequest::default()
         };
-        let queried = self.client.some_node();
+        let queried = self.client.random_node();
         let response = self.client.send_request(queried, false, FIND_VERSION, &request).await.ok().flatten();
         let found = response
             .and_then(|response| response.coordinators.into_iter().next())
@@ -107,7 +115,7 @@ impl Worker {
     }
 
     /// Forgets the coordinator if an error code says that it is another node, or that none can be reached.
-    pub(super) fn heed(&mut self, code: ErrorCode) {
+    pub(super) fn handle_error(&mut self, code: ErrorCode) {
         if matches!(
             code,
             ErrorCode::NETWORK_EXCEPTION
@@ -120,30 +128,31 @@ impl Worker {
     }
 
     /// Begins as a new producer; one attempt.
-    pub(super) async fn init(&mut self) -> Option<Identity> {
+    pub(super) async fn init(&mut self) -> Option<ProducerIdentity> {
         let node = self.coordinator().await;
         let request = InitProducerIdRequest {
             transactional_id: Some(self.transactional_id.to_string()),
-            transaction_timeout_ms: TIMEOUT_MS,
+            transaction_timeout_ms: TRANSACTION_TIMEOUT_MS,
             ..InitProducerIdRequest::default()
         };
         let args =
             InitArgs { transactional_id: Some(Text::from(&*self.transactional_id)), ..InitArgs::default() };
-        let pending = self.client.invoked(node, &Text::default(), Operation::Init(Call::new(args)));
+        let pending = self.client.record_invocation(node, &Text::default(), Operation::Init(Call::new(args)));
         let response = self.client.send_request(node, false, INIT_VERSION, &request).await.ok().flatten();
         let Some(InitProducerIdResponse { error_code, producer_id, producer_epoch, .. }) = response else {
-            self.client.returned(&pending, 0, Status::Info, |_| ());
-            self.heed(ErrorCode::NETWORK_EXCEPTION);
+            self.client.record_completion(&pending, 0, Status::Info, |_| ());
+            self.handle_error(ErrorCode::NETWORK_EXCEPTION);
             return None;
         };
         let status = if error_code.is_none() { Status::Ok } else { Status::Fail };
-        self.client.returned(&pending, error_code.0, status, |operation| {
+        self.client.record_completion(&pending, error_code.0, status, |operation| {
             if let (Operation::Init(call), Status::Ok) = (operation, status) {
                 call.result = Some(InitResult { id: producer_id, epoch: producer_epoch });
             }
         });
-        self.heed(error_code);
-        let identity = Identity { id: producer_id, epoch: producer_epoch, sequences: BTreeMap::new() };
+        self.handle_error(error_code);
+        let identity =
+            ProducerIdentity { id: producer_id, epoch: producer_epoch, sequences: BTreeMap::new() };
         error_code.is_none().then_some(identity)
     }
 
@@ -153,72 +162,73 @@ impl Worker {
         let name = Text::from(format!("{}/{}", self.client.name, self.transactions));
         let transactional_id = Text::from(&*self.transactional_id);
         let args = BeginArgs { transaction: name.clone(), transactional_id };
-        let pending = self.client.invoked(NodeId(0), &Text::default(), Operation::Begin(Call::new(args)));
-        self.client.returned(&pending, 0, Status::Ok, |_| ());
+        let pending =
+            self.client.record_invocation(NodeId(0), &Text::default(), Operation::Begin(Call::new(args)));
+        self.client.record_completion(&pending, 0, Status::Ok, |_| ());
         name
     }
 
     /// One transaction from its beginning to its end. False if the producer must begin anew.
-    async fn one_transaction(&mut self, identity: &mut Identity) -> bool {
+    async fn run_transaction(&mut self, identity: &mut ProducerIdentity) -> bool {
         let name = self.begin();
-        let mut whole = true;
+        let mut all_written = true;
         let mut added = Vec::new();
         for _ in 0..1 + self.client.random.below(4) {
             let Some(partition) = self.client.random.pick(&self.partitions).cloned() else { return false };
-            if let Step::Failed = self.write(identity, &name, &partition, &mut added).await {
-                whole = false;
+            if let StepOutcome::Failed = self.write(identity, &name, &partition, &mut added).await {
+                all_written = false;
                 break;
             }
         }
         if !self.client.is_closing() && self.client.random.chance(80) {
             return false;
         }
-        let commit = whole && self.client.random.chance(700);
-        self.end(identity, &name, commit).await && whole
+        let commit = all_written && self.client.random.chance(700);
+        self.end(identity, &name, commit).await && all_written
     }
 
     async fn write(
         &mut self,
-        identity: &mut Identity,
+        identity: &mut ProducerIdentity,
         name: &Text,
         partition: &TopicPartition,
         added: &mut Vec<Text>,
-    ) -> Step {
-        let values = self.values.next(&self.client);
+    ) -> StepOutcome {
+        let values = self.values.next_batch(&self.client);
         self.write_values(identity, name, partition, values, added).await
     }
 
     /// Writes one batch. The partition is added to the transaction first, unless the broker does that itself (KIP-890).
     pub(super) async fn write_values(
         &mut self,
-        identity: &mut Identity,
+        identity: &mut ProducerIdentity,
         name: &Text,
         partition: &TopicPartition,
         values: Vec<Text>,
         added: &mut Vec<Text>,
-    ) -> Step {
-        if !self.raising && !added.contains(&partition.key) {
-            if let Step::Failed = self.add(identity, partition).await {
-                return Step::Failed;
+    ) -> StepOutcome {
+        if !self.uses_transaction_v2 && !added.contains(&partition.key) {
+            if let StepOutcome::Failed = self.add_partition(identity, partition).await {
+                return StepOutcome::Failed;
             }
             added.push(partition.key.clone());
         }
         let sequence = identity.sequences.entry(partition.key.clone()).or_default();
         let producer = Producer { id: identity.id, epoch: identity.epoch, sequence: Some(*sequence) };
-        let membership = Membership {
-            transaction: name.clone(),
+        let transaction = BatchTransaction {
+            name: name.clone(),
             transactional_id: Rc::clone(&self.transactional_id),
-            raising: self.raising,
+            uses_transaction_v2: self.uses_transaction_v2,
         };
         let count = values.len() as i32;
-        let batch = Batch { values, producer: Some(producer), membership: Some(membership), keyed: false };
-        let mut leader = KnownLeader::default();
-        for _ in 0..ATTEMPTS {
-            let node = leader.of(&self.client, partition).await;
+        let batch = Batch { values, producer: Some(producer), transaction: Some(transaction), keyed: false };
+        let mut leader = LeaderCache::default();
+        for _ in 0..ATTEMPTS_MAX {
+            let node = leader.get(&self.client, partition).await;
             match batch.send(&self.client, partition, node, false).await {
                 Ok(()) => {
                     *sequence += count;
-                    return Step::Done;
+                    return StepOutcome::Done;
                 }
                 Err(
                     ErrorCode::INVALID_PRODUCER_EPOCH
@@ -227,28 +237,32 @@ impl Worker {
                     | ErrorCode::INVALID_PRODUCER_ID_MAPPING
                     | ErrorCode::TRANSACTION_ABORTABLE
                     | ErrorCode::INVALID_TIMESTAMP,
-                ) => return Step::Failed,
+                ) => return StepOutcome::Failed,
                 Err(_) => {
-                    leader.forget();
+                    leader.invalidate();
                     self.client.back_off().await;
                 }
             }
         }
-        Step::Failed
+        StepOutcome::Failed
     }
 
-    async fn add(&mut self, identity: &Identity, partition: &TopicPartition) -> Step {
+    async fn add_partition(
+        &mut self,
+        identity: &ProducerIdentity,
+        partition: &TopicPartition,
+    ) -> StepOutcome {
         let request = AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: self.transactional_id.to_string(),
             v3_and_below_producer_id: identity.id,
             v3_and_below_producer_epoch: identity.epoch,
             v3_and_below_topics: vec![AddPartitionsToTxnTopic {
                 name: partition.topic.to_string(),
-                partitions: vec![partition.partition],
+                partitions: vec![partition.index],
             }],
             ..AddPartitionsToTxnRequest::default()
         };
-        for _ in 0..ATTEMPTS {
+        for _ in 0..ATTEMPTS_MAX {
             let node = self.coordinator().await;
             let response = self.client.send_request(node, false, ADD_VERSION, &request).await.ok().flatten();
             let result = response
@@ -256,52 +270,56 @@ impl Worker {
                 .and_then(|topic| topic.results_by_partition.into_iter().next());
             let code = result.map_or(ErrorCode::NETWORK_EXCEPTION, |result| result.partition_error_code);
             if code.is_none() {
-                return Step::Done;
+                return StepOutcome::Done;
             }
-            if is_final(code) {
-                return Step::Failed;
+            if is_non_retriable(code) {
+                return StepOutcome::Failed;
             }
-            self.heed(code);
+            self.handle_error(code);
             self.client.back_off().await;
         }
-        Step::Failed
+        StepOutcome::Failed
     }
 
     /// Ends a transaction, and repeats that until there is an answer that says how it came out. False if there is none
     /// that lets the producer go on.
-    pub(super) async fn end(&mut self, identity: &mut Identity, name: &Text, commit: bool) -> bool {
+    pub(super) async fn end(&mut self, identity: &mut ProducerIdentity, name: &Text, commit: bool) -> bool {
         let request = EndTxnRequest {
             transactional_id: self.transactional_id.to_string(),
             producer_id: identity.id,
             producer_epoch: identity.epoch,
             committed: commit,
         };
-        let version = if self.raising { END_VERSIONS.1 } else { END_VERSIONS.0 };
-        for _ in 0..ATTEMPTS {
+        let version = if self.uses_transaction_v2 { END_VERSIONS.1 } else { END_VERSIONS.0 };
+        for _ in 0..ATTEMPTS_MAX {
             let node = self.coordinator().await;
             let args = EndArgs { transaction: name.clone(), commit, bound_ms: None };
-            let pending = self.client.invoked(node, &Text::default(), Operation::End(Call::new(args)));
+            let pending =
+                self.client.record_invocation(node, &Text::default(), Operation::End(Call::new(args)));
             let response = self.client.send_request(node, false, version, &request).await.ok().flatten();
             let Some(EndTxnResponse { error_code, producer_id, producer_epoch, .. }) = response else {
-                self.client.returned(&pending, 0, Status::Info, |_| ());
-                self.heed(ErrorCode::NETWORK_EXCEPTION);
+                self.client.record_completion(&pending, 0, Status::Info, |_| ());
+                self.handle_error(ErrorCode::NETWORK_EXCEPTION);
                 self.client.back_off().await;
                 continue;
             };
-            self.client.returned(&pending, error_code.0, outcome(error_code), |_| ());
+            self.client.record_completion(&pending, error_code.0, end_txn_status(error_code), |_| ());
             if error_code.is_none() {
-                if self.raising {
-                    *identity =
-                        Identity { id: producer_id, epoch: producer_epoch, sequences: BTreeMap::new() };
+                if self.uses_transaction_v2 {
+                    *identity = ProducerIdentity {
+                        id: producer_id,
+                        epoch: producer_epoch,
+                        sequences: BTreeMap::new(),
+                    };
                 }
                 return true;
             }
-            if is_final(error_code) {
+            if is_non_retriable(error_code) {
                 // Another producer came, or the coordinator aborted what took too long.
-                self.client.crowd.observations.record_path("ends_fenced");
+                self.client.workload.observations.record_path("ends_fenced");
                 return false;
             }
-            self.heed(error_code);
+            self.handle_error(error_code);
             self.client.back_off().await;
         }
         false
@@ -310,16 +328,16 @@ impl Worker {
 
 /// What an error code says about the end of a transaction. A coordinator that is replaced while the markers are under
 /// way answers with an error, and its successor writes them.
-fn outcome(code: ErrorCode) -> Status {
+fn end_txn_status(code: ErrorCode) -> Status {
     match code {
         ErrorCode::NONE => Status::Ok,
-        code if is_final(code) => Status::Fail,
+        code if is_non_retriable(code) => Status::Fail,
         _ => Status::Info,
     }
 }
 
 /// Whether asking again cannot help.
-pub(super) fn is_final(code: ErrorCode) -> bool {
+pub(super) fn is_non_retriable(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::INVALID_PRODUCER_EPOCH

@@ -24,11 +24,11 @@ impl Meta {
         let mut different = 0;
         for seed in self.from..self.from + self.seeds {
             let plan = Plan::draw(seed, self.seconds * 1_000);
-            let (one, other) = (run(&plan, OutputMode::Quiet), run(&plan, OutputMode::Quiet));
-            if (one.trace_hash, one.trace_events) != (other.trace_hash, other.trace_events) {
+            let (first, second) = (run(&plan, OutputMode::Quiet), run(&plan, OutputMode::Quiet));
+            if (first.trace_hash, first.trace_events) != (second.trace_hash, second.trace_events) {
                 println!(
                     "seed {seed} DIFFERS: trace {:016x} over {} events, then {:016x} over {}",
-                    one.trace_hash, one.trace_events, other.trace_hash, other.trace_events
+                    first.trace_hash, first.trace_events, second.trace_hash, second.trace_events
                 );
                 different += 1;
             }

@@ -15,7 +15,7 @@ pub(crate) use replay::Replay;
 pub(crate) use run::Run;
 
 /// Schedules at a time, if nobody says: one per core.
-fn cores() -> usize {
+fn available_cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
 

@@ -6,7 +6,7 @@ use chronik_mutants::{Mutant, inject};
 use chronik_sim::Campaign;
 
 use super::report::{print_findings, print_totals};
-use super::{cores, silence_panics};
+use super::{available_cores, silence_panics};
 
 /// Plant every bug of the list.
 #[derive(Debug, clap::Args)]
@@ -29,7 +29,7 @@ pub(crate) struct Mutants {
 }
 
 /// The bug of that name.
-pub(super) fn named(name: Option<&str>) -> Result<Option<Mutant>, String> {
+pub(super) fn parse_mutant(name: Option<&str>) -> Result<Option<Mutant>, String> {
     name.map(|name| {
         Mutant::by_name(name).ok_or_else(|| {
             let known: Vec<_> = Mutant::ALL.iter().map(|mutant| mutant.name()).collect();
@@ -42,27 +42,27 @@ pub(super) fn named(name: Option<&str>) -> Result<Option<Mutant>, String> {
 impl Mutants {
     pub(crate) fn execute(&self) -> Result<bool, String> {
         silence_panics();
-        let began = Instant::now();
-        let chosen = |mutant: &&Mutant| match &self.only {
+        let started = Instant::now();
+        let is_selected = |mutant: &&Mutant| match &self.only {
             Some(part) => mutant.name().contains(part),
             None => !mutant.is_for_scenarios(),
         };
         let mut survivors = Vec::new();
-        for mutant in Mutant::ALL.iter().filter(chosen) {
-            if !self.kill(*mutant) {
+        for mutant in Mutant::ALL.iter().filter(is_selected) {
+            if !self.try_to_kill(*mutant) {
                 survivors.push(mutant.name());
             }
         }
-        let accused = self.control();
+        let clean_failures = self.run_clean_schedules();
         println!(
-            "{} of {} mutants killed, {accused} of {} clean schedules accused, {:.0} s",
-            Mutant::ALL.iter().filter(chosen).count() - survivors.len(),
-            Mutant::ALL.iter().filter(chosen).count(),
+            "{} of {} mutants killed, {clean_failures} of {} clean schedules accused, {:.0} s",
+            Mutant::ALL.iter().filter(is_selected).count() - survivors.len(),
+            Mutant::ALL.iter().filter(is_selected).count(),
             self.clean,
-            began.elapsed().as_secs_f64()
+            started.elapsed().as_secs_f64()
         );
         survivors.iter().for_each(|name| println!("SURVIVED: {name}"));
-        Ok(survivors.is_empty() && accused == 0)
+        Ok(survivors.is_empty() && clean_failures == 0)
     }
 
     fn campaign(&self, seeds: u64, failures_max: usize) -> Campaign {
@@ -71,18 +71,18 @@ impl Mutants {
             seeds,
             duration_ms: self.seconds * 1_000,
             limit: None,
-            threads: cores(),
+            threads: available_cores(),
             failures_max,
         }
     }
 
-    fn kill(&self, mutant: Mutant) -> bool {
-        let began = Instant::now();
+    fn try_to_kill(&self, mutant: Mutant) -> bool {
+        let started = Instant::now();
         let totals = self.campaign(self.seeds, 1).run(|| inject(mutant), |_, _| ());
-        let killer = totals.failures.iter().next();
-        let by = killer.and_then(|(seed, outcome)| Some((seed, outcome.findings.first()?)));
-        let seconds = began.elapsed().as_secs_f64();
-        match by {
+        let first_failure = totals.failures.iter().next();
+        let first_finding = first_failure.and_then(|(seed, outcome)| Some((seed, outcome.findings.first()?)));
+        let seconds = started.elapsed().as_secs_f64();
+        match first_finding {
             Some((seed, finding)) => println!(
                 "{:<28} killed by {:<20} after {:>3} schedules, seed {seed}, {seconds:.0} s",
                 mutant.name(),
@@ -91,10 +91,10 @@ impl Mutants {
             ),
             None => println!("{:<28} SURVIVED {} schedules, {seconds:.0} s", mutant.name(), totals.schedules),
         }
-        killer.is_some()
+        first_failure.is_some()
     }
 
-    fn control(&self) -> usize {
+    fn run_clean_schedules(&self) -> usize {
         let totals = self.campaign(self.clean, usize::MAX).run(
             || (),
             |outcome, _| {

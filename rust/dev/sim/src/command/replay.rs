@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use chronik_sim::{OutputMode, Plan, run};
 
-use super::report::{keep_history, keep_timeline, read_plan};
+use super::report::{read_plan, save_history, save_timeline};
 
 /// Run one schedule and tell what happens.
 #[derive(Debug, clap::Args)]
@@ -46,14 +46,15 @@ impl Replay {
             println!("{}", toml::to_string(&plan).map_err(|error| error.to_string())?);
         }
         #[cfg(feature = "mutants")]
-        let _mutant_guard = super::mutants::named(self.mutant.as_deref())?.map(chronik_mutants::inject);
-        let output_mode = if self.operations { OutputMode::WithOperations } else { OutputMode::Events };
+        let _mutant_guard =
+            super::mutants::parse_mutant(self.mutant.as_deref())?.map(chronik_mutants::inject);
+        let output_mode = if self.operations { OutputMode::EventsAndOperations } else { OutputMode::Events };
         let outcome = run(&plan, output_mode);
         if let Some(path) = &self.history {
-            keep_history(&outcome, path)?;
+            save_history(&outcome, path)?;
         }
         if let Some(path) = &self.timeline {
-            keep_timeline(&plan, path)?;
+            save_timeline(&plan, path)?;
         }
         println!(
             "seed {}: {} operations, {} acknowledged sends, trace {:016x} over {} events; stopped replicas {:?}; {}",

@@ -20,7 +20,7 @@ pub(super) fn print_findings(outcome: &Outcome) {
 
 /// Prints what a campaign did.
 pub(super) fn print_totals(totals: &Totals) {
-    let seconds = totals.took.as_secs_f64();
+    let seconds = totals.elapsed.as_secs_f64();
     let simulated = totals.simulated_us as f64 / 1e6;
     println!(
         "{} schedules of {simulated:.0} simulated seconds in {seconds:.0} s ({:.0} times real time): {} operations, {} \
@@ -42,22 +42,22 @@ pub(super) fn print_faults(totals: &Totals) {
     }
 }
 
-/// Prints how often each rare path was taken. Returns whether each was, `least` times.
-pub(super) fn print_coverage(totals: &Totals, least: u64) -> bool {
+/// Prints how often each rare path was taken. Returns whether each was, `min_count` times.
+pub(super) fn print_coverage(totals: &Totals, min_count: u64) -> bool {
     println!("rare paths:");
     for path in chronik_sim::RARE_PATHS.iter().chain(chronik_sim::OBSERVED_RARE_PATHS) {
         let count = totals.counters.get(path.counter).copied().unwrap_or(0);
         println!("  {count:>9}  {} ({})", path.meaning, path.counter);
     }
-    let missing = chronik_sim::missing(&totals.counters, least);
+    let missing = chronik_sim::uncovered_paths(&totals.counters, min_count);
     for (path, count) in &missing {
-        println!("NOT COVERED: {} was taken {count} times, at least {least} are wanted", path.meaning);
+        println!("NOT COVERED: {} was taken {count} times, at least {min_count} are wanted", path.meaning);
     }
     missing.is_empty()
 }
 
 /// Keeps a plan as a file that `replay --plan` reads.
-pub(super) fn keep(plan: &Plan, folder: &Path, rule: &str) -> Result<PathBuf, String> {
+pub(super) fn save_plan(plan: &Plan, folder: &Path, rule: &str) -> Result<PathBuf, String> {
     let path = folder.join(format!("{rule}-{}.toml", plan.seed));
     let text = toml::to_string(plan)
         .map_err(|error| format!("cannot write the plan of seed {}: {error}", plan.seed))?;
@@ -68,7 +68,7 @@ pub(super) fn keep(plan: &Plan, folder: &Path, rule: &str) -> Result<PathBuf, St
 }
 
 /// Keeps a history as JSON lines.
-pub(super) fn keep_history(outcome: &Outcome, path: &Path) -> Result<(), String> {
+pub(super) fn save_history(outcome: &Outcome, path: &Path) -> Result<(), String> {
     let write = || -> std::io::Result<()> {
         let mut file = std::io::BufWriter::new(fs::File::create(path)?);
         outcome.history.write(&mut file)?;
@@ -78,8 +78,8 @@ pub(super) fn keep_history(outcome: &Outcome, path: &Path) -> Result<(), String>
 }
 
 /// Runs a plan once more, and keeps the page of its timeline.
-pub(super) fn keep_timeline(plan: &Plan, path: &Path) -> Result<(), String> {
-    let Some(page) = run(plan, OutputMode::AsTimeline).timeline else {
+pub(super) fn save_timeline(plan: &Plan, path: &Path) -> Result<(), String> {
+    let Some(page) = run(plan, OutputMode::Timeline).timeline else {
         println!("seed {}: a run that panics leaves no timeline", plan.seed);
         return Ok(());
     };

@@ -7,9 +7,10 @@ use std::time::Duration;
 use chronik_sim::{Campaign, OutputMode, minimise};
 
 use super::report::{
-    keep, keep_history, keep_timeline, print_coverage, print_faults, print_findings, print_totals, read_plan,
+    print_coverage, print_faults, print_findings, print_totals, read_plan, save_history, save_plan,
+    save_timeline,
 };
-use super::{cores, silence_panics};
+use super::{available_cores, silence_panics};
 
 /// Schedules between two lines about progress.
 const PROGRESS_EVERY: u64 = 100;
@@ -61,42 +62,42 @@ impl Run {
             seeds: self.seeds,
             duration_ms: self.seconds * 1_000,
             limit: self.minutes.map(|minutes| Duration::from_secs_f64(minutes * 60.0)),
-            threads: self.threads.unwrap_or_else(cores),
+            threads: self.threads.unwrap_or_else(available_cores),
             failures_max: self.failures,
         };
-        let ended = AtomicU64::new(0);
+        let completed = AtomicU64::new(0);
         #[cfg(feature = "mutants")]
-        let mutant = super::mutants::named(self.mutant.as_deref())?;
-        let before = || {
+        let mutant = super::mutants::parse_mutant(self.mutant.as_deref())?;
+        let init_thread = || {
             #[cfg(feature = "mutants")]
             return mutant.map(chronik_mutants::inject);
         };
-        let totals = campaign.run(before, |outcome, _| {
-            let ended = ended.fetch_add(1, Ordering::Relaxed) + 1;
+        let totals = campaign.run(init_thread, |outcome, _| {
+            let completed = completed.fetch_add(1, Ordering::Relaxed) + 1;
             if !outcome.findings.is_empty() {
                 println!("seed {} FAILED:", outcome.plan.seed);
                 print_findings(outcome);
             }
-            if ended.is_multiple_of(PROGRESS_EVERY) {
-                println!("{ended} schedules");
+            if completed.is_multiple_of(PROGRESS_EVERY) {
+                println!("{completed} schedules");
             }
         });
         print_totals(&totals);
         print_faults(&totals);
         let covered = print_coverage(&totals, self.coverage.unwrap_or(0));
         for outcome in totals.failures.values().take(MINIMISED_MAX) {
-            self.keep_failure(outcome)?;
+            self.save_failure(outcome)?;
         }
         passed &= totals.failures.is_empty() && covered;
         Ok(passed)
     }
 
-    fn keep_failure(&self, outcome: &chronik_sim::Outcome) -> Result<(), String> {
+    fn save_failure(&self, outcome: &chronik_sim::Outcome) -> Result<(), String> {
         let rule = outcome.findings.first().map_or("unknown", |finding| &finding.rule);
         let plan = minimise(outcome);
-        let path = keep(&plan, &self.keep, rule)?;
-        keep_history(outcome, &path.with_extension("jsonl"))?;
-        keep_timeline(&plan, &path.with_extension("html"))?;
+        let path = save_plan(&plan, &self.keep, rule)?;
+        save_history(outcome, &path.with_extension("jsonl"))?;
+        save_timeline(&plan, &path.with_extension("html"))?;
         println!(
             "seed {}: {rule} also with {} of {} faults and {} of {} ms; see it with\n  cargo run --release -p chronik-sim -- replay --plan {}",
             plan.seed,

@@ -6,19 +6,19 @@ use std::collections::BinaryHeap;
 /// Future events by simulated time, in microseconds.
 pub(crate) struct EventQueue<E> {
     entries: BinaryHeap<Entry<E>>,
-    entered: u64,
+    last_sequence: u64,
 }
 
 struct Entry<E> {
     at_us: u64,
-    number: u64,
+    sequence: u64,
     event: E,
 }
 
 impl<E> Ord for Entry<E> {
     /// The heap gives the greatest first, so the earliest is the greatest.
     fn cmp(&self, other: &Self) -> Ordering {
-        (other.at_us, other.number).cmp(&(self.at_us, self.number))
+        (other.at_us, other.sequence).cmp(&(self.at_us, self.sequence))
     }
 }
 
@@ -30,7 +30,7 @@ impl<E> PartialOrd for Entry<E> {
 
 impl<E> PartialEq for Entry<E> {
     fn eq(&self, other: &Self) -> bool {
-        self.number == other.number
+        self.sequence == other.sequence
     }
 }
 
@@ -38,19 +38,19 @@ impl<E> Eq for Entry<E> {}
 
 impl<E> Default for EventQueue<E> {
     fn default() -> Self {
-        EventQueue { entries: BinaryHeap::new(), entered: 0 }
+        EventQueue { entries: BinaryHeap::new(), last_sequence: 0 }
     }
 }
 
 impl<E> EventQueue<E> {
     /// Enters an event.
-    pub(crate) fn enter(&mut self, at_us: u64, event: E) {
-        self.entered += 1;
-        self.entries.push(Entry { at_us, number: self.entered, event });
+    pub(crate) fn schedule(&mut self, at_us: u64, event: E) {
+        self.last_sequence += 1;
+        self.entries.push(Entry { at_us, sequence: self.last_sequence, event });
     }
 
     /// The next event and its time, if it happens no later than `until_us`.
-    pub(crate) fn next(&mut self, until_us: u64) -> Option<(u64, E)> {
+    pub(crate) fn pop_due(&mut self, until_us: u64) -> Option<(u64, E)> {
         if self.entries.peek()?.at_us > until_us {
             return None;
         }
@@ -63,13 +63,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_come_in_order_of_time_and_then_of_entry() {
+    fn events_are_ordered_by_time_and_then_by_insertion() {
         let mut queue = EventQueue::default();
-        queue.enter(5, 'b');
-        queue.enter(1, 'a');
-        queue.enter(5, 'c');
-        queue.enter(9, 'd');
-        let order: Vec<_> = std::iter::from_fn(|| queue.next(5)).collect();
+        queue.schedule(5, 'b');
+        queue.schedule(1, 'a');
+        queue.schedule(5, 'c');
+        queue.schedule(9, 'd');
+        let order: Vec<_> = std::iter::from_fn(|| queue.pop_due(5)).collect();
         assert_eq!(order, [(1, 'a'), (5, 'b'), (5, 'c')]);
     }
 }

@@ -5,5 +5,5 @@ mod tasks;
 mod trace;
 
 pub(crate) use event_queue::EventQueue;
-pub(crate) use tasks::{Owner, Tasks};
+pub(crate) use tasks::{TaskOwner, Tasks};
 pub(crate) use trace::Trace;

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 /// Whose future it is: a node's futures stop with the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Owner {
+pub(crate) enum TaskOwner {
     /// A node.
     Node(NodeId),
     /// A client.
@@ -36,19 +36,19 @@ impl ReadyTasks {
     }
 }
 
-struct TaskWake {
+struct TaskWaker {
     id: usize,
     ready: Arc<ReadyTasks>,
 }
 
-impl Wake for TaskWake {
+impl Wake for TaskWaker {
     fn wake(self: Arc<Self>) {
         self.ready.push(self.id);
     }
 }
 
 struct Task {
-    owner: Owner,
+    owner: TaskOwner,
     future: TaskFuture,
     waker: Waker,
 }
@@ -59,21 +59,21 @@ pub(crate) struct Tasks {
     slots: Vec<Option<Task>>,
     ready: Arc<ReadyTasks>,
     /// Woken while their node was frozen.
-    held: Vec<(NodeId, usize)>,
-    spawned: RefCell<Vec<(Owner, TaskFuture)>>,
+    deferred: Vec<(NodeId, usize)>,
+    spawned: RefCell<Vec<(TaskOwner, TaskFuture)>>,
 }
 
 impl Tasks {
     /// Takes a future over. It is polled for the first time in the order of spawning.
-    pub(crate) fn spawn(&self, owner: Owner, future: TaskFuture) {
+    pub(crate) fn spawn(&self, owner: TaskOwner, future: TaskFuture) {
         self.spawned.borrow_mut().push((owner, future));
     }
 
-    /// Polls whoever is ready until nobody is. `frozen` says which nodes stand still.
-    pub(crate) fn run(this: &RefCell<Tasks>, frozen: impl Fn(NodeId) -> bool) {
+    /// Polls whoever is ready until nobody is. `is_frozen` says which nodes stand still.
+    pub(crate) fn run(this: &RefCell<Tasks>, is_frozen: impl Fn(NodeId) -> bool) {
         loop {
-            this.borrow_mut().adopt();
-            let Some((id, mut task)) = this.borrow_mut().take_ready(&frozen) else { return };
+            this.borrow_mut().register_spawned();
+            let Some((id, mut task)) = this.borrow_mut().take_ready(&is_frozen) else { return };
             // The table is free while the future runs, so that it may spawn.
             let poll = task.future.as_mut().poll(&mut Context::from_waker(&task.waker));
             if poll == Poll::Pending
@@ -84,20 +84,22 @@ impl Tasks {
         }
     }
 
-    fn adopt(&mut self) {
+    fn register_spawned(&mut self) {
         for (owner, future) in self.spawned.take() {
             let id = self.slots.len();
-            let waker = Waker::from(Arc::new(TaskWake { id, ready: Arc::clone(&self.ready) }));
+            let waker = Waker::from(Arc::new(TaskWaker { id, ready: Arc::clone(&self.ready) }));
             self.slots.push(Some(Task { owner, future, waker }));
             self.ready.push(id);
         }
     }
 
-    fn take_ready(&mut self, frozen: &impl Fn(NodeId) -> bool) -> Option<(usize, Task)> {
+    fn take_ready(&mut self, is_frozen: &impl Fn(NodeId) -> bool) -> Option<(usize, Task)> {
         while let Some(id) = self.ready.pop() {
             let Some(slot) = self.slots.get_mut(id) else { continue };
             match slot {
-                Some(Task { owner: Owner::Node(node), .. }) if frozen(*node) => self.held.push((*node, id)),
+                Some(Task { owner: TaskOwner::Node(node), .. }) if is_frozen(*node) => {
+                    self.deferred.push((*node, id))
+                }
                 Some(_) => return slot.take().map(|task| (id, task)),
                 None => {}
             }
@@ -107,30 +109,31 @@ impl Tasks {
 
     /// The node goes on: what was woken meanwhile is ready now.
     pub(crate) fn thaw(&mut self, node: NodeId) {
-        let (free, held) = std::mem::take(&mut self.held).into_iter().partition(|(owner, _)| *owner == node);
-        self.held = held;
-        let free: Vec<(NodeId, usize)> = free;
-        free.into_iter().for_each(|(_, id)| self.ready.push(id));
+        let (resumed, still_deferred) =
+            std::mem::take(&mut self.deferred).into_iter().partition(|(owner, _)| *owner == node);
+        self.deferred = still_deferred;
+        let resumed: Vec<(NodeId, usize)> = resumed;
+        resumed.into_iter().for_each(|(_, id)| self.ready.push(id));
     }
 
     /// Takes a node's futures out. The caller drops them, which may wake others.
-    pub(crate) fn remove(&mut self, node: NodeId) -> Vec<Box<dyn std::any::Any>> {
-        self.held.retain(|(held_by, _)| *held_by != node);
-        self.remove_all(Owner::Node(node))
+    pub(crate) fn remove_node_tasks(&mut self, node: NodeId) -> Vec<Box<dyn std::any::Any>> {
+        self.deferred.retain(|(owner, _)| *owner != node);
+        self.remove_all(TaskOwner::Node(node))
     }
 
     /// Takes the futures of an owner out. The caller drops them, which may wake others.
-    pub(crate) fn remove_all(&mut self, owner: Owner) -> Vec<Box<dyn std::any::Any>> {
-        self.adopt();
-        let mut gone: Vec<Box<dyn std::any::Any>> = Vec::new();
+    pub(crate) fn remove_all(&mut self, owner: TaskOwner) -> Vec<Box<dyn std::any::Any>> {
+        self.register_spawned();
+        let mut removed: Vec<Box<dyn std::any::Any>> = Vec::new();
         for slot in &mut self.slots {
             if slot.as_ref().is_some_and(|task| task.owner == owner)
                 && let Some(task) = slot.take()
             {
-                gone.push(Box::new(task.future));
+                removed.push(Box::new(task.future));
             }
         }
-        gone
+        removed
     }
 }
 
@@ -141,18 +144,18 @@ mod tests {
     use std::rc::Rc;
 
     #[test]
-    fn a_frozen_nodes_futures_wait_and_a_removed_nodes_are_gone() {
+    fn tasks_of_frozen_node_wait_and_tasks_of_removed_node_never_run() {
         let tasks = RefCell::new(Tasks::default());
         let ran = Rc::new(Cell::new(0));
         for (owner, amount) in
-            [(Owner::Node(NodeId(1)), 1), (Owner::Node(NodeId(2)), 10), (Owner::Client, 100)]
+            [(TaskOwner::Node(NodeId(1)), 1), (TaskOwner::Node(NodeId(2)), 10), (TaskOwner::Client, 100)]
         {
             let ran = Rc::clone(&ran);
             tasks.borrow().spawn(owner, Box::pin(async move { ran.set(ran.get() + amount) }));
         }
         Tasks::run(&tasks, |node| node == NodeId(1) || node == NodeId(2));
         assert_eq!(ran.get(), 100);
-        assert_eq!(tasks.borrow_mut().remove(NodeId(2)).len(), 1);
+        assert_eq!(tasks.borrow_mut().remove_node_tasks(NodeId(2)).len(), 1);
         tasks.borrow_mut().thaw(NodeId(1));
         tasks.borrow_mut().thaw(NodeId(2));
         Tasks::run(&tasks, |_| false);

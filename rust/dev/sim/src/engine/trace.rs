@@ -8,19 +8,19 @@ use crate::schedule::OutputMode;
 #[derive(Debug)]
 pub(crate) struct Trace {
     hash: u64,
-    events: u64,
+    event_count: u64,
     output_mode: OutputMode,
 }
 
 impl Trace {
     /// An empty trace; the story goes to standard output.
     pub(crate) fn new(output_mode: OutputMode) -> Trace {
-        Trace { hash: 0, events: 0, output_mode }
+        Trace { hash: 0, event_count: 0, output_mode }
     }
 
     /// Something happened: when, and what it was.
     pub(crate) fn record(&mut self, now_us: u64, words: &[u64]) {
-        self.events += 1;
+        self.event_count += 1;
         self.hash = words.iter().fold(mix(self.hash ^ now_us), |hash, word| mix(hash.rotate_left(5) ^ word));
     }
 
@@ -40,14 +40,14 @@ impl Trace {
     /// A line of the story.
     #[allow(clippy::print_stdout, reason = "the story is the output of `replay`")]
     pub(crate) fn print_event(&self, now_us: u64, line: impl FnOnce() -> String) {
-        if matches!(self.output_mode, OutputMode::Events | OutputMode::WithOperations) {
+        if matches!(self.output_mode, OutputMode::Events | OutputMode::EventsAndOperations) {
             println!("{:>10.3} ms  {}", now_us as f64 / 1_000.0, line());
         }
     }
 
     /// A line about an operation of a client.
     pub(crate) fn print_operation(&self, now_us: u64, line: impl FnOnce() -> String) {
-        if self.output_mode == OutputMode::WithOperations {
+        if self.output_mode == OutputMode::EventsAndOperations {
             self.print_event(now_us, line);
         }
     }
@@ -58,8 +58,8 @@ impl Trace {
     }
 
     /// How many events it covers.
-    pub(crate) fn events(&self) -> u64 {
-        self.events
+    pub(crate) fn event_count(&self) -> u64 {
+        self.event_count
     }
 }
 
@@ -68,10 +68,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn order_time_and_content_matter() {
-        let run = |notes: &[(u64, &[u8])]| {
+    fn hash_depends_on_event_order_time_and_content() {
+        let run = |events: &[(u64, &[u8])]| {
             let mut trace = Trace::new(OutputMode::Quiet);
-            notes.iter().for_each(|(at, bytes)| trace.record(*at, &[Trace::digest(bytes)]));
+            events.iter().for_each(|(at, bytes)| trace.record(*at, &[Trace::digest(bytes)]));
             trace.hash()
         };
         let base = run(&[(1, b"abcdefghi"), (2, b"x")]);

@@ -7,10 +7,14 @@ use super::{ClusterPlan, Fault, FaultKind, Target, Unsynced, WorkloadPlan};
 use crate::random::Random;
 
 /// Time before the first of them, in milliseconds.
-const CALM_MS: u64 = 500;
+const MIN_GAP_MS: u64 = 500;
 
 /// In some schedules logs have hundreds of closed segments, of which nothing is dropped.
-pub(super) fn lengthen(cluster: &mut ClusterPlan, workload: &mut WorkloadPlan, random: &mut Random) {
+pub(super) fn maybe_use_tiny_segments(
+    cluster: &mut ClusterPlan,
+    workload: &mut WorkloadPlan,
+    random: &mut Random,
+) {
     if cluster.compacted || !random.chance(200) {
         return;
     }
@@ -22,7 +26,7 @@ pub(super) fn lengthen(cluster: &mut ClusterPlan, workload: &mut WorkloadPlan, r
 }
 
 /// In some schedules memory holds a few recent entries, or none. In some, a snapshot takes many chunks.
-pub(super) fn tighten(cluster: &mut ClusterPlan, random: &mut Random) {
+pub(super) fn maybe_limit_memory(cluster: &mut ClusterPlan, random: &mut Random) {
     cluster.tail_bytes = random.chance(200).then(|| random.below(2_000));
     cluster.snapshot_chunk_bytes = random.chance(500).then(|| random.between(64, 512));
 }
@@ -33,60 +37,65 @@ pub(super) fn with_conditions(
     cluster: &ClusterPlan,
     duration_ms: u64,
 ) -> Vec<Fault> {
-    faults.extend(shortages(&mut random.fork(1), cluster, duration_ms));
+    faults.extend(draw_descriptor_shortages(&mut random.fork(1), cluster, duration_ms));
     if cluster.nodes > 1 {
-        faults.extend(silences(&mut random.fork(2), cluster, duration_ms));
+        faults.extend(draw_blackholes(&mut random.fork(2), cluster, duration_ms));
     }
-    faults.extend(bad_index_files(&mut random.fork(3), cluster, duration_ms));
+    faults.extend(draw_index_file_faults(&mut random.fork(3), cluster, duration_ms));
     faults.sort_by_key(|fault| fault.at_ms);
     faults
 }
 
 /// Times at which a condition begins, if the schedule has it at all.
-pub(super) fn times(random: &mut Random, per_mille: u64, mean_ms: u64, duration_ms: u64) -> Vec<u64> {
+pub(super) fn draw_start_times(
+    random: &mut Random,
+    per_mille: u64,
+    mean_ms: u64,
+    duration_ms: u64,
+) -> Vec<u64> {
     let mut times = Vec::new();
     if random.chance(per_mille) {
-        let mut at_ms = CALM_MS + random.below(mean_ms);
+        let mut at_ms = MIN_GAP_MS + random.below(mean_ms);
         while at_ms < duration_ms {
             times.push(at_ms);
-            at_ms += CALM_MS + random.around(mean_ms);
+            at_ms += MIN_GAP_MS + random.exponential(mean_ms);
         }
     }
     times
 }
 
-pub(super) fn node(random: &mut Random, cluster: &ClusterPlan) -> Target {
+pub(super) fn draw_node_target(random: &mut Random, cluster: &ClusterPlan) -> Target {
     Target::Node(random.between(1, cluster.nodes as u64) as i32)
 }
 
 /// In some of them the process is killed meanwhile, and has to open its logs with what descriptors there are.
-fn shortages(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
+fn draw_descriptor_shortages(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
     let mut faults = Vec::new();
-    for at_ms in times(random, 200, 8_000, duration_ms) {
-        let (target, for_ms) = (node(random, cluster), random.between(200, 6_000));
+    for at_ms in draw_start_times(random, 200, 8_000, duration_ms) {
+        let (target, for_ms) = (draw_node_target(random, cluster), random.between(200, 6_000));
         faults.push(Fault {
             at_ms,
             for_ms,
             kind: FaultKind::NoDescriptors { target, files: random.below(24) },
         });
-        faults.extend(restart_within(random, target, Unsynced::Keep, (at_ms, for_ms)));
+        faults.extend(maybe_restart_within(random, target, Unsynced::Keep, (at_ms, for_ms)));
     }
     faults
 }
 
 /// In some of them the node comes back as another process, and hears what was meant for the one before.
-fn silences(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
+fn draw_blackholes(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
     let mut faults = Vec::new();
-    for at_ms in times(random, 200, 8_000, duration_ms) {
-        let most_ms = if random.chance(200) { 12_000 } else { 3_000 };
-        let (target, for_ms) = (node(random, cluster), random.between(200, most_ms));
+    for at_ms in draw_start_times(random, 200, 8_000, duration_ms) {
+        let max_ms = if random.chance(200) { 12_000 } else { 3_000 };
+        let (target, for_ms) = (draw_node_target(random, cluster), random.between(200, max_ms));
         faults.push(Fault { at_ms, for_ms, kind: FaultKind::Silence { target } });
-        faults.extend(restart_within(random, target, Unsynced::Keep, (at_ms, for_ms)));
+        faults.extend(maybe_restart_within(random, target, Unsynced::Keep, (at_ms, for_ms)));
     }
     faults
 }
 
-fn restart_within(
+fn maybe_restart_within(
     random: &mut Random,
     target: Target,
     unsynced: Unsynced,
@@ -98,10 +107,13 @@ fn restart_within(
     random.chance(400).then_some(restart)
 }
 
-fn bad_index_files(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
+fn draw_index_file_faults(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
     let mut faults = Vec::new();
-    for at_ms in times(random, 200, 8_000, duration_ms) {
-        let kind = FaultKind::BadIndexFiles { target: node(random, cluster), flipped: random.chance(600) };
+    for at_ms in draw_start_times(random, 200, 8_000, duration_ms) {
+        let kind = FaultKind::BadIndexFiles {
+            target: draw_node_target(random, cluster),
+            flipped: random.chance(600),
+        };
         faults.push(Fault { at_ms, for_ms: random.between(1, 500), kind });
     }
     faults

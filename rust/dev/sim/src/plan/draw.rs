@@ -8,26 +8,26 @@ use super::{
 use crate::random::Random;
 
 /// Time before the first fault, in milliseconds: clients have begun.
-const CALM_MS: u64 = 200;
+const WARM_UP_MS: u64 = 200;
 
-pub(super) fn plan(seed: u64, duration_ms: u64) -> Plan {
+pub(super) fn draw_plan(seed: u64, duration_ms: u64) -> Plan {
     let mut random = Random::new(seed);
-    let mut cluster = cluster(&mut random.fork(1));
-    let network = network(&mut random.fork(2));
-    let workload = workload(&mut random.fork(3), &cluster);
-    let faults = faults(&mut random.fork(4), &cluster, duration_ms);
+    let mut cluster = draw_cluster(&mut random.fork(1));
+    let network = draw_network(&mut random.fork(2));
+    let workload = draw_workload(&mut random.fork(3), &cluster);
+    let faults = draw_faults(&mut random.fork(4), &cluster, duration_ms);
     let mut workload = with_groups(workload, &mut random.fork(5), &cluster);
-    let faults = with_changes_of_members(faults, &mut random.fork(6), &cluster, duration_ms);
-    age(&mut cluster, &mut workload, &mut random.fork(7));
-    conditions::lengthen(&mut cluster, &mut workload, &mut random.fork(8));
+    let faults = with_membership_changes(faults, &mut random.fork(6), &cluster, duration_ms);
+    maybe_enable_record_deletion(&mut cluster, &mut workload, &mut random.fork(7));
+    conditions::maybe_use_tiny_segments(&mut cluster, &mut workload, &mut random.fork(8));
     let faults = conditions::with_conditions(faults, &mut random.fork(9), &cluster, duration_ms);
     workload.users = random.fork(10).chance(250);
-    conditions::tighten(&mut cluster, &mut random.fork(11));
+    conditions::maybe_limit_memory(&mut cluster, &mut random.fork(11));
     let faults = operators::with_operator_actions(faults, &mut random.fork(12), &mut cluster, duration_ms);
     Plan { seed, duration_ms, cluster, network, workload, faults }
 }
 
-fn cluster(random: &mut Random) -> ClusterPlan {
+fn draw_cluster(random: &mut Random) -> ClusterPlan {
     let nodes = match random.below(20) {
         0 => 1,
         1 | 2 => 5,
@@ -53,9 +53,9 @@ fn cluster(random: &mut Random) -> ClusterPlan {
         turn_us: *random.pick(&[5, 50, 500]).unwrap_or(&50),
         clock_per_mille,
         segment_bytes,
-        min_insync: min_insync(random, nodes),
+        min_insync: draw_min_insync(random, nodes),
         retention_bytes: if small_segments && random.chance(500) { random.between(2_000, 40_000) } else { 0 },
-        // Drawn later, in `age`: one draw more here would change the schedule of every seed.
+        // Drawn later, in `maybe_enable_record_deletion`: one draw more here would change the schedule of every seed.
         retention_ms: 0,
         tail_bytes: None,
         snapshot_chunk_bytes: None,
@@ -65,7 +65,7 @@ fn cluster(random: &mut Random) -> ClusterPlan {
     }
 }
 
-fn min_insync(random: &mut Random, nodes: i32) -> i32 {
+fn draw_min_insync(random: &mut Random, nodes: i32) -> i32 {
     match random.below(1_000) {
         _ if nodes == 1 => 1,
         0..250 => nodes / 2 + 1,
@@ -74,8 +74,8 @@ fn min_insync(random: &mut Random, nodes: i32) -> i32 {
     }
 }
 
-fn network(random: &mut Random) -> NetworkPlan {
-    let noise = if random.chance(500) { noise(random, 50) } else { Noise::default() };
+fn draw_network(random: &mut Random) -> NetworkPlan {
+    let noise = if random.chance(500) { draw_noise(random, 50) } else { Noise::default() };
     NetworkPlan {
         latency_us: *random.pick(&[30, 100, 500, 3_000]).unwrap_or(&100),
         ordered: random.chance(500),
@@ -84,15 +84,15 @@ fn network(random: &mut Random) -> NetworkPlan {
     }
 }
 
-fn noise(random: &mut Random, most_per_mille: u64) -> Noise {
+fn draw_noise(random: &mut Random, max_per_mille: u64) -> Noise {
     Noise {
-        loss_per_mille: if random.chance(500) { random.below(most_per_mille) } else { 0 },
-        repeat_per_mille: if random.chance(500) { random.below(most_per_mille) } else { 0 },
+        loss_per_mille: if random.chance(500) { random.below(max_per_mille) } else { 0 },
+        repeat_per_mille: if random.chance(500) { random.below(max_per_mille) } else { 0 },
         late_per_mille: if random.chance(500) { random.between(10, 100) } else { 0 },
     }
 }
 
-fn workload(random: &mut Random, cluster: &ClusterPlan) -> WorkloadPlan {
+fn draw_workload(random: &mut Random, cluster: &ClusterPlan) -> WorkloadPlan {
     let plan = WorkloadPlan {
         writers: random.between(1, 2) as usize,
         idempotent_writers: random.between(0, 2) as usize,
@@ -121,7 +121,7 @@ fn workload(random: &mut Random, cluster: &ClusterPlan) -> WorkloadPlan {
 }
 
 /// In some schedules records are deleted because they are old, or on request.
-fn age(cluster: &mut ClusterPlan, workload: &mut WorkloadPlan, random: &mut Random) {
+fn maybe_enable_record_deletion(cluster: &mut ClusterPlan, workload: &mut WorkloadPlan, random: &mut Random) {
     if random.chance(80) && !cluster.compacted {
         cluster.retention_ms = random.between(2_000, 40_000);
     }
@@ -129,14 +129,14 @@ fn age(cluster: &mut ClusterPlan, workload: &mut WorkloadPlan, random: &mut Rand
 }
 
 fn with_groups(plan: WorkloadPlan, random: &mut Random, cluster: &ClusterPlan) -> WorkloadPlan {
-    let some = |random: &mut Random, per_mille| {
+    let draw_count = |random: &mut Random, per_mille| {
         if random.chance(per_mille) { random.between(1, 3) as usize } else { 0 }
     };
     WorkloadPlan {
-        members: some(random, 400),
-        newer_members: some(random, 400),
+        members: draw_count(random, 400),
+        newer_members: draw_count(random, 400),
         // What an aborted transaction wrote goes from a compacted log, which the checker would call lost.
-        copiers: if cluster.compacted { 0 } else { some(random, 300) },
+        copiers: if cluster.compacted { 0 } else { draw_count(random, 300) },
         newer_copiers: random.chance(500),
         ..plan
     }
@@ -146,24 +146,24 @@ type DrawFault = fn(&mut Random, &ClusterPlan) -> Option<FaultKind>;
 
 /// The kinds a schedule may have, each with its mean distance in milliseconds.
 const KINDS: &[(DrawFault, u64)] = &[
-    (crash, 6_000),
-    (power_cut, 18_000),
-    (pause, 6_000),
-    (isolate_leader, 8_000),
-    (cut, 8_000),
-    (bad_links, 10_000),
-    (slow_disk, 15_000),
-    (slow_node, 15_000),
-    (full_disk, 20_000),
-    (sync_error, 25_000),
-    (bad_disk, 15_000),
-    (bit_flip, 30_000),
-    (wipe, 60_000),
-    (clock_jump, 10_000),
-    (transfer, 5_000),
+    (draw_crash, 6_000),
+    (draw_power_cut, 18_000),
+    (draw_pause, 6_000),
+    (draw_isolation, 8_000),
+    (draw_cut, 8_000),
+    (draw_noise_fault, 10_000),
+    (draw_slow_disk, 15_000),
+    (draw_slow_node, 15_000),
+    (draw_full_disk, 20_000),
+    (draw_sync_error, 25_000),
+    (draw_bad_disk, 15_000),
+    (draw_bit_flip, 30_000),
+    (draw_wipe, 60_000),
+    (draw_clock_jump, 10_000),
+    (draw_transfer, 5_000),
 ];
 
-fn faults(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
+fn draw_faults(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
     let mut faults = Vec::new();
     for (index, (draw, mean_ms)) in KINDS.iter().enumerate() {
         let mut random = random.fork(index as u64);
@@ -172,22 +172,22 @@ fn faults(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<F
         }
         // In some schedules a fault comes again before the last one has ended.
         let mean_ms = mean_ms * random.between(25, 150) / 100;
-        let mut at_ms = CALM_MS + random.below(mean_ms);
+        let mut at_ms = WARM_UP_MS + random.below(mean_ms);
         while at_ms < duration_ms {
             if let Some(kind) = draw(&mut random, cluster) {
-                let for_ms = length_ms(&kind, &mut random);
+                let for_ms = draw_duration_ms(&kind, &mut random);
                 faults.push(Fault { at_ms, for_ms, kind });
             }
-            at_ms += 50 + random.around(mean_ms);
+            at_ms += 50 + random.exponential(mean_ms);
         }
     }
-    faults.extend(flicker(&mut random.fork(1), cluster, duration_ms));
+    faults.extend(draw_crash_loop(&mut random.fork(1), cluster, duration_ms));
     faults.sort_by_key(|fault| fault.at_ms);
     faults
 }
 
 /// Nodes come and go, and partitions move to and fro between them.
-fn with_changes_of_members(
+fn with_membership_changes(
     mut faults: Vec<Fault>,
     random: &mut Random,
     cluster: &ClusterPlan,
@@ -199,11 +199,11 @@ fn with_changes_of_members(
         }
     }
     if random.chance(250) {
-        let mut at_ms = CALM_MS + random.below(2_000);
+        let mut at_ms = WARM_UP_MS + random.below(2_000);
         let mut kind = FaultKind::AddNode;
         while at_ms < duration_ms {
             faults.push(Fault { at_ms, for_ms: 0, kind });
-            at_ms += 50 + random.around(3_000);
+            at_ms += 50 + random.exponential(3_000);
             let node = random.between(1, cluster.nodes as u64 + 1) as i32;
             kind = match random.below(10) {
                 0 => FaultKind::AddNode,
@@ -213,9 +213,9 @@ fn with_changes_of_members(
         }
     }
     // Only the nodes that were there when it was taken can have their state back.
-    let is_steady = !faults.iter().any(|fault| fault.kind == FaultKind::AddNode);
-    if is_steady && random.chance(150) {
-        let at_ms = CALM_MS + random.below(duration_ms / 2);
+    let has_fixed_nodes = !faults.iter().any(|fault| fault.kind == FaultKind::AddNode);
+    if has_fixed_nodes && random.chance(150) {
+        let at_ms = WARM_UP_MS + random.below(duration_ms / 2);
         let for_ms = random.between(500, duration_ms / 3 + 500);
         faults.push(Fault { at_ms, for_ms, kind: FaultKind::Rewind });
     }
@@ -224,13 +224,13 @@ fn with_changes_of_members(
 }
 
 /// In some schedules nodes go down again as soon as they are up: this shows promises that were not synced.
-fn flicker(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
+fn draw_crash_loop(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
     let mut faults = Vec::new();
     if random.chance(150) {
-        let mut at_ms = CALM_MS;
+        let mut at_ms = WARM_UP_MS;
         while at_ms < duration_ms {
-            at_ms += 50 + random.around(1_000);
-            if let Some(kind) = crash(random, cluster) {
+            at_ms += 50 + random.exponential(1_000);
+            if let Some(kind) = draw_crash(random, cluster) {
                 faults.push(Fault { at_ms, for_ms: random.between(1, 60), kind });
             }
         }
@@ -238,7 +238,7 @@ fn flicker(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<
     faults
 }
 
-fn length_ms(kind: &FaultKind, random: &mut Random) -> u64 {
+fn draw_duration_ms(kind: &FaultKind, random: &mut Random) -> u64 {
     match kind {
         FaultKind::Crash { .. }
         | FaultKind::PowerCut { .. }
@@ -250,115 +250,126 @@ fn length_ms(kind: &FaultKind, random: &mut Random) -> u64 {
                 random.between(50, 4_000)
             }
         }
-        FaultKind::Pause { .. } => mostly_short(random, 200, 2_000, 10_000),
-        FaultKind::Cut { .. } => mostly_short(random, 300, 3_000, 20_000),
+        FaultKind::Pause { .. } => draw_mostly_short_ms(random, 200, 2_000, 10_000),
+        FaultKind::Cut { .. } => draw_mostly_short_ms(random, 300, 3_000, 20_000),
         FaultKind::ClockJump { .. } | FaultKind::Transfer { .. } => 0,
         _ => random.between(200, 5_000),
     }
 }
 
-fn mostly_short(random: &mut Random, least_ms: u64, short_ms: u64, long_ms: u64) -> u64 {
-    let most_ms = if random.chance(200) { long_ms } else { short_ms };
-    random.between(least_ms, most_ms)
+fn draw_mostly_short_ms(random: &mut Random, min_ms: u64, short_ms: u64, long_ms: u64) -> u64 {
+    let max_ms = if random.chance(200) { long_ms } else { short_ms };
+    random.between(min_ms, max_ms)
 }
 
 /// Most faults hit a leader, where they do most harm.
-fn target(random: &mut Random, cluster: &ClusterPlan) -> Target {
+fn draw_target(random: &mut Random, cluster: &ClusterPlan) -> Target {
     if random.chance(600) {
         Target::LeaderOf(random.below(4) as usize)
     } else {
-        Target::Node(node(random, cluster))
+        Target::Node(draw_node_id(random, cluster))
     }
 }
 
-fn node(random: &mut Random, cluster: &ClusterPlan) -> i32 {
+fn draw_node_id(random: &mut Random, cluster: &ClusterPlan) -> i32 {
     random.between(1, cluster.nodes as u64) as i32
 }
 
-fn unsynced(random: &mut Random, cluster: &ClusterPlan) -> Unsynced {
+fn draw_unsynced(random: &mut Random, cluster: &ClusterPlan) -> Unsynced {
     if cluster.durability == SyncPlan::Os {
         return Unsynced::Keep;
     }
     *random.pick(&[Unsynced::Drop, Unsynced::Torn, Unsynced::Keep]).unwrap_or(&Unsynced::Drop)
 }
 
-fn crash(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+fn draw_crash(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
     let notify_peers = random.chance(400);
-    let unsynced = unsynced(random, cluster);
+    let unsynced = draw_unsynced(random, cluster);
     // A process that dies loses nothing; only the power can go in the middle of a write.
     let after_changes = (unsynced != Unsynced::Keep && random.chance(400)).then(|| random.below(25));
-    Some(FaultKind::Crash { target: target(random, cluster), unsynced, told: notify_peers, after_changes })
+    Some(FaultKind::Crash {
+        target: draw_target(random, cluster),
+        unsynced,
+        told: notify_peers,
+        after_changes,
+    })
 }
 
-fn power_cut(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
-    Some(FaultKind::PowerCut { unsynced: unsynced(random, cluster) })
+fn draw_power_cut(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+    Some(FaultKind::PowerCut { unsynced: draw_unsynced(random, cluster) })
 }
 
-fn pause(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
-    Some(FaultKind::Pause { target: target(random, cluster) })
+fn draw_pause(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+    Some(FaultKind::Pause { target: draw_target(random, cluster) })
 }
 
-fn isolate_leader(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
-    let target = target(random, cluster);
+fn draw_isolation(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+    let target = draw_target(random, cluster);
     let shape = *random.pick(&[CutShape::Isolate(target), CutShape::Deaf(target), CutShape::Mute(target)])?;
     (cluster.nodes > 1).then_some(FaultKind::Cut { shape })
 }
 
-fn cut(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
-    let one = node(random, cluster);
-    let other = one % cluster.nodes + 1;
+fn draw_cut(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+    let first = draw_node_id(random, cluster);
+    let second = first % cluster.nodes + 1;
     let shape = match random.below(4) {
         0 => CutShape::Ring,
-        1 => CutShape::Bridge(one),
-        2 => CutShape::Pair(one, other),
-        _ => CutShape::OneWay(one, other),
+        1 => CutShape::Bridge(first),
+        2 => CutShape::Pair(first, second),
+        _ => CutShape::OneWay(first, second),
     };
     (cluster.nodes > 1).then_some(FaultKind::Cut { shape })
 }
 
-fn bad_links(random: &mut Random, _: &ClusterPlan) -> Option<FaultKind> {
-    Some(FaultKind::Noise(noise(random, 300)))
+fn draw_noise_fault(random: &mut Random, _: &ClusterPlan) -> Option<FaultKind> {
+    Some(FaultKind::Noise(draw_noise(random, 300)))
 }
 
-fn slow_disk(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
-    Some(FaultKind::SlowDisk { target: target(random, cluster), sync_us: random.between(1_000, 500_000) })
+fn draw_slow_disk(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+    Some(FaultKind::SlowDisk {
+        target: draw_target(random, cluster),
+        sync_us: random.between(1_000, 500_000),
+    })
 }
 
-fn slow_node(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
-    Some(FaultKind::SlowNode { target: target(random, cluster), turn_us: random.between(1_000, 300_000) })
+fn draw_slow_node(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+    Some(FaultKind::SlowNode {
+        target: draw_target(random, cluster),
+        turn_us: random.between(1_000, 300_000),
+    })
 }
 
-fn full_disk(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
-    Some(FaultKind::FullDisk { target: target(random, cluster), room_bytes: random.below(20_000) })
+fn draw_full_disk(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+    Some(FaultKind::FullDisk { target: draw_target(random, cluster), room_bytes: random.below(20_000) })
 }
 
-fn sync_error(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+fn draw_sync_error(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
     let syncs = random.between(1, 3) as u32;
     (cluster.durability != SyncPlan::Os)
-        .then(|| FaultKind::SyncError { target: target(random, cluster), syncs })
+        .then(|| FaultKind::SyncError { target: draw_target(random, cluster), syncs })
 }
 
-fn bad_disk(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+fn draw_bad_disk(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
     use DiskOperation::{MisdirectedRead, Open, Read, SyncDir, Write};
     let operation = *random.pick(&[Open, Read, MisdirectedRead, Write, SyncDir])?;
     let times = random.between(1, 3) as u32;
-    Some(FaultKind::BadDisk { target: target(random, cluster), operation, times })
+    Some(FaultKind::BadDisk { target: draw_target(random, cluster), operation, times })
 }
 
-fn bit_flip(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
-    (cluster.nodes > 2).then(|| FaultKind::BitFlip { target: target(random, cluster) })
+fn draw_bit_flip(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+    (cluster.nodes > 2).then(|| FaultKind::BitFlip { target: draw_target(random, cluster) })
 }
 
-fn wipe(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
-    (cluster.nodes > 2).then(|| FaultKind::Wipe { target: target(random, cluster), readmitted: false })
+fn draw_wipe(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+    (cluster.nodes > 2).then(|| FaultKind::Wipe { target: draw_target(random, cluster), readmitted: false })
 }
 
-fn clock_jump(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+fn draw_clock_jump(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
     let hour_ms = 3_600_000;
     let by_ms = random.below(2 * hour_ms) as i64 - hour_ms as i64;
-    Some(FaultKind::ClockJump { target: target(random, cluster), by_ms })
+    Some(FaultKind::ClockJump { target: draw_target(random, cluster), by_ms })
 }
 
-fn transfer(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
-    Some(FaultKind::Transfer { partition: random.below(4) as usize, to: node(random, cluster) })
+fn draw_transfer(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+    Some(FaultKind::Transfer { partition: random.below(4) as usize, to: draw_node_id(random, cluster) })
 }

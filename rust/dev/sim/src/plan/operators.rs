@@ -2,7 +2,7 @@
 //!
 //! Each action has a generator of its own, so that the schedules of known seeds keep their other faults.
 
-use super::conditions::{node, times};
+use super::conditions::{draw_node_target, draw_start_times};
 use super::{ClusterPlan, CutShape, Fault, FaultKind, Target, Unsynced};
 use crate::random::Random;
 
@@ -19,9 +19,9 @@ pub(super) fn with_operator_actions(
     cluster: &mut ClusterPlan,
     duration_ms: u64,
 ) -> Vec<Fault> {
-    faults.extend(rolling_upgrade(&mut random.fork(1), cluster, duration_ms));
+    faults.extend(draw_rolling_upgrade(&mut random.fork(1), cluster, duration_ms));
     if cluster.nodes >= 3 {
-        faults.extend(deletions(&mut random.fork(2), cluster, duration_ms));
+        faults.extend(draw_deletions(&mut random.fork(2), cluster, duration_ms));
         add_checked_action(&mut faults, &mut random.fork(3), cluster, duration_ms);
     }
     faults.sort_by_key(|fault| fault.at_ms);
@@ -30,7 +30,7 @@ pub(super) fn with_operator_actions(
 
 /// The cluster starts on the previous release. Its nodes are upgraded and some are rolled back, while an operator
 /// tries to raise the level.
-fn rolling_upgrade(random: &mut Random, cluster: &mut ClusterPlan, duration_ms: u64) -> Vec<Fault> {
+fn draw_rolling_upgrade(random: &mut Random, cluster: &mut ClusterPlan, duration_ms: u64) -> Vec<Fault> {
     cluster.previous_release = random.chance(200);
     if !cluster.previous_release {
         return Vec::new();
@@ -39,7 +39,7 @@ fn rolling_upgrade(random: &mut Random, cluster: &mut ClusterPlan, duration_ms: 
         vec![Fault { at_ms: random.below(duration_ms * 2 / 3), for_ms: 0, kind: FaultKind::RaiseLevel }];
     let mut at_ms = 0;
     let mut restart = |random: &mut Random, kind| {
-        at_ms += 1 + random.around(duration_ms / 15);
+        at_ms += 1 + random.exponential(duration_ms / 15);
         faults.push(Fault { at_ms, for_ms: random.between(1, 500), kind });
     };
     for node in 1..=cluster.nodes {
@@ -54,11 +54,11 @@ fn rolling_upgrade(random: &mut Random, cluster: &mut ClusterPlan, duration_ms: 
     faults
 }
 
-fn deletions(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
+fn draw_deletions(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
     let mut faults = Vec::new();
-    for at_ms in times(random, 250, 6_000, duration_ms) {
+    for at_ms in draw_start_times(random, 250, 6_000, duration_ms) {
         let kind = FaultKind::Delete {
-            target: node(random, cluster),
+            target: draw_node_target(random, cluster),
             directories: random.chance(300),
             count: if random.chance(700) { 1 } else { random.between(2, 4) },
         };
@@ -85,15 +85,19 @@ fn add_checked_action(faults: &mut Vec<Fault>, random: &mut Random, cluster: &Cl
         }
         // It ends the schedule, because the guarantees do not hold afterwards.
         _ if cluster.nodes == 3 => {
-            return replace(faults, split_history(random, first, latest_ms), latest_ms);
+            return replace_overlapping_faults(
+                faults,
+                draw_divergent_restore(random, first, latest_ms),
+                latest_ms,
+            );
         }
         _ => return,
     };
-    replace(faults, action, at_ms);
+    replace_overlapping_faults(faults, action, at_ms);
 }
 
 /// Adds `action`, which begins at `at_ms`, in place of the faults that would overlap it.
-fn replace(faults: &mut Vec<Fault>, action: Vec<Fault>, at_ms: u64) {
+fn replace_overlapping_faults(faults: &mut Vec<Fault>, action: Vec<Fault>, at_ms: u64) {
     let ends_before = |fault: &Fault| fault.at_ms + fault.for_ms + RECOVERY_MS < at_ms;
     faults.retain(|fault| ends_before(fault) || fault.at_ms > at_ms + CHECKED_ACTION_MS + RECOVERY_MS);
     faults.extend(action);
@@ -101,7 +105,7 @@ fn replace(faults: &mut Vec<Fault>, action: Vec<Fault>, at_ms: u64) {
 
 /// Two nodes acknowledge records while the third is isolated. Then one of the two is restored from an older copy and
 /// forms a majority with the third, while the only node that still has the records is down.
-fn split_history(random: &mut Random, restored: i32, at_ms: u64) -> Vec<Fault> {
+fn draw_divergent_restore(random: &mut Random, restored: i32, at_ms: u64) -> Vec<Fault> {
     let (isolated, witness) = (restored % 3 + 1, (restored + 1) % 3 + 1);
     let for_ms = random.between(1_000, 3_000);
     let isolate = FaultKind::Cut { shape: CutShape::Isolate(Target::Node(isolated)) };

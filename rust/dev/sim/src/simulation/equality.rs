@@ -4,24 +4,24 @@ use chronik_log::Index;
 use chronik_replica::Replica;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use super::report::{describe_replicas, what_is_known_at};
+use super::report::{describe_node_metadata, describe_replicas};
 use super::servers::Servers;
 
 /// Bytes of entries compared at a time.
 const COMPARE_BYTES: u64 = 1 << 20;
 
 /// Why the replicas of healthy nodes are not equal yet; `None` when they are, byte for byte.
-pub(super) fn difference(servers: &Servers) -> Option<String> {
+pub(super) fn replica_difference(servers: &Servers) -> Option<String> {
     let mut keys = servers.partitions();
     keys.push(PartitionKey::META);
     // Asked after every event: long logs are compared only when all of them end alike.
-    let ends = keys.iter().find_map(|key| difference_of_ends(servers, *key));
+    let ends = keys.iter().find_map(|key| log_position_difference(servers, *key));
     ends.or_else(|| {
         keys.iter().find_map(|key| {
-            let holders = servers.holders(*key);
+            let holders = servers.healthy_replica_nodes(*key);
             let (first, rest) = holders.split_first()?;
             rest.iter().find_map(|other| {
-                compare(servers, *key, (*first, *other), |replica| replica.log().last_index())
+                compare_entries(servers, *key, (*first, *other), |replica| replica.log().last_index())
             })
         })
     })
@@ -31,18 +31,18 @@ pub(super) fn difference(servers: &Servers) -> Option<String> {
 pub(super) fn divergence(servers: &Servers) -> Option<String> {
     servers.partitions().into_iter().chain([PartitionKey::META]).find_map(|key| {
         let serving: Vec<NodeId> =
-            servers.ids().into_iter().filter(|id| end_of(servers, *id, key).is_ok()).collect();
+            servers.ids().into_iter().filter(|id| log_position(servers, *id, key).is_ok()).collect();
         let (first, rest) = serving.split_first()?;
-        rest.iter().find_map(|other| compare(servers, key, (*first, *other), Replica::applied))
+        rest.iter().find_map(|other| compare_entries(servers, key, (*first, *other), Replica::applied))
     })
 }
 
-fn difference_of_ends(servers: &Servers, key: PartitionKey) -> Option<String> {
+fn log_position_difference(servers: &Servers, key: PartitionKey) -> Option<String> {
     let mut ends = Vec::new();
-    for id in servers.holders(key) {
-        match end_of(servers, id, key) {
+    for id in servers.healthy_replica_nodes(key) {
+        match log_position(servers, id, key) {
             Ok(end) => ends.push((id, end)),
-            Err(reason) => return Some(format!("{reason}; {}", what_is_known_at(servers, id, key))),
+            Err(reason) => return Some(format!("{reason}; {}", describe_node_metadata(servers, id, key))),
         }
     }
     let (first, rest) = ends.split_first()?;
@@ -57,7 +57,7 @@ fn difference_of_ends(servers: &Servers, key: PartitionKey) -> Option<String> {
     ))
 }
 
-fn end_of(servers: &Servers, id: NodeId, key: PartitionKey) -> Result<(Index, Index, i64), String> {
+fn log_position(servers: &Servers, id: NodeId, key: PartitionKey) -> Result<(Index, Index, i64), String> {
     let node = servers.node(id);
     let host = node.map(|node| node.host.borrow());
     let replica = host.as_ref().and_then(|host| host.replica(key));
@@ -69,7 +69,7 @@ fn end_of(servers: &Servers, id: NodeId, key: PartitionKey) -> Result<(Index, In
 }
 
 /// Compares the entries that two replicas have in common, each up to its `last` one.
-fn compare(
+fn compare_entries(
     servers: &Servers,
     key: PartitionKey,
     (one, other): (NodeId, NodeId),
@@ -89,11 +89,11 @@ fn compare(
     let mut low = first(one)?.max(first(other)?);
     loop {
         let (left, right) = (entries(one, low)?, entries(other, low)?);
-        let same = left.len().min(right.len());
+        let common_len = left.len().min(right.len());
         if left.iter().zip(&right).any(|(left, right)| left != right) {
             return Some(format!("{key:?}: entries from {low} differ at node {one} and node {other}"));
         }
-        match left.get(same.wrapping_sub(1)) {
+        match left.get(common_len.wrapping_sub(1)) {
             Some(entry) => low = Index(entry.index.0 + 1),
             None => return None,
         }

@@ -7,7 +7,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use super::servers::Servers;
 
 /// Time between two checks of an expectation, in microseconds.
-pub(super) const CHECK_US: u64 = 50_000;
+pub(super) const CHECK_INTERVAL_US: u64 = 50_000;
 
 /// Fewest voters of a group that can continue without one of them.
 const VOTERS_MIN: usize = 3;
@@ -15,39 +15,39 @@ const VOTERS_MIN: usize = 3;
 /// An expectation that is checked repeatedly until its fault ends.
 pub(super) enum Expectation {
     /// A node with a full disk gives up the partitions that it led.
-    HandsOver { full: NodeId, still_led: BTreeSet<PartitionKey> },
+    TransfersLeadership { full: NodeId, still_led: BTreeSet<PartitionKey> },
     /// No group is left without a live majority while this node is down.
     KeepsMajority { down: NodeId },
 }
 
 impl Expectation {
-    pub(super) fn hands_over(servers: &Servers, full: NodeId) -> Expectation {
+    pub(super) fn transfers_leadership(servers: &Servers, full: NodeId) -> Expectation {
         let image = servers.newest_image();
         // The internal topics may use the disk's reserve.
-        let takes_produces = |key: &PartitionKey| {
+        let is_user_topic = |key: &PartitionKey| {
             let topic = image.as_ref().and_then(|image| image.topic_by_id(key.topic));
             topic.is_some_and(|topic| !topic.name.starts_with("__"))
         };
         let led = servers.partitions().into_iter().filter(|key| servers.leader(*key) == Some(full));
-        Expectation::HandsOver { full, still_led: led.filter(takes_produces).collect() }
+        Expectation::TransfersLeadership { full, still_led: led.filter(is_user_topic).collect() }
     }
 
     /// Whether the cluster is healthy enough for an expectation: all nodes run, and every group can lose a voter.
-    pub(super) fn can_hold(servers: &Servers) -> bool {
-        let is_redundant = groups(servers).all(|(_, voters)| voters.len() >= VOTERS_MIN);
-        servers.dead().is_empty() && !servers.is_any_disk_corrupt() && is_redundant
+    pub(super) fn is_cluster_healthy(servers: &Servers) -> bool {
+        let is_redundant = voters_by_group(servers).all(|(_, voters)| voters.len() >= VOTERS_MIN);
+        servers.down_nodes().is_empty() && !servers.is_any_disk_corrupt() && is_redundant
     }
 
     /// Returns a violation that is evident now.
     pub(super) fn check(&mut self, servers: &Servers) -> Option<String> {
         match self {
-            Expectation::HandsOver { full, still_led } => {
+            Expectation::TransfersLeadership { full, still_led } => {
                 // Retention may have freed space.
                 let is_full = servers.get(*full).is_some_and(|server| server.disk.is_full());
                 still_led.retain(|key| is_full && servers.leader(*key) == Some(*full));
                 None
             }
-            Expectation::KeepsMajority { down } => groups(servers).find_map(|(key, voters)| {
+            Expectation::KeepsMajority { down } => voters_by_group(servers).find_map(|(key, voters)| {
                 let live = voters.iter().filter(|voter| *voter != down).count();
                 (2 * live <= voters.len())
                     .then(|| format!("{key:?}: the voters became {voters:?} while node {down} was down"))
@@ -56,14 +56,14 @@ impl Expectation {
     }
 
     /// Returns a violation that is evident when the fault ends.
-    pub(super) fn conclude(&self) -> Option<String> {
-        let Expectation::HandsOver { full, still_led } = self else { return None };
+    pub(super) fn check_at_end(&self) -> Option<String> {
+        let Expectation::TransfersLeadership { full, still_led } = self else { return None };
         still_led.first().map(|key| format!("{key:?}: node {full} kept its leadership with a full disk"))
     }
 }
 
 /// The voters of every group, according to its leader.
-fn groups(servers: &Servers) -> impl Iterator<Item = (PartitionKey, Vec<NodeId>)> {
+fn voters_by_group(servers: &Servers) -> impl Iterator<Item = (PartitionKey, Vec<NodeId>)> {
     servers.partitions().into_iter().chain([PartitionKey::META]).filter_map(|key| {
         let host = servers.node(servers.leader(key)?)?.host.borrow();
         Some((key, host.replica(key)?.membership().voters.iter().map(|member| member.node).collect()))

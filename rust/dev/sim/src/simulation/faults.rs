@@ -14,37 +14,37 @@ use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use super::Simulation;
-use super::expectations::{CHECK_US, Expectation};
-use super::snapshots::Rewind;
+use super::expectations::{CHECK_INTERVAL_US, Expectation};
+use super::snapshots::RewindStep;
+use crate::environment::Event;
 use crate::plan::{CutShape, Fault, FaultKind};
-use crate::switchboard::Event;
 
 pub(super) use disks::restart_if_stopped;
 pub(super) use releases::are_connected;
 
 /// The faults under way.
 #[derive(Default)]
-pub(super) struct Faults {
+pub(super) struct FaultState {
     /// The nodes that each of them has hit.
     victims: BTreeMap<usize, Vec<NodeId>>,
     /// How often each kind took effect.
-    played: BTreeMap<&'static str, u64>,
+    counts: BTreeMap<&'static str, u64>,
     /// What is to be done with the state of the cluster.
-    rewind: Option<Rewind>,
+    pending_rewind: Option<RewindStep>,
     /// The copies of disks that faults will restore when they end.
-    copies: BTreeMap<usize, DiskImage>,
+    disk_copies: BTreeMap<usize, DiskImage>,
     /// What must hold during the only active fault. Another fault ends it.
     expectation: Option<(usize, Expectation)>,
     /// A disk was restored while other nodes could not make up for it, so acknowledged records may be lost.
     guarantees_void: bool,
     /// No fault begins any more.
-    calm: bool,
+    is_healed: bool,
 }
 
-impl Faults {
+impl FaultState {
     /// Whether no fault begins any more.
-    pub(super) fn are_over(&self) -> bool {
-        self.calm
+    pub(super) fn is_healed(&self) -> bool {
+        self.is_healed
     }
 
     /// Whether an operator has done something that the guarantees exclude.
@@ -53,18 +53,18 @@ impl Faults {
     }
 
     /// How often each kind took effect.
-    pub(super) fn played(&self) -> &BTreeMap<&'static str, u64> {
-        &self.played
+    pub(super) fn counts(&self) -> &BTreeMap<&'static str, u64> {
+        &self.counts
     }
 
     /// Whether something is to be done with the state of the cluster.
     pub(super) fn has_pending_rewind(&self) -> bool {
-        self.rewind.is_some()
+        self.pending_rewind.is_some()
     }
 
     /// What is to be done with it now, once.
-    pub(super) fn take_rewind(&mut self) -> Option<Rewind> {
-        self.rewind.take()
+    pub(super) fn take_rewind(&mut self) -> Option<RewindStep> {
+        self.pending_rewind.take()
     }
 }
 
@@ -72,7 +72,7 @@ impl Simulation {
     /// A fault begins, unless there is nobody whom it could hit.
     pub(super) fn begin_fault(&mut self, number: usize) {
         let Some(fault) = self.plan.faults.get(number).cloned() else { return };
-        if self.faults.calm {
+        if self.faults.is_healed {
             return;
         }
         let victims = targets::victims_of(&self.servers, &fault.kind);
@@ -80,27 +80,28 @@ impl Simulation {
         if !self.apply_fault(number, &fault, &victims) {
             return;
         }
-        let board = &self.board;
+        let env = &self.env;
         if self.faults.expectation.is_some() {
-            board.after(CHECK_US, Event::Check(number));
+            env.schedule_after(CHECK_INTERVAL_US, Event::CheckExpectation(number));
         }
-        board.print_event(|| {
+        env.print_event(|| {
             format!("FAULT {number}: {}, nodes {victims:?}, for {} ms", fault.kind.name(), fault.for_ms)
         });
-        if let Some(recording) = &board.recording {
-            recording.begin_fault(number, board.now_us(), fault.kind.name(), &victims);
+        if let Some(recording) = &env.recording {
+            recording.begin_fault(number, env.now_us(), fault.kind.name(), &victims);
         }
-        board.note(7, number as u64, victims.len() as u64);
-        board.after(fault.for_ms * 1_000, Event::FaultEnds(number));
-        *self.faults.played.entry(fault.kind.name()).or_default() += 1;
+        env.trace_event(7, number as u64, victims.len() as u64);
+        env.schedule_after(fault.for_ms * 1_000, Event::FaultEnds(number));
+        *self.faults.counts.entry(fault.kind.name()).or_default() += 1;
         self.faults.victims.insert(number, victims);
     }
 
     /// False if the fault does nothing.
     fn apply_fault(&mut self, number: usize, fault: &Fault, victims: &[NodeId]) -> bool {
-        let Simulation { servers, links, changes, faults, board, random, coverage, .. } = self;
-        let is_healthy =
-            |servers: &_| faults.victims.is_empty() && changes.is_idle() && Expectation::can_hold(servers);
+        let Simulation { servers, links, changes, faults, env, random, coverage, .. } = self;
+        let is_healthy = |servers: &_| {
+            faults.victims.is_empty() && changes.is_idle() && Expectation::is_cluster_healthy(servers)
+        };
         match &fault.kind {
             FaultKind::Crash { after_changes: Some(changes), unsynced, .. } => {
                 crashes::cut_power_after(servers, victims, *changes, *unsynced, random)
@@ -110,7 +111,7 @@ impl Simulation {
                 for id in victims {
                     any |= crashes::crash(servers, *id, *unsynced, random);
                     if *notify_peers {
-                        crashes::notify_peers_of_crash(servers, *id, board, random);
+                        crashes::notify_peers_of_crash(servers, *id, env, random);
                     }
                 }
                 any
@@ -122,55 +123,59 @@ impl Simulation {
                 !victims.is_empty()
             }
             FaultKind::Pause { .. } => servers.freeze(number, victims),
-            FaultKind::Cut { shape } => links.cut(number, targets::links_of(*shape, victims, &servers.ids())),
-            FaultKind::Silence { target } => links
-                .blackhole(number, targets::links_of(CutShape::Isolate(*target), victims, &servers.ids())),
+            FaultKind::Cut { shape } => {
+                links.cut(number, targets::links_to_cut(*shape, victims, &servers.ids()))
+            }
+            FaultKind::Silence { target } => links.blackhole(
+                number,
+                targets::links_to_cut(CutShape::Isolate(*target), victims, &servers.ids()),
+            ),
             FaultKind::Noise(noise) => {
                 links.add_noise(number, *noise);
                 true
             }
             FaultKind::SlowDisk { sync_us, .. } => {
-                servers.change(victims, |server| server.disk.slow_down(*sync_us))
+                servers.update_each(victims, |server| server.disk.slow_down(*sync_us))
             }
             FaultKind::SlowNode { turn_us, .. } => servers.set_turn_us(victims, *turn_us),
             FaultKind::FullDisk { room_bytes: free_bytes, .. } => {
-                servers.change(victims, |server| server.disk.limit_free_space(*free_bytes))
+                servers.update_each(victims, |server| server.disk.limit_free_space(*free_bytes))
             }
             FaultKind::NoDescriptors { files, .. } => {
-                servers.change(victims, |server| server.disk.files().limit_open_files(Some(*files)))
+                servers.update_each(victims, |server| server.disk.files().limit_open_files(Some(*files)))
             }
             FaultKind::SyncError { syncs, .. } => {
-                servers.change(victims, |server| server.disk.break_syncs(*syncs))
+                servers.update_each(victims, |server| server.disk.fail_syncs(*syncs))
             }
             FaultKind::BadDisk { operation, times, .. } => {
-                let fault = disks::fault_of(*operation);
-                servers.change(victims, |server| server.disk.break_operations(fault, *times))
+                let fault = disks::to_disk_fault(*operation);
+                servers.update_each(victims, |server| server.disk.fail_operations(fault, *times))
             }
             FaultKind::BadIndexFiles { flipped, .. } => {
-                disks::spoil_index_files(servers, victims, *flipped, random, coverage)
+                disks::corrupt_index_files(servers, victims, *flipped, random, coverage)
             }
             FaultKind::BitFlip { .. } => disks::flip_bit(servers, victims, random),
             FaultKind::Wipe { .. } => disks::wipe(servers, victims),
             FaultKind::ClockJump { by_ms, .. } => {
-                servers.change(victims, |server| server.clock().jump(*by_ms))
+                servers.update_each(victims, |server| server.clock().jump(*by_ms))
             }
-            FaultKind::Transfer { partition, to } => servers.transfer(*partition, NodeId(*to)),
-            FaultKind::Rewind => faults.rewind.replace(Rewind::Take).is_none(),
+            FaultKind::Transfer { partition, to } => servers.transfer_leadership(*partition, NodeId(*to)),
+            FaultKind::Rewind => faults.pending_rewind.replace(RewindStep::TakeSnapshot).is_none(),
             FaultKind::AddNode => changes.add_node(servers),
             FaultKind::RemoveNode { node } => changes.remove_node(servers, NodeId(*node)),
             FaultKind::Reassign { partition, without } => {
                 changes.reassign(servers, *partition, NodeId(*without))
             }
-            FaultKind::Delete { directories, count, .. } => {
-                victims.iter().any(|id| files::delete(servers, *id, (*directories, *count), random, board))
-            }
+            FaultKind::Delete { directories, count, .. } => victims
+                .iter()
+                .any(|id| files::delete_paths(servers, *id, (*directories, *count), random, env)),
             FaultKind::RestoreDisk { node, running, .. } => {
                 let id = NodeId(*node);
-                let copy = files::may_lose_data(servers, id).then(|| files::copy(servers, id, *running));
-                copy.flatten().map(|copy| faults.copies.insert(number, copy)).is_some()
+                let copy = files::may_lose_data(servers, id).then(|| files::copy_disk(servers, id, *running));
+                copy.flatten().map(|copy| faults.disk_copies.insert(number, copy)).is_some()
             }
             FaultKind::RemoveWrongNode { down, removed } => {
-                let (down, until_us) = (NodeId(*down), board.now_us() + fault.for_ms * 1_000);
+                let (down, until_us) = (NodeId(*down), env.now_us() + fault.for_ms * 1_000);
                 if !is_healthy(servers) || !changes.remove_by_mistake(servers, NodeId(*removed), until_us) {
                     return false;
                 }
@@ -181,8 +186,9 @@ impl Simulation {
                 if !is_healthy(servers) {
                     return false;
                 }
-                faults.expectation = Some((number, Expectation::hands_over(servers, NodeId(*node))));
-                servers.change(victims, |server| server.disk.fill())
+                faults.expectation =
+                    Some((number, Expectation::transfers_leadership(servers, NodeId(*node))));
+                servers.update_each(victims, |server| server.disk.fill())
             }
             FaultKind::Upgrade { node } => releases::install(servers, NodeId(*node), Level::LATEST),
             FaultKind::RollBack { node } => releases::install(servers, NodeId(*node), Level::V1),
@@ -192,13 +198,13 @@ impl Simulation {
 
     /// Checks the expectation of a fault, and schedules the next check.
     pub(super) fn check_fault(&mut self, number: usize) {
-        let Simulation { servers, faults, board, .. } = self;
-        let Some((_, expectation)) = faults.expectation.as_mut().filter(|(of, _)| *of == number) else {
+        let Simulation { servers, faults, env, .. } = self;
+        let Some((_, expectation)) = faults.expectation.as_mut().filter(|(owner, _)| *owner == number) else {
             return;
         };
         match expectation.check(servers) {
-            Some(violation) => servers.auditor.violate(violation),
-            None => board.after(CHECK_US, Event::Check(number)),
+            Some(violation) => servers.auditor.report_violation(violation),
+            None => env.schedule_after(CHECK_INTERVAL_US, Event::CheckExpectation(number)),
         }
     }
 
@@ -206,16 +212,19 @@ impl Simulation {
     pub(super) fn end_fault(&mut self, number: usize) {
         let Some(fault) = self.plan.faults.get(number).cloned() else { return };
         let Some(victims) = self.faults.victims.remove(&number) else { return };
-        self.board.print_event(|| format!("fault {number} ends: {}", fault.kind.name()));
-        self.board.note(8, number as u64, 0);
-        let Simulation { servers, links, changes, faults, board, random, coverage, .. } = self;
-        if let Some(recording) = &board.recording {
-            recording.end_fault(number, board.now_us());
+        self.env.print_event(|| format!("fault {number} ends: {}", fault.kind.name()));
+        self.env.trace_event(8, number as u64, 0);
+        let Simulation { servers, links, changes, faults, env, random, coverage, .. } = self;
+        if let Some(recording) = &env.recording {
+            recording.end_fault(number, env.now_us());
         }
         let (sync_us, turn_us) = (servers.plan().sync_us, servers.plan().turn_us);
-        if let Some((_, expectation)) = faults.expectation.take_if(|(of, _)| *of == number) {
+        if let Some((_, expectation)) = faults.expectation.take_if(|(owner, _)| *owner == number) {
             coverage.record_path("operator_actions_checked");
-            expectation.conclude().into_iter().for_each(|violation| servers.auditor.violate(violation));
+            expectation
+                .check_at_end()
+                .into_iter()
+                .for_each(|violation| servers.auditor.report_violation(violation));
         }
         match fault.kind {
             FaultKind::Delete { .. } => {
@@ -226,17 +235,18 @@ impl Simulation {
             }
             FaultKind::RestoreDisk { node, down_ms, .. } => {
                 let id = NodeId(node);
-                let Some(copy) = faults.copies.remove(&number) else { return };
-                let is_healthy =
-                    faults.victims.is_empty() && changes.is_idle() && Expectation::can_hold(servers);
+                let Some(copy) = faults.disk_copies.remove(&number) else { return };
+                let is_healthy = faults.victims.is_empty()
+                    && changes.is_idle()
+                    && Expectation::is_cluster_healthy(servers);
                 if down_ms == 0 {
                     faults.guarantees_void = true;
                     coverage.record_path("histories_split");
-                } else if !is_healthy || faults.calm {
+                } else if !is_healthy || faults.is_healed {
                     return;
                 }
-                files::restore(servers, id, &copy);
-                board.after(down_ms * 1_000, Event::Start(id));
+                files::restore_disk(servers, id, &copy);
+                env.schedule_after(down_ms * 1_000, Event::Start(id));
                 changes.await_repair(id);
             }
             FaultKind::Upgrade { node } | FaultKind::RollBack { node } => {
@@ -258,33 +268,33 @@ impl Simulation {
             }
             FaultKind::PowerCut { .. } => {
                 for id in victims {
-                    board.after(random.below(crashes::POWER_RETURNS_US), Event::Start(id));
+                    env.schedule_after(random.below(crashes::RESTART_SPREAD_US), Event::Start(id));
                 }
             }
             FaultKind::Pause { .. } => victims.into_iter().for_each(|id| servers.thaw(number, id)),
             FaultKind::Cut { .. } | FaultKind::Noise(_) => links.heal(number),
             FaultKind::Silence { .. } => {
                 for id in victims {
-                    blackholes::check_failure_detection(servers, links, number, id, coverage, board.now_us());
+                    blackholes::check_failure_detection(servers, links, number, id, coverage, env.now_us());
                 }
                 links.heal(number);
             }
             FaultKind::SlowDisk { .. } => {
-                servers.change(&victims, |server| server.disk.set_sync_us(sync_us));
+                servers.update_each(&victims, |server| server.disk.set_sync_us(sync_us));
             }
             FaultKind::SlowNode { .. } => {
                 servers.set_turn_us(&victims, turn_us);
             }
             FaultKind::FullDisk { .. } | FaultKind::FillDisk { .. } => {
-                servers.change(&victims, |server| server.disk.files().set_quota(None));
+                servers.update_each(&victims, |server| server.disk.files().set_quota(None));
             }
-            FaultKind::NoDescriptors { .. } => disks::end_shortage(servers, &victims, coverage),
+            FaultKind::NoDescriptors { .. } => disks::end_descriptor_shortage(servers, &victims, coverage),
             FaultKind::SyncError { .. } | FaultKind::BadDisk { .. } => {
-                servers.change(&victims, |server| server.disk.repair());
+                servers.update_each(&victims, |server| server.disk.clear_injected_errors());
                 restart_if_stopped(servers, &victims);
             }
-            FaultKind::Rewind if faults.calm => {}
-            FaultKind::Rewind => faults.rewind = Some(Rewind::PutBack),
+            FaultKind::Rewind if faults.is_healed => {}
+            FaultKind::Rewind => faults.pending_rewind = Some(RewindStep::RestoreSnapshot),
             FaultKind::ClockJump { .. }
             | FaultKind::Transfer { .. }
             | FaultKind::AddNode
@@ -296,7 +306,7 @@ impl Simulation {
 
     /// No fault begins from now on, and those under way end, but for nodes that cannot come back.
     pub(crate) fn heal(&mut self) {
-        self.faults.calm = true;
+        self.faults.is_healed = true;
         for number in self.faults.victims.keys().copied().collect::<Vec<_>>() {
             self.end_fault(number);
         }

@@ -24,7 +24,7 @@ pub(super) fn unfinished_work(servers: &Servers, now_us: u64) -> Option<String> 
 
 /// Every healthy replica must be in the ISR that each of their nodes reports in Metadata.
 fn incomplete_isr(servers: &Servers, key: PartitionKey) -> Option<String> {
-    let holders = servers.holders(key);
+    let holders = servers.healthy_replica_nodes(key);
     holders.iter().find_map(|id| {
         let isr =
             servers.node(*id)?.broker.node().view(|view| view.leadership(key).map(|known| known.isr.clone()));
@@ -35,7 +35,7 @@ fn incomplete_isr(servers: &Servers, key: PartitionKey) -> Option<String> {
 }
 
 fn compaction_backlog(servers: &Servers, key: PartitionKey, now_us: u64) -> Option<String> {
-    servers.holders(key).into_iter().find_map(|id| {
+    servers.healthy_replica_nodes(key).into_iter().find_map(|id| {
         let node = servers.node(id)?;
         let is_behind = !node.host.borrow().replica(key)?.is_compaction_caught_up(node.wall_ms(now_us));
         is_behind.then(|| format!("compaction has not caught up at node {id}"))

@@ -14,16 +14,16 @@ use super::node_disk::Integrity;
 use super::server::Server;
 use super::servers::Servers;
 use crate::coverage::CoverageCounters;
-use crate::engine::Owner;
+use crate::engine::TaskOwner;
+use crate::environment::{Environment, Event};
 use crate::network::LATE_US_MAX;
 use crate::node::Node;
 use crate::random::SharedRandom;
-use crate::switchboard::{Event, Switchboard};
 
 /// Time between two looks at the changes under way, in microseconds.
 const POLL_INTERVAL_US: u64 = 100_000;
 /// Time that a node has for one attempt, in milliseconds of its clock.
-const ATTEMPT_MS: u64 = 2_000;
+const ATTEMPT_TIMEOUT_MS: u64 = 2_000;
 /// Time after a node's crash at which an operator removes another one, in microseconds. The crashed node's last
 /// delayed message has arrived by then. Until it has, a leader cannot distinguish that node from a live one.
 const WRONG_REMOVAL_DELAY_US: u64 = LATE_US_MAX + 500_000;
@@ -36,11 +36,11 @@ enum ChangeGoal {
     /// The node has its place in the cluster.
     Joined(NodeId),
     /// The node is gone for good.
-    Left(NodeId),
+    Removed(NodeId),
     /// The disk that the node runs on counts.
     Readmitted(NodeId),
     /// The partition is on these nodes.
-    Moved(PartitionKey, Vec<NodeId>),
+    Reassigned(PartitionKey, Vec<NodeId>),
     /// The removal of the node is requested at the first time and cancelled at the second.
     RemovedByMistake(NodeId, u64, u64),
     /// The node is no longer being removed.
@@ -55,14 +55,17 @@ impl ChangeGoal {
     fn ends_when_rejected(&self) -> bool {
         matches!(
             self,
-            ChangeGoal::Joined(_) | ChangeGoal::Left(_) | ChangeGoal::Readmitted(_) | ChangeGoal::Moved(..)
+            ChangeGoal::Joined(_)
+                | ChangeGoal::Removed(_)
+                | ChangeGoal::Readmitted(_)
+                | ChangeGoal::Reassigned(..)
         )
     }
 }
 
 /// How an attempt to have the controller do something came out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Attempt {
+enum AttemptState {
     None,
     InFlight { until_us: u64 },
     Accepted,
@@ -74,39 +77,39 @@ enum Attempt {
 struct Change {
     goal: ChangeGoal,
     /// Of its present step.
-    attempt: Rc<Cell<Attempt>>,
+    attempt: Rc<Cell<AttemptState>>,
     /// A node that leaves is empty, and the cluster is to forget it.
-    empty: bool,
+    is_drained: bool,
 }
 
 /// The changes under way.
-pub(super) struct Changes {
+pub(super) struct MembershipChanges {
     in_progress: Vec<Change>,
-    board: Rc<Switchboard>,
+    env: Rc<Environment>,
     random: SharedRandom,
     coverage: CoverageCounters,
 }
 
-impl Changes {
+impl MembershipChanges {
     pub(super) fn new(
-        board: &Rc<Switchboard>,
+        env: &Rc<Environment>,
         random: &SharedRandom,
         coverage: &CoverageCounters,
-    ) -> Changes {
-        Changes {
+    ) -> MembershipChanges {
+        MembershipChanges {
             in_progress: Vec::new(),
-            board: Rc::clone(board),
+            env: Rc::clone(env),
             random: random.clone(),
             coverage: coverage.clone(),
         }
     }
 
     /// What is wanted and not so yet, for a report; `None` if there is nothing.
-    pub(super) fn unsettled(&self, servers: &Servers) -> Option<String> {
+    pub(super) fn describe_pending(&self, servers: &Servers) -> Option<String> {
         let change = self.in_progress.first()?;
         let initial_members: Vec<NodeId> = (1..=servers.plan().nodes).map(NodeId).collect();
         let target = servers.newest_image().map(|image| image.target_quorum(&initial_members));
-        let key = if let ChangeGoal::Moved(key, _) = &change.goal { *key } else { PartitionKey::META };
+        let key = if let ChangeGoal::Reassigned(key, _) = &change.goal { *key } else { PartitionKey::META };
         let target = match servers.newest_image().and_then(|image| image.assignment(key).cloned()) {
             Some(assignment) => format!("{assignment:?}"),
             None => format!("{target:?}"),
@@ -131,9 +134,13 @@ impl Changes {
 
     fn start_change(&mut self, goal: ChangeGoal) -> bool {
         if self.in_progress.is_empty() {
-            self.board.after(POLL_INTERVAL_US, Event::Membership);
+            self.env.schedule_after(POLL_INTERVAL_US, Event::PollMembership);
         }
-        self.in_progress.push(Change { goal, attempt: Rc::new(Cell::new(Attempt::None)), empty: false });
+        self.in_progress.push(Change {
+            goal,
+            attempt: Rc::new(Cell::new(AttemptState::None)),
+            is_drained: false,
+        });
         true
     }
 
@@ -152,33 +159,35 @@ impl Changes {
 
     /// A node shall leave. Refused if the others could not hold all its replicas.
     pub(super) fn remove_node(&mut self, servers: &Servers, id: NodeId) -> bool {
-        let leaving = |change: &Change| matches!(change.goal, ChangeGoal::Left(_));
-        let there = servers.iter().filter(|(_, server)| !server.is_removed()).count();
-        let enough = there > servers.plan().nodes as usize;
-        let is_there = servers.get(id).is_some_and(|server| !server.is_removed());
+        let leaving = |change: &Change| matches!(change.goal, ChangeGoal::Removed(_));
+        let node_count = servers.iter().filter(|(_, server)| !server.is_removed()).count();
+        let has_spare_node = node_count > servers.plan().nodes as usize;
+        let is_member = servers.get(id).is_some_and(|server| !server.is_removed());
         // Clients begin with the initial members' addresses.
         let stays = |initial_member: &NodeId| *initial_member != id && !servers.is_removed(*initial_member);
-        let known = (1..=servers.plan().nodes).map(NodeId).any(|initial_member| stays(&initial_member));
-        if !enough
-            || !is_there
-            || !known
+        let has_bootstrap_node =
+            (1..=servers.plan().nodes).map(NodeId).any(|initial_member| stays(&initial_member));
+        if !has_spare_node
+            || !is_member
+            || !has_bootstrap_node
             || self.in_progress.iter().any(leaving)
             || servers.is_any_disk_corrupt()
         {
             return false;
         }
         // A partition that finds no other node for its replica becomes smaller, and nobody could write to it again.
-        if servers.plan().has_strict_writes() {
+        if servers.plan().is_min_insync_above_majority() {
             return false;
         }
-        self.start_change(ChangeGoal::Left(id))
+        self.start_change(ChangeGoal::Removed(id))
     }
 
     /// A partition shall be on as many nodes as it is, but not on one of those that could hold it.
     pub(super) fn reassign(&mut self, servers: &Servers, partition_index: usize, without: NodeId) -> bool {
-        let Some(key) = servers.partition(partition_index) else { return false };
+        let Some(key) = servers.partition_at(partition_index) else { return false };
         let Some(image) = servers.newest_image() else { return false };
-        let leaves = |id: &NodeId| self.in_progress.iter().any(|change| change.goal == ChangeGoal::Left(*id));
+        let leaves =
+            |id: &NodeId| self.in_progress.iter().any(|change| change.goal == ChangeGoal::Removed(*id));
         let mut target: Vec<NodeId> =
             image.brokers.keys().copied().filter(|id| !servers.is_removed(*id) && !leaves(id)).collect();
         let factor = image.assignment(key).map_or(0, |assignment| assignment.replication_factor());
@@ -186,11 +195,11 @@ impl Changes {
             target.retain(|id| *id != without);
         }
         // Whoever comes first is the preferred leader.
-        let turn = partition_index % target.len().max(1);
-        target.rotate_left(turn);
+        let rotation = partition_index % target.len().max(1);
+        target.rotate_left(rotation);
         target.truncate(factor);
-        let moves = target.len() == factor && !servers.is_any_disk_corrupt();
-        moves && self.start_change(ChangeGoal::Moved(key, target))
+        let can_move = target.len() == factor && !servers.is_any_disk_corrupt();
+        can_move && self.start_change(ChangeGoal::Reassigned(key, target))
     }
 
     /// The disk that a node has now shall count.
@@ -204,7 +213,7 @@ impl Changes {
     pub(super) fn remove_by_mistake(&mut self, servers: &Servers, id: NodeId, until_us: u64) -> bool {
         let can_cancel = servers.newest_image().is_some_and(|image| image.level >= Level::V2);
         let is_unchanged = servers.ids().len() == servers.plan().nodes as usize;
-        let goal = ChangeGoal::RemovedByMistake(id, self.board.now_us() + WRONG_REMOVAL_DELAY_US, until_us);
+        let goal = ChangeGoal::RemovedByMistake(id, self.env.now_us() + WRONG_REMOVAL_DELAY_US, until_us);
         can_cancel && is_unchanged && self.start_change(goal)
     }
 
@@ -220,29 +229,29 @@ impl Changes {
     /// Looks how far each change is, and asks for its next step.
     pub(super) fn poll(&mut self, servers: &mut Servers) {
         let Some(image) = servers.newest_image() else {
-            self.board.after(POLL_INTERVAL_US, Event::Membership);
+            self.env.schedule_after(POLL_INTERVAL_US, Event::PollMembership);
             return;
         };
         let mut changes = std::mem::take(&mut self.in_progress);
         changes.retain_mut(|change| self.advance(change, servers, &image));
         self.in_progress = changes;
-        self.board.note(9, self.in_progress.len() as u64, 0);
+        self.env.trace_event(9, self.in_progress.len() as u64, 0);
         if !self.in_progress.is_empty() {
-            self.board.after(POLL_INTERVAL_US, Event::Membership);
+            self.env.schedule_after(POLL_INTERVAL_US, Event::PollMembership);
         }
     }
 
     /// One look at one change; false if it is done.
     fn advance(&self, change: &mut Change, servers: &mut Servers, image: &MetaImage) -> bool {
-        if change.attempt.get() == Attempt::Rejected && change.goal.ends_when_rejected() {
+        if change.attempt.get() == AttemptState::Rejected && change.goal.ends_when_rejected() {
             // The metadata has changed since the change was asked for: a topic was deleted, a node left. Only the
             // removal of a node goes on: an attempt whose answer was lost may have done it.
-            if !change.empty {
+            if !change.is_drained {
                 return false;
             }
-            change.attempt.set(Attempt::None);
+            change.attempt.set(AttemptState::None);
         }
-        let accepted = change.attempt.get() == Attempt::Accepted;
+        let accepted = change.attempt.get() == AttemptState::Accepted;
         match change.goal.clone() {
             // It was told to leave before this had come about.
             ChangeGoal::Joined(id) | ChangeGoal::Readmitted(id) if servers.is_removed(id) => return false,
@@ -253,44 +262,44 @@ impl Changes {
                 }
                 return !joined;
             }
-            ChangeGoal::Left(id) if change.empty => {
+            ChangeGoal::Removed(id) if change.is_drained => {
                 if !image.brokers.contains_key(&id) {
                     servers.retire(id);
                     self.coverage.record_path("nodes_left");
-                    self.board.print_event(|| format!("node {id} has left the cluster"));
+                    self.env.print_event(|| format!("node {id} has left the cluster"));
                     return false;
                 }
-                self.attempt(&change.attempt, servers, |_| Action::UnregisterBroker { id });
+                self.call_controller(&change.attempt, servers, |_| Action::UnregisterBroker { id });
             }
-            ChangeGoal::Left(id) => {
+            ChangeGoal::Removed(id) => {
                 let is_empty = image.is_draining(id) && image.partitions_of(id).next().is_none();
                 if is_empty && servers.has_reached_target(PartitionKey::META) {
-                    change.empty = true;
-                    change.attempt.set(Attempt::None);
+                    change.is_drained = true;
+                    change.attempt.set(AttemptState::None);
                 } else if !image.is_draining(id) {
-                    self.attempt(&change.attempt, servers, |live| {
+                    self.call_controller(&change.attempt, servers, |live| {
                         Action::DrainBroker(DrainBroker { id, live })
                     });
                 }
             }
             ChangeGoal::Readmitted(id) => {
                 let is_known = servers.is_registered(image, id);
-                let counts = accepted && is_known && image.has_vote(id);
+                let is_admitted = accepted && is_known && image.has_vote(id);
                 let mut partitions = image.partitions_of(id);
-                if counts
+                if is_admitted
                     && servers.has_reached_target(PartitionKey::META)
                     && partitions.all(|(key, ..)| servers.has_reached_target(key))
                 {
-                    servers.change(&[id], |server| server.disk.set_corrupt(false));
+                    servers.update_each(&[id], |server| server.disk.set_corrupt(false));
                     self.coverage.record_path("disks_readmitted");
-                    self.board.print_event(|| format!("node {id} is admitted again"));
+                    self.env.print_event(|| format!("node {id} is admitted again"));
                     return false;
                 }
                 if !accepted && is_known {
-                    self.attempt(&change.attempt, servers, |_| Action::ReadmitBroker { id });
+                    self.call_controller(&change.attempt, servers, |_| Action::ReadmitBroker { id });
                 }
             }
-            ChangeGoal::Moved(key, target) => {
+            ChangeGoal::Reassigned(key, target) => {
                 let Some((topic, assignment)) = image.topic_by_id(key.topic).zip(image.assignment(key))
                 else {
                     return false;
@@ -307,7 +316,7 @@ impl Changes {
                     partition: key.partition,
                     replicas: Some(target),
                 };
-                self.attempt(&change.attempt, servers, |_| {
+                self.call_controller(&change.attempt, servers, |_| {
                     Action::AlterReassignments(AlterReassignments {
                         partitions: vec![reassignment],
                         allow_replication_factor_change: false,
@@ -315,20 +324,24 @@ impl Changes {
                 });
             }
             ChangeGoal::RemovedByMistake(id, from_us, until_us) => {
-                let now_us = self.board.now_us();
+                let now_us = self.env.now_us();
                 if now_us >= until_us {
                     change.goal = ChangeGoal::RemovalCancelled(id);
-                    change.attempt = Rc::new(Cell::new(Attempt::None));
-                } else if now_us >= from_us && change.attempt.get() == Attempt::None && !image.is_draining(id)
+                    change.attempt = Rc::new(Cell::new(AttemptState::None));
+                } else if now_us >= from_us
+                    && change.attempt.get() == AttemptState::None
+                    && !image.is_draining(id)
                 {
                     // The command skips the check of `start_removal`, as if the other node had failed just after it.
                     let live = servers.ids();
-                    self.attempt(&change.attempt, servers, |_| Action::DrainBroker(DrainBroker { id, live }));
+                    self.call_controller(&change.attempt, servers, |_| {
+                        Action::DrainBroker(DrainBroker { id, live })
+                    });
                 }
             }
             ChangeGoal::RemovalCancelled(id) => {
                 if image.is_draining(id) {
-                    self.attempt(&change.attempt, servers, |_| Action::CancelRemoval { id });
+                    self.call_controller(&change.attempt, servers, |_| Action::CancelRemoval { id });
                 } else if servers.votes_everywhere(image, id) {
                     self.coverage.record_path("removals_cancelled");
                     return false;
@@ -341,9 +354,9 @@ impl Changes {
                     self.coverage.record_path("levels_raised");
                     return false;
                 }
-                self.call(&change.attempt, servers, |broker, deadline_ms| async move {
+                self.spawn_attempt(&change.attempt, servers, |broker, deadline_ms| async move {
                     let raised = broker.raise_level(Level::LATEST, false, deadline_ms).await;
-                    raised.map_or(Attempt::None, |()| Attempt::Accepted)
+                    raised.map_or(AttemptState::None, |()| AttemptState::Accepted)
                 });
             }
         }
@@ -358,7 +371,7 @@ impl Changes {
         }
         if servers.get(id).is_some_and(Server::cannot_start) {
             // Without its identity or its metadata, the node needs an empty disk.
-            servers.change(&[id], |server| server.disk.files().wipe());
+            servers.update_each(&[id], |server| server.disk.files().wipe());
             servers.auditor.on_wiped(id);
             servers.start(id);
         }
@@ -366,55 +379,55 @@ impl Changes {
             return true;
         }
         if !image.has_vote(id) {
-            self.attempt(&change.attempt, servers, |_| Action::ReadmitBroker { id });
+            self.call_controller(&change.attempt, servers, |_| Action::ReadmitBroker { id });
         } else if servers.votes_everywhere(image, id) {
-            servers.change(&[id], |server| server.disk.set_corrupt(false));
+            servers.update_each(&[id], |server| server.disk.set_corrupt(false));
             self.coverage.record_path("disks_repaired");
-            self.board.print_event(|| format!("node {id} is repaired"));
+            self.env.print_event(|| format!("node {id} is repaired"));
             return false;
         }
         true
     }
 
     /// Has some node ask the controller, unless an attempt is under way.
-    fn attempt(
+    fn call_controller(
         &self,
-        attempt: &Rc<Cell<Attempt>>,
+        attempt: &Rc<Cell<AttemptState>>,
         servers: &Servers,
         action: impl FnOnce(Vec<NodeId>) -> Action,
     ) {
-        self.call(attempt, servers, |broker, deadline_ms| {
+        self.spawn_attempt(attempt, servers, |broker, deadline_ms| {
             let action = action(broker.node().view(|view| view.live_nodes()));
             async move {
                 match broker.call_controller(action, deadline_ms).await {
-                    Ok(reply) if is_rejected(&reply.body) => Attempt::Rejected,
-                    Ok(_) => Attempt::Accepted,
-                    Err(_) => Attempt::None,
+                    Ok(reply) if is_rejected(&reply.body) => AttemptState::Rejected,
+                    Ok(_) => AttemptState::Accepted,
+                    Err(_) => AttemptState::None,
                 }
             }
         });
     }
 
     /// Runs a call with a deadline at some node, unless an attempt is in flight.
-    fn call<F: Future<Output = Attempt> + 'static>(
+    fn spawn_attempt<F: Future<Output = AttemptState> + 'static>(
         &self,
-        attempt: &Rc<Cell<Attempt>>,
+        attempt: &Rc<Cell<AttemptState>>,
         servers: &Servers,
         call: impl FnOnce(Rc<Broker>, u64) -> F,
     ) {
-        let now_us = self.board.now_us();
-        if matches!(attempt.get(), Attempt::InFlight { until_us } if until_us > now_us) {
+        let now_us = self.env.now_us();
+        if matches!(attempt.get(), AttemptState::InFlight { until_us } if until_us > now_us) {
             return;
         }
-        let able: Vec<NodeId> =
+        let available: Vec<NodeId> =
             servers.running().map(|(id, _)| id).filter(|id| !servers.is_frozen(*id)).collect();
-        let Some(id) = self.random.pick(&able).copied() else { return };
+        let Some(id) = self.random.pick(&available).copied() else { return };
         let Some(node) = servers.node(id) else { return };
-        let until_us = now_us + 2 * node.clock.span_us(ATTEMPT_MS);
-        attempt.set(Attempt::InFlight { until_us });
-        let call = call(Rc::clone(&node.broker), node.clock.now_ms(now_us) + ATTEMPT_MS);
+        let until_us = now_us + 2 * node.clock.span_us(ATTEMPT_TIMEOUT_MS);
+        attempt.set(AttemptState::InFlight { until_us });
+        let call = call(Rc::clone(&node.broker), node.clock.now_ms(now_us) + ATTEMPT_TIMEOUT_MS);
         let outcome = Rc::clone(attempt);
-        self.board.tasks.borrow().spawn(Owner::Node(id), Box::pin(async move { outcome.set(call.await) }));
+        self.env.tasks.borrow().spawn(TaskOwner::Node(id), Box::pin(async move { outcome.set(call.await) }));
     }
 }
 

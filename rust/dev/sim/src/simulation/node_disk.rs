@@ -23,7 +23,7 @@ pub(super) struct NodeDisk {
     /// Mean time of a sync, in microseconds.
     sync_us: u64,
     /// Its power is about to go: what becomes of unsynced bytes then.
-    dying: Option<UnsyncedPolicy>,
+    pending_power_cut: Option<UnsyncedPolicy>,
     integrity: Integrity,
     /// An operation has failed for good, or may have: replicas may stop.
     failed: bool,
@@ -32,7 +32,13 @@ pub(super) struct NodeDisk {
 impl NodeDisk {
     /// A new disk.
     pub(super) fn new(sync_us: u64) -> NodeDisk {
-        NodeDisk { files: MemDisk::new(), sync_us, dying: None, integrity: Integrity::Intact, failed: false }
+        NodeDisk {
+            files: MemDisk::new(),
+            sync_us,
+            pending_power_cut: None,
+            integrity: Integrity::Intact,
+            failed: false,
+        }
     }
 
     pub(super) fn files(&self) -> &MemDisk {
@@ -81,7 +87,7 @@ impl NodeDisk {
     }
 
     /// The next operations of a kind fail.
-    pub(super) fn break_operations(&mut self, fault: DiskFault, times: u32) {
+    pub(super) fn fail_operations(&mut self, fault: DiskFault, times: u32) {
         // A file that cannot be opened is tried again, and no replica may stop for it.
         self.failed |= fault != DiskFault::Open;
         self.inject(fault, times);
@@ -92,13 +98,13 @@ impl NodeDisk {
     }
 
     /// The next syncs fail.
-    pub(super) fn break_syncs(&mut self, syncs: u32) {
+    pub(super) fn fail_syncs(&mut self, syncs: u32) {
         self.failed = true;
         self.files.fail_next_syncs(syncs);
     }
 
     /// Nothing that was to fail fails any more.
-    pub(super) fn repair(&self) {
+    pub(super) fn clear_injected_errors(&self) {
         self.files.fail_next_syncs(0);
         self.files.clear_faults();
     }
@@ -128,17 +134,17 @@ impl NodeDisk {
     /// The power goes after so many more changes.
     pub(super) fn cut_power_after(&mut self, changes: u64, policy: UnsyncedPolicy) {
         self.files.cut_power_after(changes);
-        self.dying = Some(policy);
+        self.pending_power_cut = Some(policy);
     }
 
     /// The power was to go: what becomes of unsynced bytes. Once.
     pub(super) fn take_power_cut(&mut self) -> Option<UnsyncedPolicy> {
-        self.dying.take()
+        self.pending_power_cut.take()
     }
 
     /// The process on it ends.
     pub(super) fn crash(&mut self, policy: UnsyncedPolicy) {
-        self.dying = None;
+        self.pending_power_cut = None;
         self.files.crash(policy);
     }
 }

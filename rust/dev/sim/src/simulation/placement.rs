@@ -21,7 +21,7 @@ impl Servers {
     }
 
     /// The partition of a number, over all topics; numbers beyond the last begin again.
-    pub(super) fn partition(&self, number: usize) -> Option<PartitionKey> {
+    pub(super) fn partition_at(&self, number: usize) -> Option<PartitionKey> {
         let keys = self.partitions();
         keys.get(number % keys.len().max(1)).copied()
     }
@@ -37,19 +37,19 @@ impl Servers {
     }
 
     /// Nodes that run, and whose disk was never damaged.
-    fn healthy(&self) -> Vec<NodeId> {
+    fn healthy_nodes(&self) -> Vec<NodeId> {
         let healthy = self.iter().filter(|(_, server)| server.node().is_some() && !server.disk.is_corrupt());
         healthy.map(|(id, _)| id).collect()
     }
 
     /// Nodes that run, whose disk was never damaged, and that hold a partition.
-    pub(crate) fn holders(&self, key: PartitionKey) -> Vec<NodeId> {
-        self.healthy().into_iter().filter(|id| self.is_held_by(key, *id)).collect()
+    pub(crate) fn healthy_replica_nodes(&self, key: PartitionKey) -> Vec<NodeId> {
+        self.healthy_nodes().into_iter().filter(|id| self.is_assigned_to(key, *id)).collect()
     }
 
     /// Whether a node is to have a replica, by its own metadata. Topics of the run are everywhere, internal ones on
     /// some nodes.
-    fn is_held_by(&self, key: PartitionKey, id: NodeId) -> bool {
+    fn is_assigned_to(&self, key: PartitionKey, id: NodeId) -> bool {
         let node = self.node(id);
         let image = node.map(|node| node.broker.node().image());
         let topic = image.as_ref().and_then(|image| image.topic_by_id(key.topic));
@@ -58,9 +58,9 @@ impl Servers {
     }
 
     /// Nodes that are down: whether their disk was damaged, and why they could not start.
-    pub(crate) fn dead(&self) -> Vec<(NodeId, bool, String)> {
-        let dead = self.iter().filter(|(_, server)| server.node().is_none() && !server.is_removed());
-        dead.map(|(id, server)| (id, server.disk.is_corrupt(), server.death())).collect()
+    pub(crate) fn down_nodes(&self) -> Vec<(NodeId, bool, String)> {
+        let down = self.iter().filter(|(_, server)| server.node().is_none() && !server.is_removed());
+        down.map(|(id, server)| (id, server.disk.is_corrupt(), server.start_error())).collect()
     }
 
     /// Nodes that found damage on a disk that never failed: they have spoilt it themselves, or take something sound for
@@ -86,17 +86,17 @@ impl Servers {
 
     /// Whether every group has a majority of sound disks without this node: as its members know it, and as the metadata
     /// wants it. Groups shrink when a node leaves and no other one is there to take its replicas.
-    pub(super) fn can_be_missed(&self, id: NodeId) -> bool {
-        let is_sound = |node: &NodeId| {
-            let sound = |server: &Server| !server.disk.is_corrupt() && !server.is_removed();
-            *node != id && self.get(*node).is_some_and(sound)
+    pub(super) fn can_lose_disk(&self, id: NodeId) -> bool {
+        let is_intact = |node: &NodeId| {
+            let intact = |server: &Server| !server.disk.is_corrupt() && !server.is_removed();
+            *node != id && self.get(*node).is_some_and(intact)
         };
-        let min_insync = if self.plan().has_strict_writes() { self.plan().min_insync } else { 1 };
+        let min_insync = if self.plan().is_min_insync_above_majority() { self.plan().min_insync } else { 1 };
         let is_enough = |members: Vec<NodeId>| {
-            let sound = members.iter().filter(|node| is_sound(node)).count();
-            2 * sound > members.len() && sound >= min_insync as usize
+            let intact = members.iter().filter(|node| is_intact(node)).count();
+            2 * intact > members.len() && intact >= min_insync as usize
         };
-        let known = self.running().filter(|(node, _)| is_sound(node)).all(|(_, node)| {
+        let current_voters_suffice = self.running().filter(|(node, _)| is_intact(node)).all(|(_, node)| {
             let host = node.host.borrow();
             host.keys().filter_map(|key| host.replica(key)).all(|replica| {
                 let voters = replica.membership().voters;
@@ -107,7 +107,7 @@ impl Servers {
         let assignments = image.iter().flat_map(|image| image.topics()).flat_map(|topic| &topic.partitions);
         let mut target_members =
             assignments.map(|assignment| assignment.target_members().map(|member| member.node).collect());
-        known && target_members.all(is_enough)
+        current_voters_suffice && target_members.all(is_enough)
     }
 
     /// Whether a disk has lost or damaged what was synced to it.

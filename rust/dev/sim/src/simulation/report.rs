@@ -5,7 +5,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use super::servers::Servers;
 
 /// Partitions that nobody leads and nodes that lack metadata, each as a part of a sentence.
-pub(super) fn unrest(servers: &Servers) -> Vec<String> {
+pub(super) fn describe_problems(servers: &Servers) -> Vec<String> {
     let keys = servers.partitions().into_iter().chain([PartitionKey::META]);
     let leaderless = keys.filter(|key| servers.leader(*key).is_none());
     let mut descriptions: Vec<String> = leaderless
@@ -14,7 +14,8 @@ pub(super) fn unrest(servers: &Servers) -> Vec<String> {
     let newest = servers.newest_image().map(|image| image.offset);
     let behind = servers.running().filter(|(_, node)| Some(node.broker.node().image().offset) < newest);
     descriptions.extend(
-        behind.map(|(id, _)| format!("; behind: {}", what_is_known_at(servers, id, PartitionKey::META))),
+        behind
+            .map(|(id, _)| format!("; behind: {}", describe_node_metadata(servers, id, PartitionKey::META))),
     );
     descriptions
 }
@@ -39,7 +40,7 @@ pub(super) fn describe_replicas(servers: &Servers, key: PartitionKey) -> String 
 }
 
 /// How far a node is with the metadata, and what that says of a partition.
-pub(super) fn what_is_known_at(servers: &Servers, id: NodeId, key: PartitionKey) -> String {
+pub(super) fn describe_node_metadata(servers: &Servers, id: NodeId, key: PartitionKey) -> String {
     let Some(running) = servers.node(id) else {
         return format!("node {id} does not run");
     };

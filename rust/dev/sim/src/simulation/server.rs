@@ -12,13 +12,13 @@ use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use super::node_disk::NodeDisk;
-use crate::node::{Node, NodeClock, Start};
+use crate::environment::{Environment, Event, Incarnation, TimerKind};
+use crate::node::{Node, NodeClock, StartParams};
 use crate::plan::ClusterPlan;
 use crate::random::{Random, SharedRandom};
-use crate::switchboard::{Event, Incarnation, Switchboard, TimerKind};
 
 /// Time until a process that could not start is started again, in microseconds.
-const RESTART_US: u64 = 500_000;
+const RESTART_DELAY_US: u64 = 500_000;
 
 /// A node, whether it runs or not.
 pub(super) struct Server {
@@ -35,10 +35,10 @@ pub(super) struct Server {
     /// What came while it was frozen.
     backlog: Vec<Event>,
     /// Why it could not start the last time.
-    dead: Option<String>,
-    restart_entered: bool,
+    start_error: Option<String>,
+    restart_scheduled: bool,
     /// It has left the cluster for good.
-    left: bool,
+    is_removed: bool,
 }
 
 impl Server {
@@ -54,9 +54,9 @@ impl Server {
             incarnations: 0,
             frozen_by: BTreeSet::new(),
             backlog: Vec::new(),
-            dead: None,
-            restart_entered: false,
-            left: false,
+            start_error: None,
+            restart_scheduled: false,
+            is_removed: false,
         }
     }
 
@@ -81,31 +81,31 @@ impl Server {
 
     /// Whether it has left the cluster for good.
     pub(super) fn is_removed(&self) -> bool {
-        self.left
+        self.is_removed
     }
 
     /// It does not come back.
-    pub(super) fn leave(&mut self) {
-        self.left = true;
+    pub(super) fn mark_removed(&mut self) {
+        self.is_removed = true;
     }
 
     /// Why it could not start the last time.
-    pub(super) fn death(&self) -> String {
-        self.dead.clone().unwrap_or_default()
+    pub(super) fn start_error(&self) -> String {
+        self.start_error.clone().unwrap_or_default()
     }
 
     /// Whether its last start failed.
     pub(super) fn cannot_start(&self) -> bool {
-        self.dead.is_some()
+        self.start_error.is_some()
     }
 
     /// Whether it runs, though it was refused descriptors, and no replica has stopped.
-    pub(super) fn goes_on(&self) -> bool {
-        let is_whole = |node: &Node| {
+    pub(super) fn has_survived_rejected_opens(&self) -> bool {
+        let are_replicas_running = |node: &Node| {
             let host = node.host.borrow();
             host.keys().filter_map(|key| host.replica(key)).all(|replica| replica.stop_reason().is_none())
         };
-        self.disk.files().rejected_opens() > 0 && self.running.as_ref().is_some_and(is_whole)
+        self.disk.files().rejected_opens() > 0 && self.running.as_ref().is_some_and(are_replicas_running)
     }
 
     /// Whether it found corruption or a rollback on a disk that never failed.
@@ -132,22 +132,22 @@ impl Server {
         id: NodeId,
         contacts: Vec<NodeId>,
         plan: &ClusterPlan,
-        board: &Rc<Switchboard>,
+        env: &Rc<Environment>,
         mut random: Random,
     ) {
-        if self.running.is_some() || self.left {
+        if self.running.is_some() || self.is_removed {
             return;
         }
         self.incarnations += 1;
-        board.disturb(id, false);
+        env.set_impaired(id, false);
         let incarnation = self.incarnations;
-        let started = Node::start(Start {
+        let started = Node::start(StartParams {
             id,
             contacts,
             incarnation,
             max_level: self.max_level,
             plan,
-            board,
+            env,
             disk: self.disk.files(),
             clock: Rc::clone(&self.clock),
             replica_counters: &self.replica_counters,
@@ -156,22 +156,22 @@ impl Server {
         });
         match started {
             Ok(node) => {
-                board.print_event(|| format!("node {id} starts (incarnation {incarnation})"));
-                board.note_node(id, NodeStatus::Running, "started");
+                env.print_event(|| format!("node {id} starts (incarnation {incarnation})"));
+                env.record_node_status(id, NodeStatus::Running, "started");
                 let offset_us = random.below(10_000);
                 for kind in [TimerKind::Tick, TimerKind::Heartbeat, TimerKind::Retention] {
-                    board.after(offset_us, Event::Timer(id, incarnation, kind));
+                    env.schedule_after(offset_us, Event::Timer(id, incarnation, kind));
                 }
                 self.running = Some(node);
-                self.dead = None;
+                self.start_error = None;
             }
             Err(error) => {
-                board.print_event(|| format!("node {id} cannot start: {error}"));
-                self.dead = Some(error.to_string());
+                env.print_event(|| format!("node {id} cannot start: {error}"));
+                self.start_error = Some(error.to_string());
                 // The process ends, and its supervisor starts it again.
                 self.disk.files().kill();
-                if !self.disk.is_corrupt() && !std::mem::replace(&mut self.restart_entered, true) {
-                    board.after(RESTART_US, Event::Restart(id));
+                if !self.disk.is_corrupt() && !std::mem::replace(&mut self.restart_scheduled, true) {
+                    env.schedule_after(RESTART_DELAY_US, Event::Restart(id));
                 }
             }
         }
@@ -184,8 +184,8 @@ impl Server {
     }
 
     /// The time for another attempt to start it has come.
-    pub(super) fn forget_restart(&mut self) {
-        self.restart_entered = false;
+    pub(super) fn clear_scheduled_restart(&mut self) {
+        self.restart_scheduled = false;
     }
 
     /// Takes it down where it stands. Returns the process and what waited for it.
@@ -193,14 +193,14 @@ impl Server {
         &mut self,
         id: NodeId,
         policy: UnsyncedPolicy,
-        board: &Switchboard,
+        env: &Environment,
     ) -> Option<(Node, Vec<Event>)> {
         let node = self.running.take()?;
         // What it was doing ends unfinished. Dropping that may wake futures of others, and does nothing else.
-        let gone = board.tasks.borrow_mut().remove(id);
-        drop(gone);
-        board.disturb(id, true);
-        board.note_node(id, NodeStatus::Down, "crashed");
+        let tasks = env.tasks.borrow_mut().remove_node_tasks(id);
+        drop(tasks);
+        env.set_impaired(id, true);
+        env.record_node_status(id, NodeStatus::Down, "crashed");
         self.frozen_by.clear();
         self.disk.crash(policy);
         Some((node, std::mem::take(&mut self.backlog)))
@@ -215,7 +215,7 @@ impl Server {
     }
 
     /// Something came while it was frozen.
-    pub(super) fn keep(&mut self, event: Event) {
+    pub(super) fn defer(&mut self, event: Event) {
         self.backlog.push(event);
     }
 

@@ -6,35 +6,35 @@ use chronik_sim::{OutputMode, Plan, run};
 const DURATION_MS: u64 = 2_000;
 
 #[test]
-fn the_same_seed_twice_leaves_the_same_trace() {
-    run_twice(5);
+fn same_seed_produces_same_trace() {
+    assert_deterministic(5);
 }
 
 #[test]
 #[ignore = "long; `make test-all` runs it"]
-fn a_hundred_seeds_each_leave_the_same_trace_twice() {
-    run_twice(100);
+fn same_seed_produces_same_trace_for_100_seeds() {
+    assert_deterministic(100);
 }
 
-fn run_twice(seeds: u64) {
+fn assert_deterministic(seeds: u64) {
     let mut traces = std::collections::BTreeSet::new();
     for seed in 0..seeds {
         let plan = Plan::draw(seed, DURATION_MS);
-        let (one, other) = (run(&plan, OutputMode::Quiet), run(&plan, OutputMode::Quiet));
+        let (first, second) = (run(&plan, OutputMode::Quiet), run(&plan, OutputMode::Quiet));
         assert_eq!(
-            (one.trace_hash, one.trace_events, &one.history),
-            (other.trace_hash, other.trace_events, &other.history),
+            (first.trace_hash, first.trace_events, &first.history),
+            (second.trace_hash, second.trace_events, &second.history),
             "seed {seed}"
         );
-        traces.insert(one.trace_hash);
+        traces.insert(first.trace_hash);
     }
     assert_eq!(traces.len() as u64, seeds, "every seed does something else");
 }
 
 #[test]
-fn a_timeline_shows_the_very_run_that_there_is_without_it() {
+fn recording_a_timeline_does_not_change_the_trace() {
     let plan = Plan::draw(3, 10_000);
-    let (plain, recorded) = (run(&plan, OutputMode::Quiet), run(&plan, OutputMode::AsTimeline));
+    let (plain, recorded) = (run(&plan, OutputMode::Quiet), run(&plan, OutputMode::Timeline));
     assert_eq!((plain.trace_hash, plain.timeline), (recorded.trace_hash, None));
     let page = recorded.timeline.unwrap();
     for kind in ["request", "leader", "node", "fault"] {

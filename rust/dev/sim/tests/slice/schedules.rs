@@ -28,13 +28,13 @@ fn assert_schedules_pass(seeds: u64) -> Totals {
 }
 
 #[test]
-fn a_few_schedules_find_nothing() {
+fn six_schedules_pass() {
     assert_schedules_pass(6);
 }
 
 #[test]
 #[ignore = "long; `make test-all` runs it"]
-fn a_slice_of_schedules_finds_nothing_and_takes_the_rare_paths() {
+fn short_campaign_passes_and_covers_rare_paths() {
     let totals = assert_schedules_pass(24);
     assert!(totals.faults.len() > 8, "faults took effect: {:?}", totals.faults);
     for path in [
@@ -51,7 +51,7 @@ fn a_slice_of_schedules_finds_nothing_and_takes_the_rare_paths() {
 }
 
 #[test]
-fn schedules_that_failed_once_pass() {
+fn regression_schedules_pass() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("regressions");
     let paths: Vec<_> = std::fs::read_dir(folder)
         .expect("the folder is there")
@@ -72,7 +72,7 @@ fn schedules_that_failed_once_pass() {
 }
 
 #[test]
-fn with_the_read_gate_switched_off_the_checker_sees_stale_reads() {
+fn checker_finds_stale_reads_when_read_gate_is_disabled() {
     let rules: Vec<String> = (1..=12)
         .filter_map(|seed| {
             let mut plan = Plan::draw(seed, DURATION_MS);
@@ -82,6 +82,9 @@ fn with_the_read_gate_switched_off_the_checker_sees_stale_reads() {
         .collect();
     assert!(rules.len() >= 8, "most schedules notice: {rules:?}");
     // OFFSET_OUT_OF_RANGE for a position that another replica has is as wrong as an old end.
-    let lies = ["stale-read", "false-empty", "end-went-back", "wrong-code"];
-    assert!(rules.iter().all(|rule| lies.contains(&&**rule)), "and they see lies about the end: {rules:?}");
+    let stale_read_rules = ["stale-read", "false-empty", "end-went-back", "wrong-code"];
+    assert!(
+        rules.iter().all(|rule| stale_read_rules.contains(&&**rule)),
+        "and they see lies about the end: {rules:?}"
+    );
 }

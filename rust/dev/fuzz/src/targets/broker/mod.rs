@@ -136,17 +136,17 @@ fn is_readable(header: &RequestHeader, response: Bytes) {
 /// Whatever came before, a new topic can be written to and read from, and no replica has stopped.
 fn serves_on(node: &mut Node) {
     node.create_topic("afterwards");
-    let produced = node.call(9, &produce("afterwards"));
+    let produced = node.call(9, &produce_request("afterwards"));
     let error = &produced.responses[0].partition_responses[0];
     assert_eq!(error.error_code, ErrorCode::NONE, "{error:?}");
-    let fetched = node.call(12, &fetch("afterwards", 0));
+    let fetched = node.call(12, &fetch_request("afterwards", 0));
     let data = &fetched.responses[0].partitions[0];
     assert_eq!((data.error_code, data.high_watermark), (ErrorCode::NONE, 1), "{data:?}");
     assert!(!data.records.is_empty());
     node.check_replicas();
 }
 
-fn produce(topic: &str) -> ProduceRequest {
+fn produce_request(topic: &str) -> ProduceRequest {
     let batch = BatchBuilder::new().record(1_000, None, Some(b"value")).build();
     let records = Some(batch.expect("a small batch can be written"));
     ProduceRequest {
@@ -161,7 +161,7 @@ fn produce(topic: &str) -> ProduceRequest {
     }
 }
 
-fn fetch(topic: &str, fetch_offset: i64) -> FetchRequest {
+fn fetch_request(topic: &str, fetch_offset: i64) -> FetchRequest {
     let partition =
         FetchPartition { fetch_offset, partition_max_bytes: 1 << 20, ..FetchPartition::default() };
     FetchRequest {
@@ -204,9 +204,9 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let all = [
         framed(4, &ApiVersionsRequest::default()),
         framed(9, &metadata),
-        framed(9, &produce(TOPIC)),
-        framed(12, &fetch(TOPIC, 0)),
-        framed(12, &fetch(TOPIC, 1)),
+        framed(9, &produce_request(TOPIC)),
+        framed(12, &fetch_request(TOPIC, 0)),
+        framed(12, &fetch_request(TOPIC, 1)),
         framed(7, &list),
         framed(
             4,

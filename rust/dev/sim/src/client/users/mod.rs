@@ -18,11 +18,11 @@ use chronik_wire::types::NodeId;
 
 pub(crate) use self::operator::{change_users, create_users};
 use super::connection::Connection;
-use super::requests::{self, FETCH_VERSIONS, PRODUCE_VERSION_BEFORE_IDS};
+use super::requests::{self, FETCH_VERSIONS, PRODUCE_VERSION_TRANSACTION_V1};
 use super::{Client, REQUEST_TIMEOUT_US, TopicPartition};
 
 /// The topic that users may have the right to write to.
-pub(super) const GUARDED: &str = "guarded";
+pub(super) const GUARDED_TOPIC: &str = "guarded";
 const PASSWORD: &str = "secret";
 const TIMEOUT_MS: i32 = 1_000;
 /// Writes between two logins, at most.
@@ -43,7 +43,7 @@ impl User {
 }
 
 /// Where users write, and what came of it.
-pub(super) struct Writes {
+pub(super) struct UserWrites {
     guarded: TopicPartition,
     /// No user may write here. What gets there all the same is garbage to the checker.
     forbidden: TopicPartition,
@@ -51,41 +51,41 @@ pub(super) struct Writes {
     stored: RefCell<BTreeSet<Text>>,
 }
 
-impl Writes {
-    pub(super) fn new(guarded: TopicPartition, forbidden: TopicPartition) -> Rc<Writes> {
-        Rc::new(Writes { guarded, forbidden, rejected: RefCell::default(), stored: RefCell::default() })
+impl UserWrites {
+    pub(super) fn new(guarded: TopicPartition, forbidden: TopicPartition) -> Rc<UserWrites> {
+        Rc::new(UserWrites { guarded, forbidden, rejected: RefCell::default(), stored: RefCell::default() })
     }
 
     /// Either may be seen first, the refusal or the record.
     fn check_value(&self, client: &Client, value: &Text) {
         if self.rejected.borrow().contains(value) && self.stored.borrow().contains(value) {
-            client.complain(&format!("{value} was refused and is in the log"));
+            client.report_violation(&format!("{value} was refused and is in the log"));
         }
     }
 }
 
 /// Logs in at one node after the other, and asks for what it may have and what it may not.
-pub(super) async fn work(client: Client, user: User, writes: Rc<Writes>) {
+pub(super) async fn run_user(client: Client, user: User, writes: Rc<UserWrites>) {
     while !client.is_closing() {
-        let connection = Connection::with_sasl(&client.crowd.board, &client.name);
-        Session { client: &client, user, node: client.some_node(), connection }.run(&writes).await;
+        let connection = Connection::with_sasl(&client.workload.env, &client.name);
+        UserSession { client: &client, user, node: client.random_node(), connection }.run(&writes).await;
         client.back_off().await;
     }
 }
 
 /// Reads what users have written.
-pub(super) async fn watch_writes(client: Client, writes: Rc<Writes>) {
+pub(super) async fn read_user_writes(client: Client, writes: Rc<UserWrites>) {
     let mut position = 0;
     while !client.is_closing() {
-        client.rest().await;
-        let request = requests::fetch(&writes.guarded, position, 0, "");
-        let response = client.send_request(client.some_node(), true, FETCH_VERSIONS[0], &request).await;
+        client.long_pause().await;
+        let request = requests::fetch_request(&writes.guarded, position, 0, "");
+        let response = client.send_request(client.random_node(), true, FETCH_VERSIONS[0], &request).await;
         let topics = response.into_iter().flatten().flat_map(|response| response.responses);
         for data in topics.flat_map(|topic| topic.partitions) {
-            let (records, next) = requests::records_of(&data, position);
+            let (records, next) = requests::visible_records(&data, position);
             position = next.unwrap_or(position);
             for record in records {
-                client.crowd.observations.record_path("writes_of_users_read");
+                client.workload.observations.record_path("writes_of_users_read");
                 writes.stored.borrow_mut().insert(record.value.clone());
                 writes.check_value(&client, &record.value);
             }
@@ -94,23 +94,25 @@ pub(super) async fn watch_writes(client: Client, writes: Rc<Writes>) {
 }
 
 /// One connection of a user, to a pinned address, which passes writes on. It ends at the first failure.
-struct Session<'a> {
+struct UserSession<'a> {
     client: &'a Client,
     user: User,
     node: NodeId,
     connection: Connection,
 }
 
-impl Session<'_> {
-    async fn run(&self, writes: &Writes) -> Option<()> {
-        let Session { client, user, node, .. } = self;
+impl UserSession<'_> {
+    async fn run(&self, writes: &UserWrites) -> Option<()> {
+        let UserSession { client, user, node, .. } = self;
         self.send_request(1, &SaslHandshakeRequest { mechanism: "PLAIN".to_owned() }).await?;
         let auth_bytes = format!("\0{user:?}\0{PASSWORD}").into();
         let code = self.send_request(2, &SaslAuthenticateRequest { auth_bytes }).await?.error_code;
         if !code.is_none() {
-            client.crowd.observations.record_path("logins_refused");
+            client.workload.observations.record_path("logins_refused");
             if *user != User::Changing {
-                client.complain(&format!("node {node} refuses a password that has never changed: {code}"));
+                client.report_violation(&format!(
+                    "node {node} refuses a password that has never changed: {code}"
+                ));
             }
             return None;
         }
@@ -123,28 +125,31 @@ impl Session<'_> {
         Some(())
     }
 
-    async fn write(&self, writes: &Writes) -> Option<()> {
-        let Session { client, user, node, .. } = self;
-        let value = Text::from(format!("{}-{}", client.name, client.crowd.board.now_us()));
+    async fn write(&self, writes: &UserWrites) -> Option<()> {
+        let UserSession { client, user, node, .. } = self;
+        let value = Text::from(format!("{}-{}", client.name, client.workload.env.now_us()));
         let request = |partition| {
             let batch = BatchBuilder::new().record(0, Some(value.as_bytes()), Some(value.as_bytes()));
-            requests::produce(partition, batch, TIMEOUT_MS)
+            requests::produce_request(partition, batch, TIMEOUT_MS)
         };
-        let mut both = request(&writes.guarded);
-        both.topic_data.extend(request(&writes.forbidden).topic_data);
-        for topic in self.send_request(PRODUCE_VERSION_BEFORE_IDS, &both).await?.responses {
+        let mut combined = request(&writes.guarded);
+        combined.topic_data.extend(request(&writes.forbidden).topic_data);
+        for topic in self.send_request(PRODUCE_VERSION_TRANSACTION_V1, &combined).await?.responses {
             let code = topic.partition_responses[0].error_code;
             let is_rejected = code == ErrorCode::TOPIC_AUTHORIZATION_FAILED;
-            let is_wrong = match (topic.name == GUARDED, user) {
+            let is_wrong = match (topic.name == GUARDED_TOPIC, user) {
                 (true, User::Steady) => is_rejected,
                 (true, User::Changing) => false,
                 _ => !is_rejected,
             };
             if is_wrong {
-                client.complain(&format!("node {node} answers {user:?} with {code} for {}", topic.name));
+                client.report_violation(&format!(
+                    "node {node} answers {user:?} with {code} for {}",
+                    topic.name
+                ));
             }
-            if is_rejected && topic.name == GUARDED {
-                client.crowd.observations.record_path("writes_refused");
+            if is_rejected && topic.name == GUARDED_TOPIC {
+                client.workload.observations.record_path("writes_refused");
                 writes.rejected.borrow_mut().insert(value.clone());
                 writes.check_value(client, &value);
             }

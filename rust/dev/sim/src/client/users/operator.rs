@@ -12,8 +12,8 @@ use chronik_wire::messages::delete_acls::DeleteAclsFilter;
 use chronik_wire::messages::*;
 use chronik_wire::types::NodeId;
 
-use super::{GUARDED, PASSWORD, User};
-use crate::client::{Client, Crowd};
+use super::{GUARDED_TOPIC, PASSWORD, User};
+use crate::client::{Client, Workload};
 use crate::random::Random;
 
 pub(super) const ACLS_VERSION: i16 = 3;
@@ -23,12 +23,12 @@ const SCRAM_SHA_256: i8 = 1;
 const SALT: &[u8] = b"salt";
 
 /// Gives all users their passwords, and one its lasting right. Ends when every node knows that.
-pub(crate) async fn create_users(crowd: Rc<Crowd>, random: Random) {
-    if !crowd.plan.users {
+pub(crate) async fn create_users(workload: Rc<Workload>, random: Random) {
+    if !workload.plan.users {
         return;
     }
-    let client = Client::new(&crowd, "operator", None, random);
-    while !grant(&client, User::Steady).await {
+    let client = Client::new(&workload, "operator", None, random);
+    while !grant_write(&client, User::Steady).await {
         client.back_off().await;
     }
     for user in User::ALL {
@@ -36,9 +36,9 @@ pub(crate) async fn create_users(crowd: Rc<Crowd>, random: Random) {
             client.back_off().await;
         }
     }
-    let nodes = crowd.known_nodes().clone();
+    let nodes = workload.known_nodes().clone();
     for node in nodes {
-        while !knows_users(&client, node).await {
+        while !has_all_users(&client, node).await {
             client.back_off().await;
         }
     }
@@ -51,13 +51,13 @@ pub(crate) async fn change_users(client: Client) {
             0 => set_password(&client, User::Changing, None).await,
             1 => set_password(&client, User::Changing, Some("another")).await,
             2..6 => set_password(&client, User::Changing, Some(PASSWORD)).await,
-            6..8 => grant(&client, User::Changing).await,
-            _ => withdraw(&client, User::Changing).await,
+            6..8 => grant_write(&client, User::Changing).await,
+            _ => revoke_write(&client, User::Changing).await,
         };
         if is_done {
-            client.crowd.observations.record_path("users_changed");
+            client.workload.observations.record_path("users_changed");
         }
-        client.rest().await;
+        client.long_pause().await;
     }
 }
 
@@ -65,7 +65,7 @@ pub(crate) async fn change_users(client: Client) {
 pub(super) fn create_write_acl_request(user: User) -> CreateAclsRequest {
     let creation = AclCreation {
         resource_type: ResourceType::Topic as i8,
-        resource_name: GUARDED.to_owned(),
+        resource_name: GUARDED_TOPIC.to_owned(),
         resource_pattern_type: LITERAL as i8,
         principal: format!("User:{user:?}"),
         host: "*".to_owned(),
@@ -75,13 +75,13 @@ pub(super) fn create_write_acl_request(user: User) -> CreateAclsRequest {
     CreateAclsRequest { creations: vec![creation] }
 }
 
-async fn grant(client: &Client, user: User) -> bool {
+async fn grant_write(client: &Client, user: User) -> bool {
     let response =
-        client.send_request(client.some_node(), false, ACLS_VERSION, &create_write_acl_request(user)).await;
+        client.send_request(client.random_node(), false, ACLS_VERSION, &create_write_acl_request(user)).await;
     matches!(response, Ok(Some(response)) if response.results[0].error_code.is_none())
 }
 
-async fn withdraw(client: &Client, user: User) -> bool {
+async fn revoke_write(client: &Client, user: User) -> bool {
     let filters = vec![DeleteAclsFilter {
         resource_type_filter: ANY,
         pattern_type_filter: ANY,
@@ -91,7 +91,7 @@ async fn withdraw(client: &Client, user: User) -> bool {
         ..Default::default()
     }];
     let response =
-        client.send_request(client.some_node(), false, ACLS_VERSION, &DeleteAclsRequest { filters }).await;
+        client.send_request(client.random_node(), false, ACLS_VERSION, &DeleteAclsRequest { filters }).await;
     matches!(response, Ok(Some(response)) if response.filter_results[0].error_code.is_none())
 }
 
@@ -108,11 +108,11 @@ async fn set_password(client: &Client, user: User, password: Option<&str>) -> bo
             salted_password: salted_password(Mechanism::ScramSha256, password, SALT, iterations).into(),
         }),
     }
-    let response = client.send_request(client.some_node(), false, 0, &request).await;
+    let response = client.send_request(client.random_node(), false, 0, &request).await;
     matches!(response, Ok(Some(response)) if response.results[0].error_code.is_none())
 }
 
-async fn knows_users(client: &Client, node: NodeId) -> bool {
+async fn has_all_users(client: &Client, node: NodeId) -> bool {
     let response = client.send_request(node, false, 0, &DescribeUserScramCredentialsRequest::default()).await;
     matches!(response, Ok(Some(response)) if response.results.len() == User::ALL.len())
 }

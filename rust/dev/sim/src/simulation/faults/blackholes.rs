@@ -15,20 +15,20 @@ pub(super) fn check_failure_detection(
     coverage: &CoverageCounters,
     now_us: u64,
 ) {
-    let (mut is_given_up, mut violation) = (false, None);
+    let (mut is_considered_dead, mut violation) = (false, None);
     for (id, node) in servers.running().filter(|(id, _)| !servers.is_frozen(*id)) {
         // A node that joined after the fault began hears the silent one.
         let Some(since_us) = links.blackholed_since_us((blackholed, id), fault) else { continue };
-        is_given_up |= !node.broker.node().view(|view| view.is_alive(blackholed));
+        is_considered_dead |= !node.broker.node().view(|view| view.is_alive(blackholed));
         if node.has_missed_peer_timeout(blackholed, since_us, now_us) {
             violation =
                 Some(format!("node {id} takes node {blackholed} for alive, silent since {since_us} us"));
         }
     }
-    if is_given_up {
+    if is_considered_dead {
         coverage.record_path("silent_nodes_given_up");
     }
     if let Some(text) = violation {
-        servers.auditor.violate(text);
+        servers.auditor.report_violation(text);
     }
 }

@@ -5,18 +5,18 @@ use std::rc::Rc;
 use chronik_log::UnsyncedPolicy;
 use chronik_wire::types::NodeId;
 
-use crate::engine::Owner;
+use crate::engine::TaskOwner;
+use crate::environment::Environment;
 use crate::plan::Unsynced;
 use crate::random::SharedRandom;
 use crate::simulation::servers::Servers;
-use crate::switchboard::Switchboard;
 
 /// Longest time until the others know of a crash, where they are told, in microseconds.
 const NOTIFICATION_US_MAX: u64 = 300;
 /// Time in which all nodes come back after a power cut of the whole cluster, in microseconds.
-pub(super) const POWER_RETURNS_US: u64 = 2_000_000;
+pub(super) const RESTART_SPREAD_US: u64 = 2_000_000;
 
-fn policy(unsynced: Unsynced, random: &SharedRandom) -> UnsyncedPolicy {
+fn unsynced_policy(unsynced: Unsynced, random: &SharedRandom) -> UnsyncedPolicy {
     match unsynced {
         Unsynced::Drop => UnsyncedPolicy::Drop,
         Unsynced::Torn => UnsyncedPolicy::Torn { seed: random.next_u64() },
@@ -26,7 +26,7 @@ fn policy(unsynced: Unsynced, random: &SharedRandom) -> UnsyncedPolicy {
 
 /// A node goes down now. False if it does not run.
 pub(super) fn crash(servers: &mut Servers, id: NodeId, unsynced: Unsynced, random: &SharedRandom) -> bool {
-    servers.stop(id, policy(unsynced, random))
+    servers.stop(id, unsynced_policy(unsynced, random))
 }
 
 /// The power of nodes goes soon, whatever they are doing then.
@@ -37,8 +37,8 @@ pub(super) fn cut_power_after(
     unsynced: Unsynced,
     random: &SharedRandom,
 ) -> bool {
-    let policy = policy(unsynced, random);
-    servers.change(victims, |server| {
+    let policy = unsynced_policy(unsynced, random);
+    servers.update_each(victims, |server| {
         if server.node().is_some() {
             server.disk.cut_power_after(changes, policy);
         }
@@ -48,19 +48,19 @@ pub(super) fn cut_power_after(
 /// The others learn that a process is gone, as they do where its connections close.
 pub(super) fn notify_peers_of_crash(
     servers: &Servers,
-    dead: NodeId,
-    board: &Rc<Switchboard>,
+    crashed: NodeId,
+    env: &Rc<Environment>,
     random: &SharedRandom,
 ) {
-    let later_us = random.below(NOTIFICATION_US_MAX);
-    for (id, node) in servers.running().filter(|(id, _)| *id != dead && !servers.is_frozen(*id)) {
+    let delay_us = random.below(NOTIFICATION_US_MAX);
+    for (id, node) in servers.running().filter(|(id, _)| *id != crashed && !servers.is_frozen(*id)) {
         let broker = Rc::clone(&node.broker);
-        let sleep = board.sleep(later_us);
+        let sleep = env.sleep(delay_us);
         let notification = async move {
             sleep.await;
-            broker.on_peer_stopped(dead);
+            broker.on_peer_stopped(crashed);
         };
-        board.tasks.borrow().spawn(Owner::Node(id), Box::pin(notification));
+        env.tasks.borrow().spawn(TaskOwner::Node(id), Box::pin(notification));
     }
 }
 

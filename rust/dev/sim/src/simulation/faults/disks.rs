@@ -16,7 +16,7 @@ const INDEX_FILE_SUFFIX: &str = ".index";
 /// Bits that flip in a node's index files at a time.
 const FLIPPED_BITS: usize = 8;
 
-pub(super) fn fault_of(operation: DiskOperation) -> DiskFault {
+pub(super) fn to_disk_fault(operation: DiskOperation) -> DiskFault {
     match operation {
         DiskOperation::Open => DiskFault::Open,
         DiskOperation::Read => DiskFault::Read,
@@ -45,7 +45,7 @@ pub(super) fn wipe(servers: &mut Servers, victims: &[NodeId]) -> bool {
 fn corrupt_disk(servers: &mut Servers, victims: &[NodeId], corrupt: impl FnOnce(&MemDisk) -> bool) -> bool {
     let Some(id) = victims.first().copied() else { return false };
     let is_corrupt = servers.get(id).is_some_and(|server| server.disk.is_corrupt());
-    if !(is_corrupt || servers.can_be_missed(id)) || !servers.stop(id, UnsyncedPolicy::Keep) {
+    if !(is_corrupt || servers.can_lose_disk(id)) || !servers.stop(id, UnsyncedPolicy::Keep) {
         return false;
     }
     if let Some(server) = servers.get_mut(id) {
@@ -55,7 +55,7 @@ fn corrupt_disk(servers: &mut Servers, victims: &[NodeId], corrupt: impl FnOnce(
 }
 
 /// Removes the index files of a node, or flips bits in them, while it is down.
-pub(super) fn spoil_index_files(
+pub(super) fn corrupt_index_files(
     servers: &mut Servers,
     victims: &[NodeId],
     flipped: bool,
@@ -67,22 +67,26 @@ pub(super) fn spoil_index_files(
     };
     let Some(disk) = servers.get(id).map(|server| server.disk.files()) else { return false };
     let index_files = FileScope::everywhere().with_suffix(INDEX_FILE_SUFFIX);
-    let spoilt = if flipped {
+    let affected = if flipped {
         let flip = |_| disk.flip_random_bit(random.next_u64(), &index_files);
         (0..FLIPPED_BITS).filter_map(flip).count()
     } else {
         disk.remove_files(&index_files)
     };
-    if spoilt > 0 {
+    if affected > 0 {
         coverage.record_path("index_files_spoilt");
     }
     true
 }
 
 /// Nodes have descriptors again. Nobody restarts them: they have to go on by themselves.
-pub(super) fn end_shortage(servers: &mut Servers, victims: &[NodeId], coverage: &CoverageCounters) {
-    servers.change(victims, |server| server.disk.files().limit_open_files(None));
-    if victims.iter().any(|id| servers.get(*id).is_some_and(Server::goes_on)) {
+pub(super) fn end_descriptor_shortage(
+    servers: &mut Servers,
+    victims: &[NodeId],
+    coverage: &CoverageCounters,
+) {
+    servers.update_each(victims, |server| server.disk.files().limit_open_files(None));
+    if victims.iter().any(|id| servers.get(*id).is_some_and(Server::has_survived_rejected_opens)) {
         coverage.record_path("shortages_outlived");
     }
 }

@@ -4,26 +4,26 @@ use chronik_log::{Disk, DiskImage, MemDisk, UnsyncedPolicy, read_levels};
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
+use crate::environment::Environment;
 use crate::plan::SyncPlan;
 use crate::random::SharedRandom;
 use crate::simulation::servers::Servers;
-use crate::switchboard::Switchboard;
 
 /// Whether a node can lose data now without breaking the guarantees, and is expected to notice it.
 pub(super) fn may_lose_data(servers: &Servers, id: NodeId) -> bool {
     let is_intact = servers.get(id).is_some_and(|server| !server.disk.is_corrupt());
     let is_protected =
         servers.node(id).is_some_and(|node| node.broker.node().membership.level() >= Level::V2);
-    is_intact && is_protected && servers.can_be_missed(id)
+    is_intact && is_protected && servers.can_lose_disk(id)
 }
 
 /// Stops a node and deletes random files or directories from its disk. False if the node may not lose data.
-pub(super) fn delete(
+pub(super) fn delete_paths(
     servers: &mut Servers,
     id: NodeId,
     (directories, count): (bool, u64),
     random: &SharedRandom,
-    board: &Switchboard,
+    env: &Environment,
 ) -> bool {
     if !may_lose_data(servers, id) || !servers.stop(id, UnsyncedPolicy::Keep) {
         return false;
@@ -37,7 +37,7 @@ pub(super) fn delete(
         let deleted =
             if directories { delete_directory(disk, random) } else { delete_file(disk, is_synced, random) };
         if let Some(path) = deleted {
-            board.print_event(|| format!("{path} is deleted at node {id}"));
+            env.print_event(|| format!("{path} is deleted at node {id}"));
         }
     }
     // Without its identity, it is no longer the disk that made the node's promises.
@@ -73,7 +73,7 @@ fn delete_file(disk: &MemDisk, is_synced: bool, random: &SharedRandom) -> Option
 }
 
 /// Copies the disk of a node, which is stopped for that unless it is to keep `running`.
-pub(super) fn copy(servers: &mut Servers, id: NodeId, running: bool) -> Option<DiskImage> {
+pub(super) fn copy_disk(servers: &mut Servers, id: NodeId, running: bool) -> Option<DiskImage> {
     if !running {
         servers.stop(id, UnsyncedPolicy::Keep);
     }
@@ -83,10 +83,10 @@ pub(super) fn copy(servers: &mut Servers, id: NodeId, running: bool) -> Option<D
 }
 
 /// Stops a node and replaces the contents of its disk with a copy.
-pub(super) fn restore(servers: &mut Servers, id: NodeId, copy: &DiskImage) {
+pub(super) fn restore_disk(servers: &mut Servers, id: NodeId, copy: &DiskImage) {
     servers.stop(id, UnsyncedPolicy::Keep);
     servers.auditor.on_restored(id);
-    servers.change(&[id], |server| {
+    servers.update_each(&[id], |server| {
         server.disk.files().restore(copy);
         server.disk.await_repair();
     });

@@ -15,7 +15,7 @@ pub(super) fn install(servers: &mut Servers, id: NodeId, max_level: Level) -> bo
         return false;
     }
     servers.stop(id, UnsyncedPolicy::Keep);
-    servers.change(&[id], |server| server.max_level = max_level)
+    servers.update_each(&[id], |server| server.max_level = max_level)
 }
 
 /// Starts the installed release. If it rejects the disk, the operator returns to the current release.
@@ -26,7 +26,7 @@ pub(super) fn start(servers: &mut Servers, id: NodeId, coverage: &CoverageCounte
         if servers.node(id).is_some() {
             servers
                 .auditor
-                .violate(format!("node {id} runs the previous release on a disk of a higher level"));
+                .report_violation(format!("node {id} runs the previous release on a disk of a higher level"));
         }
         install(servers, id, Level::LATEST);
         servers.start(id);
@@ -49,14 +49,18 @@ pub(in crate::simulation) fn are_connected(
         return true;
     };
     // A node that has lost its disk has also lost the level that it required.
-    let ran_all_along = servers.node(previous).is_some()
+    let has_run_without_data_loss = servers.node(previous).is_some()
         && servers.get(previous).is_some_and(|server| !server.disk.has_failed());
-    if levels.active > Level::V1 && ran_all_along {
-        servers.auditor.violate(format!("the level rose although node {previous} runs the previous release"));
+    if levels.active > Level::V1 && has_run_without_data_loss {
+        servers
+            .auditor
+            .report_violation(format!("the level rose although node {previous} runs the previous release"));
     }
     let connected = levels.required == Level::V1;
     if connected && previous == to && message.level() > Level::V1 {
-        servers.auditor.violate(format!("node {from} sent {message:?} to the previous release at node {to}"));
+        servers
+            .auditor
+            .report_violation(format!("node {from} sent {message:?} to the previous release at node {to}"));
     }
     connected
 }

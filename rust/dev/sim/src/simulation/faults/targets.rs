@@ -45,33 +45,35 @@ pub(super) fn victims_of(servers: &Servers, kind: &FaultKind) -> Vec<NodeId> {
         | FaultKind::RaiseLevel
         | FaultKind::Reassign { .. } => None,
     };
-    target.and_then(|target| resolve(servers, target)).into_iter().collect()
+    target.and_then(|target| resolve_target(servers, target)).into_iter().collect()
 }
 
-fn resolve(servers: &Servers, target: Target) -> Option<NodeId> {
+fn resolve_target(servers: &Servers, target: Target) -> Option<NodeId> {
     match target {
         Target::Node(id) => Some(NodeId(id)),
-        Target::LeaderOf(index) => servers.leader(servers.partition(index).unwrap_or(PartitionKey::META)),
+        Target::LeaderOf(index) => servers.leader(servers.partition_at(index).unwrap_or(PartitionKey::META)),
     }
 }
 
 /// The links between all nodes that a cut takes away.
-pub(super) fn links_of(shape: CutShape, victims: &[NodeId], ids: &[NodeId]) -> Vec<Link> {
+pub(super) fn links_to_cut(shape: CutShape, victims: &[NodeId], ids: &[NodeId]) -> Vec<Link> {
     let count = ids.len();
     let pairs = ids.iter().flat_map(|from| ids.iter().map(move |to| (*from, *to)));
     let all = pairs.filter(|(from, to)| from != to);
-    let hit = |id: &NodeId| victims.contains(id);
+    let is_victim = |id: &NodeId| victims.contains(id);
     let position_of = |id: &NodeId| ids.iter().position(|known| known == id).unwrap_or_default();
     let is_cut = |link: &Link| match shape {
-        CutShape::Isolate(_) => hit(&link.0) || hit(&link.1),
-        CutShape::Deaf(_) => hit(&link.1),
-        CutShape::Mute(_) => hit(&link.0),
-        CutShape::Pair(..) => hit(&link.0) && hit(&link.1),
+        CutShape::Isolate(_) => is_victim(&link.0) || is_victim(&link.1),
+        CutShape::Deaf(_) => is_victim(&link.1),
+        CutShape::Mute(_) => is_victim(&link.0),
+        CutShape::Pair(..) => is_victim(&link.0) && is_victim(&link.1),
         CutShape::OneWay(from, to) => *link == (NodeId(from), NodeId(to)),
         CutShape::Ring => (position_of(&link.0) + 1) % count != position_of(&link.1),
         CutShape::Bridge(_) => {
-            let left = |id: &NodeId| position_of(id) < count / 2;
-            !hit(&link.0) && !hit(&link.1) && left(&link.0) != left(&link.1)
+            let is_in_first_half = |id: &NodeId| position_of(id) < count / 2;
+            !is_victim(&link.0)
+                && !is_victim(&link.1)
+                && is_in_first_half(&link.0) != is_in_first_half(&link.1)
         }
     };
     all.filter(is_cut).collect()

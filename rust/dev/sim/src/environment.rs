@@ -15,11 +15,11 @@ use chronik_broker::NodeStatus;
 use chronik_replica::{ColdRead, LogTaskKind, SyncJob, SyncReport};
 use chronik_wire::types::NodeId;
 
-use crate::engine::{EventQueue, Owner, Tasks, Trace};
+use crate::engine::{EventQueue, TaskOwner, Tasks, Trace};
 use crate::network::Link;
 use crate::random::Random;
 use crate::schedule::OutputMode;
-use crate::timeline::Recording;
+use crate::timeline::TimelineRecording;
 
 /// Which start of a node: the first is 1.
 pub(crate) type Incarnation = u64;
@@ -35,7 +35,7 @@ pub(crate) enum Event {
     /// A message between nodes should arrive. `receiver` is the incarnation of the receiver when it was sent.
     Deliver { link: Link, sent_us: u64, receiver: Incarnation, frame: Bytes },
     /// A node's sync ends: the work itself, or its result if the disk was quick.
-    Synced(NodeId, Incarnation, SyncEnd),
+    Synced(NodeId, Incarnation, PendingSync),
     /// What a leader wanted from its disk has been read.
     ColdRead(NodeId, Incarnation, ColdRead),
     /// A node's work on a log goes on.
@@ -49,11 +49,11 @@ pub(crate) enum Event {
     /// It ends.
     FaultEnds(usize),
     /// The expectation that goes with a fault is checked.
-    Check(usize),
+    CheckExpectation(usize),
     /// A node that was down starts.
     Start(NodeId),
     /// Changes of members are looked at.
-    Membership,
+    PollMembership,
     /// A node that could not start tries again.
     Restart(NodeId),
 }
@@ -67,7 +67,7 @@ pub(crate) enum TimerKind {
 }
 
 /// A sync that is under way.
-pub(crate) enum SyncEnd {
+pub(crate) enum PendingSync {
     /// The bytes become durable when it ends.
     Job(SyncJob),
     /// The bytes were durable when it began, and the node learns of it at the end.
@@ -78,7 +78,7 @@ pub(crate) enum SyncEnd {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallError {
     /// No process listens there: the request was never received.
-    Refused,
+    ConnectionRefused,
     /// The connection broke, or the node closed it: the request may have been carried out.
     Closed,
     /// No answer came in time: the request may have been carried out.
@@ -101,7 +101,7 @@ pub(crate) struct Call {
 }
 
 /// The shared side of a simulation.
-pub(crate) struct Switchboard {
+pub(crate) struct Environment {
     now_us: Cell<u64>,
     pub(crate) event_queue: RefCell<EventQueue<Event>>,
     pub(crate) tasks: RefCell<Tasks>,
@@ -110,34 +110,34 @@ pub(crate) struct Switchboard {
     pub(crate) sasl_connections: RefCell<BTreeMap<u64, Option<Incarnation>>>,
     pub(crate) trace: RefCell<Trace>,
     /// Kept only where the page of a timeline is wanted.
-    pub(crate) recording: Option<Recording>,
+    pub(crate) recording: Option<TimelineRecording>,
     random: RefCell<Random>,
-    next_call: Cell<u64>,
+    last_id: Cell<u64>,
     last_stamp_ns: Cell<u64>,
     /// When the last request of a connection arrives: a connection keeps its order.
     connections: RefCell<BTreeMap<u64, u64>>,
     /// When each node last stood still, was slowed or was down, in microseconds; `u64::MAX` while it is.
-    disturbed_us: RefCell<BTreeMap<NodeId, u64>>,
+    impaired_until_us: RefCell<BTreeMap<NodeId, u64>>,
 }
 
 /// Mean time between a client and a node, in microseconds.
 const CLIENT_LATENCY_US: u64 = 80;
 
-impl Switchboard {
-    pub(crate) fn new(random: Random, output_mode: OutputMode) -> Rc<Switchboard> {
-        Rc::new(Switchboard {
+impl Environment {
+    pub(crate) fn new(random: Random, output_mode: OutputMode) -> Rc<Environment> {
+        Rc::new(Environment {
             now_us: Cell::new(0),
             event_queue: RefCell::default(),
             tasks: RefCell::default(),
             calls: RefCell::default(),
             sasl_connections: RefCell::default(),
             trace: RefCell::new(Trace::new(output_mode)),
-            recording: (output_mode == OutputMode::AsTimeline).then(Recording::default),
+            recording: (output_mode == OutputMode::Timeline).then(TimelineRecording::default),
             random: RefCell::new(random),
-            next_call: Cell::new(1),
+            last_id: Cell::new(1),
             last_stamp_ns: Cell::new(0),
             connections: RefCell::default(),
-            disturbed_us: RefCell::default(),
+            impaired_until_us: RefCell::default(),
         })
     }
 
@@ -159,46 +159,46 @@ impl Switchboard {
     }
 
     /// Enters an event that happens `after_us` from now.
-    pub(crate) fn after(&self, after_us: u64, event: Event) {
-        self.event_queue.borrow_mut().enter(self.now_us() + after_us, event);
+    pub(crate) fn schedule_after(&self, after_us: u64, event: Event) {
+        self.event_queue.borrow_mut().schedule(self.now_us() + after_us, event);
     }
 
     /// Runs a client's future.
     pub(crate) fn spawn_client(&self, future: LocalFuture<()>) {
-        self.tasks.borrow().spawn(Owner::Client, future);
+        self.tasks.borrow().spawn(TaskOwner::Client, future);
     }
 
     /// All clients stop where they are.
-    pub(crate) fn dismiss_clients(&self) {
-        let gone = self.tasks.borrow_mut().remove_all(Owner::Client);
-        drop(gone);
+    pub(crate) fn stop_clients(&self) {
+        let tasks = self.tasks.borrow_mut().remove_all(TaskOwner::Client);
+        drop(tasks);
     }
 
     /// Waits, in simulated time and not by the clock of a node.
     pub(crate) fn sleep(self: &Rc<Self>, for_us: u64) -> Sleep {
-        Sleep { board: Rc::clone(self), at_us: self.now_us() + for_us, entered: false }
+        Sleep { env: Rc::clone(self), at_us: self.now_us() + for_us, wake_scheduled: false }
     }
 
     /// Something slows a node down, for as long as it is `is_impaired`.
-    pub(crate) fn disturb(&self, node: NodeId, is_impaired: bool) {
+    pub(crate) fn set_impaired(&self, node: NodeId, is_impaired: bool) {
         let until_us = if is_impaired { u64::MAX } else { self.now_us() };
-        self.disturbed_us.borrow_mut().insert(node, until_us);
+        self.impaired_until_us.borrow_mut().insert(node, until_us);
     }
 
     /// Whether anything slowed a node down since `since_us`.
-    pub(crate) fn disturbed_since(&self, node: NodeId, since_us: u64) -> bool {
-        self.disturbed_us.borrow().get(&node).is_some_and(|last_us| *last_us >= since_us)
+    pub(crate) fn was_impaired_since(&self, node: NodeId, since_us: u64) -> bool {
+        self.impaired_until_us.borrow().get(&node).is_some_and(|last_us| *last_us >= since_us)
     }
 
     /// Something happened, for the trace: what kind of thing, to whom, and a digest of the rest.
-    pub(crate) fn note(&self, kind: u64, what: u64, digest: u64) {
-        self.trace.borrow_mut().record(self.now_us(), &[kind, what, digest]);
+    pub(crate) fn trace_event(&self, kind: u64, subject: u64, digest: u64) {
+        self.trace.borrow_mut().record(self.now_us(), &[kind, subject, digest]);
     }
 
     /// What has become of a node, for the timeline.
-    pub(crate) fn note_node(&self, node: NodeId, status: NodeStatus, text: &'static str) {
+    pub(crate) fn record_node_status(&self, node: NodeId, status: NodeStatus, text: &'static str) {
         if let Some(recording) = &self.recording {
-            recording.of_nodes.note_node(self.now_us(), node, status, text);
+            recording.node_events.note_node(self.now_us(), node, status, text);
         }
     }
 
@@ -213,9 +213,9 @@ impl Switchboard {
     }
 
     /// A new connection's number.
-    pub(crate) fn connect(&self) -> u64 {
-        self.next_call.set(self.next_call.get() + 1);
-        self.next_call.get()
+    pub(crate) fn allocate_id(&self) -> u64 {
+        self.last_id.set(self.last_id.get() + 1);
+        self.last_id.get()
     }
 
     /// Sends a request. The answer, or why there is none, comes no later than `timeout_us` from now.
@@ -227,7 +227,7 @@ impl Switchboard {
         frame: Bytes,
         timeout_us: u64,
     ) -> CallFuture {
-        let number = self.connect();
+        let number = self.allocate_id();
         let call = Call {
             connection,
             node,
@@ -244,8 +244,8 @@ impl Switchboard {
         let last_us = connections.entry(connection).or_default();
         let at_us = (self.now_us() + self.client_latency_us()).max(*last_us);
         *last_us = at_us;
-        self.event_queue.borrow_mut().enter(at_us, Event::Request(number));
-        CallFuture { board: Rc::clone(self), number, timeout: self.sleep(timeout_us) }
+        self.event_queue.borrow_mut().schedule(at_us, Event::Request(number));
+        CallFuture { env: Rc::clone(self), number, timeout: self.sleep(timeout_us) }
     }
 
     /// A connection is not used any more.
@@ -256,7 +256,7 @@ impl Switchboard {
     /// The node's answer leaves.
     pub(crate) fn respond(&self, number: u64, response: Result<Option<Bytes>, CallError>) {
         let latency_us = self.client_latency_us();
-        self.after(latency_us, Event::Response(number, response));
+        self.schedule_after(latency_us, Event::Response(number, response));
     }
 
     /// The node's answer is here.
@@ -277,7 +277,7 @@ impl Switchboard {
     }
 
     /// Clients of a node that went down notice a closed connection, or nothing at all.
-    pub(crate) fn hang_up(&self, id: NodeId, incarnation: Incarnation, closes: bool) {
+    pub(crate) fn drop_connections(&self, id: NodeId, incarnation: Incarnation, notifies_clients: bool) {
         let mut calls = self.calls.borrow_mut();
         let served: Vec<u64> = calls
             .iter()
@@ -287,34 +287,34 @@ impl Switchboard {
         // Calls whose client has given up end here too: no answer will come.
         calls.retain(|number, call| !(call.abandoned && served.contains(number)));
         drop(calls);
-        if closes {
+        if notifies_clients {
             served.into_iter().for_each(|number| self.respond(number, Err(CallError::Closed)));
         }
     }
 
     fn client_latency_us(&self) -> u64 {
-        CLIENT_LATENCY_US / 2 + self.random.borrow_mut().around(CLIENT_LATENCY_US)
+        CLIENT_LATENCY_US / 2 + self.random.borrow_mut().exponential(CLIENT_LATENCY_US)
     }
 }
 
 /// Ready when its time has come.
 pub(crate) struct Sleep {
-    board: Rc<Switchboard>,
+    env: Rc<Environment>,
     at_us: u64,
-    entered: bool,
+    wake_scheduled: bool,
 }
 
 impl Future for Sleep {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        if self.board.now_us() >= self.at_us {
+        if self.env.now_us() >= self.at_us {
             return Poll::Ready(());
         }
-        if !self.entered {
+        if !self.wake_scheduled {
             // A future here stays with its task, so the first waker is the only one.
-            self.entered = true;
-            self.board.event_queue.borrow_mut().enter(self.at_us, Event::Wake(context.waker().clone()));
+            self.wake_scheduled = true;
+            self.env.event_queue.borrow_mut().schedule(self.at_us, Event::Wake(context.waker().clone()));
         }
         Poll::Pending
     }
@@ -322,7 +322,7 @@ impl Future for Sleep {
 
 /// A request that waits for its answer. When it is dropped the node still handles the request.
 pub(crate) struct CallFuture {
-    board: Rc<Switchboard>,
+    env: Rc<Environment>,
     number: u64,
     timeout: Sleep,
 }
@@ -332,7 +332,7 @@ impl Future for CallFuture {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let number = self.number;
-        if let Some(call) = self.board.calls.borrow_mut().get_mut(&number) {
+        if let Some(call) = self.env.calls.borrow_mut().get_mut(&number) {
             if let Some(response) = call.response.take() {
                 return Poll::Ready(response);
             }
@@ -344,7 +344,7 @@ impl Future for CallFuture {
 
 impl Drop for CallFuture {
     fn drop(&mut self) {
-        let mut calls = self.board.calls.borrow_mut();
+        let mut calls = self.env.calls.borrow_mut();
         if let Some(call) = calls.get_mut(&self.number) {
             call.abandoned = true;
             if call.is_response_received {

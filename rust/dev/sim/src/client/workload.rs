@@ -1,0 +1,220 @@
+//! All clients of a run: who they are follows from the plan, and nobody begins anything new once it closes.
+
+use std::cell::{Cell, Ref, RefCell};
+use std::future::Future;
+use std::rc::Rc;
+
+use chronik_history::History;
+use chronik_wire::types::NodeId;
+
+use super::copiers::{self, COPIERS_GROUP};
+use super::group_consumers::{self, CLASSIC_GROUP, CONSUMER_PROTOCOL_GROUP};
+use super::members::GroupMember;
+use super::observations::{HistoryCheckpoint, Observations};
+use super::transactions::{self, TransactionalProducer};
+use super::users::{self, User, UserWrites};
+use super::{Client, Topic, TopicPartition, admin, consumer, producer, readers, sessions};
+use crate::environment::Environment;
+use crate::plan::WorkloadPlan;
+use crate::random::Random;
+
+/// What all clients of a run share.
+pub(crate) struct Workload {
+    pub(super) env: Rc<Environment>,
+    pub(super) plan: WorkloadPlan,
+    /// What they saw.
+    pub(crate) observations: Observations,
+    /// The nodes that clients begin with.
+    bootstrap_nodes: Vec<NodeId>,
+    /// These, and whom they have heard of since.
+    known_nodes: RefCell<Vec<NodeId>>,
+    closing: Cell<bool>,
+    /// Clients that have not ended.
+    active_clients: Cell<usize>,
+    /// How often the state of the cluster was put back: clients of each time have names of their own.
+    restore_count: Cell<u64>,
+}
+
+impl Workload {
+    /// Nobody yet. `slowest_clock_per_mille` is how fast the slowest clock of a node runs.
+    pub(crate) fn new(
+        env: &Rc<Environment>,
+        bootstrap_nodes: Vec<NodeId>,
+        plan: WorkloadPlan,
+        slowest_clock_per_mille: u64,
+    ) -> Rc<Workload> {
+        Rc::new(Workload {
+            env: Rc::clone(env),
+            plan,
+            observations: Observations::new(env, slowest_clock_per_mille),
+            known_nodes: RefCell::new(bootstrap_nodes.clone()),
+            bootstrap_nodes,
+            closing: Cell::new(false),
+            active_clients: Cell::new(0),
+            restore_count: Cell::new(0),
+        })
+    }
+
+    /// Starts every client of the plan.
+    pub(crate) fn start(self: &Rc<Self>, topics: &[Topic], random: &mut Random) {
+        let partitions_where = |is_for_copies: bool| {
+            topics
+                .iter()
+                .filter(move |topic| topic.is_for_copies() == is_for_copies && !topic.is_for_users())
+                .flat_map(Topic::topic_partitions)
+        };
+        let partitions: Rc<[TopicPartition]> = partitions_where(false).collect();
+        let outputs: Vec<TopicPartition> = partitions_where(true).collect();
+        let mut number = 0;
+        let mut client = |name: &str, home: Option<NodeId>| {
+            number += 1;
+            let suffix = match self.restore_count.get() {
+                0 => String::new(),
+                suffix => format!("-again{suffix}"),
+            };
+            Client::new(self, &format!("{name}-{number}{suffix}"), home, random.fork(number))
+        };
+        for _ in 0..self.plan.writers {
+            self.spawn_client(producer::produce_without_retries(
+                client("writer", None),
+                Rc::clone(&partitions),
+            ));
+        }
+        for index in 0..self.plan.idempotent_writers {
+            if let Some(partition) = partitions.get(index % partitions.len().max(1)) {
+                self.spawn_client(producer::produce_idempotently(
+                    client("idempotent", None),
+                    partition.clone(),
+                ));
+            }
+        }
+        for node in &self.bootstrap_nodes {
+            for _ in 0..self.plan.end_readers {
+                self.spawn_client(readers::poll_log_end(
+                    client("end-reader", Some(*node)),
+                    Rc::clone(&partitions),
+                ));
+            }
+            for _ in 0..self.plan.session_readers {
+                self.spawn_client(sessions::poll_with_fetch_session(
+                    client("session-reader", Some(*node)),
+                    Rc::clone(&partitions),
+                ));
+            }
+            for _ in 0..self.plan.scanners {
+                self.spawn_client(readers::scan(client("scanner", Some(*node)), Rc::clone(&partitions)));
+            }
+        }
+        for _ in 0..self.plan.consumers {
+            self.spawn_client(consumer::consume(client("consumer", None), Rc::clone(&partitions)));
+        }
+        for number in 0..self.plan.transactional_writers {
+            let transactional_id: Rc<str> = Rc::from(format!("app{number}"));
+            for _ in 0..if self.plan.rivals { 2 } else { 1 } {
+                let (id, partitions) = (Rc::clone(&transactional_id), Rc::clone(&partitions));
+                self.spawn_client(transactions::run_transactions(
+                    client("transactional", None),
+                    id,
+                    partitions,
+                ));
+            }
+        }
+        if self.plan.topic_churn {
+            self.spawn_client(admin::churn_topic(client("admin", None)));
+        }
+        for _ in 0..self.plan.members {
+            let member =
+                GroupMember::new(client("member", None), CLASSIC_GROUP, false, Rc::clone(&partitions));
+            self.spawn_client(group_consumers::consume(member));
+        }
+        for _ in 0..self.plan.newer_members {
+            let member = GroupMember::new(
+                client("newer-member", None),
+                CONSUMER_PROTOCOL_GROUP,
+                true,
+                Rc::clone(&partitions),
+            );
+            self.spawn_client(group_consumers::consume(member));
+        }
+        if self.plan.members + self.plan.newer_members + self.plan.copiers > 0 {
+            for node in &self.bootstrap_nodes {
+                let watcher = client("offset-reader", Some(*node));
+                self.spawn_client(group_consumers::poll_committed_offsets(watcher, Rc::clone(&partitions)));
+            }
+        }
+        if self.plan.deletes_records {
+            self.spawn_client(admin::delete_records(client("deleter", None), Rc::clone(&partitions)));
+        }
+        for number in 0..self.plan.copiers {
+            let reader = client("copier", None);
+            let writer = Client::new(self, &reader.name, None, reader.random.fork(1));
+            let member =
+                GroupMember::new(reader, COPIERS_GROUP, self.plan.newer_copiers, Rc::clone(&partitions));
+            let producer = TransactionalProducer::new(
+                writer,
+                Rc::from(format!("copier{number}")),
+                Rc::clone(&partitions),
+            );
+            self.spawn_client(copiers::run_copier(member, producer, outputs.clone()));
+        }
+        for guarded in topics.iter().filter(|topic| topic.is_for_users()).flat_map(Topic::topic_partitions) {
+            let writes = UserWrites::new(guarded, partitions[0].clone());
+            for user in User::ALL {
+                self.spawn_client(users::run_user(client("user", None), user, Rc::clone(&writes)));
+            }
+            self.spawn_client(users::change_users(client("operator", None)));
+            self.spawn_client(users::read_user_writes(client("user-reader", None), writes));
+        }
+    }
+
+    fn spawn_client(self: &Rc<Self>, future: impl Future<Output = ()> + 'static) {
+        self.active_clients.set(self.active_clients.get() + 1);
+        let workload = Rc::clone(self);
+        self.env.spawn_client(Box::pin(async move {
+            future.await;
+            workload.active_clients.set(workload.active_clients.get() - 1);
+        }));
+    }
+
+    /// No client begins anything new from now on.
+    pub(crate) fn close(&self) {
+        self.closing.set(true);
+    }
+
+    pub(super) fn is_closing(&self) -> bool {
+        self.closing.get()
+    }
+
+    /// Clients that have not ended.
+    pub(crate) fn active_clients(&self) -> usize {
+        self.active_clients.get()
+    }
+
+    /// How many nodes clients begin with.
+    pub(super) fn bootstrap_node_count(&self) -> usize {
+        self.bootstrap_nodes.len()
+    }
+
+    /// The nodes that clients know.
+    pub(super) fn known_nodes(&self) -> Ref<'_, Vec<NodeId>> {
+        self.known_nodes.borrow()
+    }
+
+    /// Nodes that a metadata answer names are among those asked from now on.
+    pub(super) fn add_known_nodes(&self, nodes: impl Iterator<Item = NodeId>) {
+        let mut known = self.known_nodes.borrow_mut();
+        for node in nodes {
+            if !known.contains(&node) {
+                known.push(node);
+            }
+        }
+    }
+
+    /// What came later has not happened, and all clients are gone. Returns the history up to now, which is complete.
+    pub(crate) fn rewind_to(&self, checkpoint: &HistoryCheckpoint) -> History {
+        self.env.stop_clients();
+        self.active_clients.set(0);
+        self.restore_count.set(self.restore_count.get() + 1);
+        self.observations.rewind_to(checkpoint)
+    }
+}
