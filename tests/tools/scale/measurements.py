@@ -108,12 +108,12 @@ def old_reads(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
     create_topic(broker.address, "large")
     create_topic(broker.address, "small")
     write(broker.address, "large", int(gigabytes * 1e9 / len(VALUE)))
-    quiet, busy, read = [], [], 0
+    baseline, busy, read = [], [], 0
     with other_process() as other, slow_reads(process, broker.data) as disk:
         for _ in range(READING_ROUNDS):
             forget_cached_files(broker.data)
             wait_for_quiet_disk(broker.data.parent)
-            quiet.append(other.submit(waits_of_a_producer, broker.address, READING_SECONDS).result())
+            baseline.append(other.submit(waits_of_a_producer, broker.address, READING_SECONDS).result())
             readers = [Reader(broker.address, "large", part / READERS) for part in range(READERS)]
             with ExitStack() as reading:
                 for reader in readers:
@@ -121,8 +121,8 @@ def old_reads(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
                 busy.append(other.submit(waits_of_a_producer, broker.address, READING_SECONDS).result())
             read += sum(reader.bytes for reader in readers)
     what = f"p50 and p99 of a producer while {READERS} consumers read old data from {disk}; without them"
-    yield what, f"{quantiles(busy)}; {quantiles(quiet)}"
-    ratios = [quantile(slowed, 0.99) / quantile(alone, 0.99) for slowed, alone in zip(busy, quiet, strict=True)]
+    yield what, f"{quantiles(busy)}; {quantiles(baseline)}"
+    ratios = [quantile(slowed, 0.99) / quantile(alone, 0.99) for slowed, alone in zip(busy, baseline, strict=True)]
     yield "that p99 beside the quiet one", f"{median(ratios):.1f} times ({min(ratios):.1f} to {max(ratios):.1f})"
     seconds = READING_ROUNDS * (WARM_UP_SECONDS + READING_SECONDS)
     yield "what those consumers read meanwhile", f"{read / seconds / 1e6:.0f} MB/s"

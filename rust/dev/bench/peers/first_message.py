@@ -22,7 +22,7 @@ PAUSE_S_MIN = 0.02
 REQUEST = re.compile(r"\S+ \[thrd:(\S+)\]: .*(Sent|Received) \S+ \(.*CorrId (\d+)")
 
 
-class Wire(logging.Handler):
+class RequestLog(logging.Handler):
     """What librdkafka says about its requests and their answers, with the time."""
 
     def __init__(self):
@@ -36,7 +36,7 @@ class Wire(logging.Handler):
         if matched:
             self.events.append((time.perf_counter(), matched[2] == "Sent", (matched[1], matched[3])))
 
-    def pauses(self, begin, end):
+    def idle_seconds(self, begin, end):
         """Seconds between two times in which a good while passed and no request was under way."""
         open_requests, idle_since, total = set(), begin, 0.0
         for at, sent, request in sorted(self.events):
@@ -51,12 +51,12 @@ class Wire(logging.Handler):
         return total
 
 
-def confluent(bootstrap, group):
+def time_confluent_kafka(bootstrap, group):
     """Seconds from `subscribe` to the first message, and of pauses among them."""
     from confluent_kafka import Consumer
 
-    wire, logger = Wire(), logging.Logger("librdkafka")
-    logger.addHandler(wire)
+    request_log, logger = RequestLog(), logging.Logger("librdkafka")
+    logger.addHandler(request_log)
     config = {"bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest"}
     consumer = Consumer({**config, "debug": "protocol"}, logger=logger)
     consumer.poll(SETTLE_S)
@@ -69,10 +69,10 @@ def confluent(bootstrap, group):
     consumer.close()
     if message is None or message.error():
         raise RuntimeError(f"no message within {TIMEOUT_S} s: {message and message.error()}")
-    return end - begin, wire.pauses(begin, end)
+    return end - begin, request_log.idle_seconds(begin, end)
 
 
-def kafka_python(bootstrap, group):
+def time_kafka_python(bootstrap, group):
     """Seconds from `subscribe` to the first message; there are no pauses to speak of."""
     from kafka import KafkaConsumer
 
@@ -88,7 +88,7 @@ def kafka_python(bootstrap, group):
     return elapsed, 0.0
 
 
-def cluster_with_message():
+def start_cluster_with_message():
     """A new cluster whose topic holds one message."""
     from confluent_kafka import Producer
 
@@ -110,24 +110,24 @@ def median(values):
 
 def measure(client):
     """The numbers of a client's line."""
-    firsts, others = [], []
+    first_groups, later_groups = [], []
     for number in range(CLUSTERS):
-        cluster = cluster_with_message()
+        cluster = start_cluster_with_message()
         try:
-            firsts.append(client(cluster.bootstrap_servers, "first"))
+            first_groups.append(client(cluster.bootstrap_servers, "first"))
             for group in range(GROUPS if number == 0 else 0):
-                others.append(client(cluster.bootstrap_servers, f"group-{group}"))
+                later_groups.append(client(cluster.bootstrap_servers, f"group-{group}"))
         finally:
             cluster.stop()
-    rests = [whole - pauses for whole, pauses in others]
-    whole, pauses = median([whole for whole, _ in others]), median([pauses for _, pauses in others])
-    first = median([whole - pauses for whole, pauses in firsts])
-    return [seconds * 1e3 for seconds in (whole, pauses, median(rests), max(rests), first)]
+    net_times = [total - pauses for total, pauses in later_groups]
+    total, pauses = median([total for total, _ in later_groups]), median([pauses for _, pauses in later_groups])
+    first = median([total - pauses for total, pauses in first_groups])
+    return [seconds * 1e3 for seconds in (total, pauses, median(net_times), max(net_times), first)]
 
 
 def main():
     """Measure both clients."""
-    for name, client in (("confluent-kafka", confluent), ("kafka-python", kafka_python)):
+    for name, client in (("confluent-kafka", time_confluent_kafka), ("kafka-python", time_kafka_python)):
         try:
             numbers = measure(client)
         except ImportError as error:

@@ -18,7 +18,7 @@ TOPICS_PER_ROUND = 20
 RECORDS_PER_TOPIC = 10
 
 
-def round_trips(cluster):
+def time_round_trips(cluster):
     """Returns the seconds of each `produce` followed by `records`, including the first on each topic."""
     samples = []
     for number in range(TOPICS_PER_ROUND * ROUNDS):
@@ -78,7 +78,7 @@ def main():
     values = [b"%0*d" % (VALUE_BYTES, number) for number in range(SEEDED_RECORDS)]
     samples = {name: [] for name in seeders}
     with Cluster(3) as cluster:
-        report("round-trip", round_trips(cluster))
+        report("round-trip", time_round_trips(cluster))
         for number in range(ROUNDS):
             for name, seed in seeders.items():
                 topic = f"{name}-{number}"

@@ -13,7 +13,7 @@ import time
 ROUNDS = int(sys.argv[1]) if len(sys.argv) > 1 else 20
 
 
-def mock():
+def start_mock():
     """Start librdkafka's mock; seconds until its metadata shows three brokers, and what keeps it alive."""
     from confluent_kafka import Producer
 
@@ -24,7 +24,7 @@ def mock():
     return time.perf_counter() - begin, producer
 
 
-def chronik():
+def start_chronik():
     """Start chronik; seconds until `start` returns, and the cluster."""
     from chronik import Cluster
 
@@ -40,16 +40,16 @@ def failover():
 
     with Cluster(3) as cluster:
 
-        def is_written():
+        def try_write():
             with Connection(cluster.leader("t").bootstrap_servers) as connection:
                 return connection.produce("t", [b"value"]).error_code == 0
 
         cluster.create_topic("t", partitions=1, replication_factor=3)
-        cluster.wait_for(is_written, 30)
+        cluster.wait_for(try_write, 30)
         leader = cluster.leader("t")
         begin = time.perf_counter()
         leader.kill()
-        cluster.wait_for(is_written, 30)
+        cluster.wait_for(try_write, 30)
         return time.perf_counter() - begin
 
 
@@ -81,7 +81,7 @@ def main():
     samples = {"mock": [], "chronik": []}
     skipped = {}
     for _ in range(ROUNDS):
-        for name, start in (("mock", mock), ("chronik", chronik)):
+        for name, start in (("mock", start_mock), ("chronik", start_chronik)):
             if name in skipped:
                 continue
             try:

@@ -13,34 +13,35 @@ use crate::error::BenchError;
 pub(crate) const READY: &str = "ready";
 
 /// A running child.
-pub struct Server {
+pub struct ChildServer {
     process: Child,
     input: Option<ChildStdin>,
     output: BufReader<ChildStdout>,
     values: BTreeMap<String, String>,
 }
 
-impl Server {
+impl ChildServer {
     /// Starts `chronik-bench serve` with these arguments and waits until it listens.
-    pub fn start(args: &[&str]) -> Result<Server, BenchError> {
+    pub fn start(args: &[&str]) -> Result<ChildServer, BenchError> {
         let program = std::env::current_exe().map_err(BenchError::io("finding this program"))?;
         let mut command = Command::new(program);
         command.arg("serve").args(args);
-        Server::launch(command, &format!("starting serve {}", args.join(" ")))
+        ChildServer::launch(command, &format!("starting serve {}", args.join(" ")))
     }
 
     /// Starts any program that keeps to the same agreement.
-    pub fn launch(mut command: Command, what: &str) -> Result<Server, BenchError> {
+    pub fn launch(mut command: Command, action: &str) -> Result<ChildServer, BenchError> {
         let mut process =
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(BenchError::io(what))?;
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(BenchError::io(action))?;
         let input = process.stdin.take();
         let Some(output) = process.stdout.take() else {
-            return Err(BenchError::Unexpected(format!("{what}: the child has no output")));
+            return Err(BenchError::Unexpected(format!("{action}: the child has no output")));
         };
-        let mut server = Server { process, input, output: BufReader::new(output), values: BTreeMap::new() };
-        let line = server.line()?;
+        let mut server =
+            ChildServer { process, input, output: BufReader::new(output), values: BTreeMap::new() };
+        let line = server.read_line()?;
         let values =
-            line.strip_prefix(READY).ok_or_else(|| BenchError::Unexpected(format!("{what}: {line}")))?;
+            line.strip_prefix(READY).ok_or_else(|| BenchError::Unexpected(format!("{action}: {line}")))?;
         server.values = parse_values(values);
         Ok(server)
     }
@@ -67,7 +68,7 @@ impl Server {
         if let Some(input) = self.input.as_mut() {
             writeln!(input, "{line}").map_err(BenchError::io("asking a child"))?;
         }
-        Ok(parse_values(&self.line()?))
+        Ok(parse_values(&self.read_line()?))
     }
 
     /// Sends a line and returns one number of the answer, 0 if it is not there.
@@ -75,7 +76,7 @@ impl Server {
         Ok(self.query(line)?.get(name).and_then(|number| number.parse().ok()).unwrap_or(0))
     }
 
-    fn line(&mut self) -> Result<String, BenchError> {
+    fn read_line(&mut self) -> Result<String, BenchError> {
         let mut line = String::new();
         let read = self.output.read_line(&mut line).map_err(BenchError::io("listening to a child"))?;
         if read == 0 {
@@ -85,7 +86,7 @@ impl Server {
     }
 }
 
-impl Drop for Server {
+impl Drop for ChildServer {
     fn drop(&mut self) {
         // The end of its input is the child's sign to stop.
         drop(self.input.take());

@@ -36,7 +36,7 @@ pub struct Client {
 
 impl Client {
     /// Connects to something that takes frames and is no Kafka broker.
-    pub fn plain(address: &str) -> Result<Client, BenchError> {
+    pub fn connect_raw(address: &str) -> Result<Client, BenchError> {
         let connection = KafkaClient::connect(address, OPTIONS).map_err(|error| match error {
             ClientError::Connect(source) => BenchError::io(format!("connecting to {address}"))(source),
             other => other.into(),
@@ -46,7 +46,7 @@ impl Client {
 
     /// Connects and asks for the peer's versions.
     pub fn connect(address: &str) -> Result<Client, BenchError> {
-        let mut client = Client::plain(address)?;
+        let mut client = Client::connect_raw(address)?;
         // Version 0 is the one layout that every broker answers in.
         let response = client.call(0, &ApiVersionsRequest::default())?;
         if response.error_code != ErrorCode::NONE {
@@ -56,31 +56,31 @@ impl Client {
         Ok(client)
     }
 
-    /// The highest version both sides have, at most `at_most`.
-    pub fn version<R: Request>(&self, at_most: i16) -> Result<i16, BenchError> {
-        let (from, to) = (*R::VERSIONS.start(), at_most.min(*R::VERSIONS.end()));
-        let none = BenchError::Version { api: R::NAME, from, to };
+    /// The highest version both sides have, at most `max_version`.
+    pub fn negotiate_version<R: Request>(&self, max_version: i16) -> Result<i16, BenchError> {
+        let (from, to) = (*R::VERSIONS.start(), max_version.min(*R::VERSIONS.end()));
+        let unsupported = BenchError::Version { api: R::NAME, from, to };
         let Some(offered) = self.versions.iter().find(|offered| offered.api_key == R::KEY as i16) else {
-            return Err(none);
+            return Err(unsupported);
         };
         let version = to.min(offered.max_version);
-        if version >= from.max(offered.min_version) { Ok(version) } else { Err(none) }
+        if version >= from.max(offered.min_version) { Ok(version) } else { Err(unsupported) }
     }
 
     /// Sends a request and waits for its answer.
     pub fn call<R: Request>(&mut self, version: i16, body: &R) -> Result<R::Response, BenchError> {
-        self.post(version, body)?;
-        self.collect::<R>(version)
+        self.send_request(version, body)?;
+        self.receive_response::<R>(version)
     }
 
-    /// Sends a request whose answer is collected later, by [`collect`](Self::collect), in the order of sending.
-    pub fn post<R: Request>(&mut self, version: i16, body: &R) -> Result<(), BenchError> {
+    /// Sends a request whose answer is collected later, by [`receive_response`](Self::receive_response), in the order of sending.
+    pub fn send_request<R: Request>(&mut self, version: i16, body: &R) -> Result<(), BenchError> {
         self.connection.send(version, body)?;
         Ok(())
     }
 
     /// Waits for the answer to the oldest request that was posted and has none yet.
-    pub fn collect<R: Request>(&mut self, version: i16) -> Result<R::Response, BenchError> {
+    pub fn receive_response<R: Request>(&mut self, version: i16) -> Result<R::Response, BenchError> {
         self.last_correlation_id = self.last_correlation_id.wrapping_add(1);
         let (received, response) = self.connection.receive::<R>(version)?;
         if received != self.last_correlation_id {
@@ -90,12 +90,12 @@ impl Client {
     }
 
     /// Sends a whole frame, its length first.
-    pub fn send(&mut self, frame: &[u8]) -> Result<(), BenchError> {
+    pub fn send_frame(&mut self, frame: &[u8]) -> Result<(), BenchError> {
         Ok(self.connection.send_frame(frame)?)
     }
 
     /// Waits for a frame and returns it without its length.
-    pub fn receive(&mut self) -> Result<&[u8], BenchError> {
+    pub fn receive_frame(&mut self) -> Result<&[u8], BenchError> {
         Ok(self.connection.receive_frame()?)
     }
 }

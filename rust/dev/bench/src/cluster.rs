@@ -21,7 +21,7 @@ pub enum Storage {
 
 /// How its nodes talk to each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Peers {
+pub enum PeerTransport {
     /// Through queues of the process.
     Inproc,
     /// Over loopback TCP.
@@ -41,8 +41,8 @@ pub struct ClusterArgs {
     #[arg(long)]
     pub data_dir: Option<PathBuf>,
     /// How its nodes talk to each other
-    #[arg(long, value_enum, default_value_t = Peers::Inproc)]
-    pub transport: Peers,
+    #[arg(long, value_enum, default_value_t = PeerTransport::Inproc)]
+    pub transport: PeerTransport,
     /// Threads that serve partitions
     #[arg(long, default_value_t = 1)]
     pub shards: usize,
@@ -70,20 +70,20 @@ impl ClusterArgs {
             data_dir: self.data_dir.clone().filter(|_| needs_directory),
             durability,
             transport: match self.transport {
-                Peers::Inproc => Transport::InProcess,
-                Peers::Tcp => Transport::Tcp,
+                PeerTransport::Inproc => Transport::InProcess,
+                PeerTransport::Tcp => Transport::Tcp,
             },
             shards: self.shards,
             timeline: !self.no_timeline,
             http: self.http.then_some(0),
             ..ClusterOptions::default()
         };
-        Cluster::start(options).map_err(failed("starting a cluster"))
+        Cluster::start(options).map_err(with_context("starting a cluster"))
     }
 }
 
 /// Adds the failed action to the error of a cluster or node.
-pub fn failed<E: std::error::Error>(what: &'static str) -> impl Fn(E) -> BenchError {
+pub fn with_context<E: std::error::Error>(what: &'static str) -> impl Fn(E) -> BenchError {
     move |error| BenchError::Unexpected(format!("{what}: {error}"))
 }
 

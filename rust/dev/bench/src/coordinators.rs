@@ -14,11 +14,11 @@ const VERSION_MAX: i16 = 2;
 /// Longest wait for a coordinator: the first of a cluster has its topic created for it.
 const FIND_TIMEOUT: Duration = Duration::from_secs(20);
 /// Pause between two questions.
-const FIND_PAUSE: Duration = Duration::from_millis(5);
+const FIND_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The address of the coordinator of `key`, a group's name or a transactional id as `key_type` says.
 pub fn find(client: &mut Client, key: &str, key_type: i8) -> Result<String, BenchError> {
-    let version = client.version::<FindCoordinatorRequest>(VERSION_MAX)?;
+    let version = client.negotiate_version::<FindCoordinatorRequest>(VERSION_MAX)?;
     let deadline = Instant::now() + FIND_TIMEOUT;
     loop {
         let request =
@@ -27,7 +27,7 @@ pub fn find(client: &mut Client, key: &str, key_type: i8) -> Result<String, Benc
         match response.error_code {
             ErrorCode::NONE => return Ok(format!("{}:{}", response.host, response.port)),
             ErrorCode::COORDINATOR_NOT_AVAILABLE if Instant::now() < deadline => {
-                std::thread::sleep(FIND_PAUSE);
+                std::thread::sleep(FIND_RETRY_INTERVAL);
             }
             code => {
                 return Err(BenchError::ErrorResponse { what: format!("FindCoordinator of {key}"), code });
@@ -37,7 +37,7 @@ pub fn find(client: &mut Client, key: &str, key_type: i8) -> Result<String, Benc
 }
 
 /// Whether a coordinator's answer means that it is about to become active: to be asked again.
-pub fn opens_soon(code: ErrorCode) -> bool {
+pub fn is_retriable(code: ErrorCode) -> bool {
     code == ErrorCode::COORDINATOR_LOAD_IN_PROGRESS || code == ErrorCode::NOT_COORDINATOR
 }
 

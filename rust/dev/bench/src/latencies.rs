@@ -8,7 +8,7 @@ use hdrhistogram::Histogram;
 /// Longest latency told apart from longer ones, in nanoseconds: ten minutes.
 const LATENCY_NS_MAX: u64 = 600_000_000_000;
 /// Significant digits kept: a tenth of a percent.
-const DIGITS: u8 = 3;
+const SIGNIFICANT_DIGITS: u8 = 3;
 
 /// Latencies recorded so far.
 #[derive(Debug, Clone)]
@@ -18,8 +18,8 @@ pub struct Latencies {
 
 impl Default for Latencies {
     fn default() -> Self {
-        let histogram =
-            Histogram::new_with_bounds(1, LATENCY_NS_MAX, DIGITS).expect("the bounds are constants that fit");
+        let histogram = Histogram::new_with_bounds(1, LATENCY_NS_MAX, SIGNIFICANT_DIGITS)
+            .expect("the bounds are constants that fit");
         Latencies { histogram }
     }
 }
@@ -37,7 +37,7 @@ impl Latencies {
     }
 
     /// Adds all of another round.
-    pub fn add(&mut self, other: &Latencies) {
+    pub fn merge(&mut self, other: &Latencies) {
         // Cannot fail: all histograms here have the same bounds.
         let _ = self.histogram.add(&other.histogram);
     }
@@ -117,12 +117,12 @@ mod tests {
         assert!((latencies.p50_us() - 500.0).abs() < 1.0, "{latencies}");
         assert!((latencies.p99_us() - 990.0).abs() < 2.0, "{latencies}");
         let mut twice = latencies.clone();
-        twice.add(&latencies);
+        twice.merge(&latencies);
         assert_eq!(twice.count(), 2_000);
     }
 
     #[test]
-    fn a_spread_has_the_median_between_its_ends() {
+    fn spread_has_median_minimum_and_maximum() {
         let spread = |values: &[f64]| Spread::of(values.iter().copied());
         assert_eq!(spread(&[3.0, 1.0, 2.0]), Some(Spread { median: 2.0, low: 1.0, high: 3.0 }));
         assert_eq!(spread(&[4.0, 1.0]), Some(Spread { median: 2.5, low: 1.0, high: 4.0 }));

@@ -1,7 +1,7 @@
 //! Raw-protocol load generator for chronik and any other Kafka broker.
 //!
 //! The parts: [`client`] (one blocking connection), [`coordinators`] and [`member`] (groups), [`requests`] (frames
-//! encoded once), [`paced`] (closed and open loop on one connection), [`pump`] (closed loop on many), [`latencies`],
+//! encoded once), [`paced`] (closed and open loop on one connection), [`concurrent_load`] (closed loop on many), [`latencies`],
 //! [`machine`] (CPU, marks, pinning), [`child`] and [`serve`] (servers under test as processes of their own),
 //! [`scenarios`] (what is compared with what), [`report`].
 //!
@@ -11,14 +11,14 @@
 pub mod child;
 pub mod client;
 pub mod cluster;
+pub mod concurrent_load;
 pub mod coordinators;
-pub mod drive;
 pub mod error;
 pub mod latencies;
 pub mod machine;
 pub mod member;
 pub mod paced;
-pub mod pump;
+pub mod produce_command;
 pub mod report;
 pub mod requests;
 pub mod scenarios;

@@ -25,13 +25,13 @@ pub struct CpuClock {
 
 /// CPU used between two readings, in cores.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct CpuUse {
+pub struct CpuUsage {
     /// By the generator.
     pub client_cores: f64,
     /// By the server's process.
     pub server_cores: f64,
     /// By everything else on the machine.
-    pub foreign_cores: f64,
+    pub other_cores: f64,
     /// Cores of the machine.
     pub cores: f64,
 }
@@ -41,48 +41,48 @@ impl CpuClock {
     pub fn read(server_pid: Option<u32>) -> CpuClock {
         CpuClock {
             at: Instant::now(),
-            own: process_time("self"),
-            server: server_pid.map_or(Duration::ZERO, |pid| process_time(&pid.to_string())),
-            machine: machine_time(),
+            own: process_cpu_time("self"),
+            server: server_pid.map_or(Duration::ZERO, |pid| process_cpu_time(&pid.to_string())),
+            machine: machine_cpu_time(),
             server_pid,
         }
     }
 
     /// Processor time of the server since.
-    pub fn server_time(&self) -> Duration {
+    pub fn server_cpu_time(&self) -> Duration {
         CpuClock::read(self.server_pid).server.saturating_sub(self.server)
     }
 
     /// What was used since.
-    pub fn used(&self) -> CpuUse {
+    pub fn usage(&self) -> CpuUsage {
         let now = CpuClock::read(self.server_pid);
         let elapsed = now.at.duration_since(self.at).as_secs_f64().max(1e-9);
         let cores = |before: Duration, after: Duration| after.saturating_sub(before).as_secs_f64() / elapsed;
         let (client, server) = (cores(self.own, now.own), cores(self.server, now.server));
         let machine = cores(self.machine, now.machine);
-        CpuUse {
+        CpuUsage {
             client_cores: client,
             server_cores: server,
-            foreign_cores: (machine - client - server).max(0.0),
+            other_cores: (machine - client - server).max(0.0),
             cores: machine_cores() as f64,
         }
     }
 }
 
-impl CpuUse {
+impl CpuUsage {
     /// The shares as the table shows them: generator and server, in cores.
-    pub fn shares(&self) -> String {
+    pub fn format_cores(&self) -> String {
         format!("{:.2}/{:.2}", self.client_cores, self.server_cores)
     }
 
     /// The mean of several rounds.
-    pub fn mean(rounds: &[CpuUse]) -> CpuUse {
+    pub fn mean(rounds: &[CpuUsage]) -> CpuUsage {
         let count = rounds.len().max(1) as f64;
-        let mean = |value: fn(&CpuUse) -> f64| rounds.iter().map(value).sum::<f64>() / count;
-        CpuUse {
+        let mean = |value: fn(&CpuUsage) -> f64| rounds.iter().map(value).sum::<f64>() / count;
+        CpuUsage {
             client_cores: mean(|round| round.client_cores),
             server_cores: mean(|round| round.server_cores),
-            foreign_cores: mean(|round| round.foreign_cores),
+            other_cores: mean(|round| round.other_cores),
             cores: mean(|round| round.cores),
         }
     }
@@ -90,7 +90,7 @@ impl CpuUse {
     /// Marks that a run deserves: somebody else was busy, or the generator was the limit.
     pub fn marks(&self) -> Vec<&'static str> {
         let mut marks = Vec::new();
-        if self.foreign_cores > BUSY_SHARE * self.cores {
+        if self.other_cores > BUSY_SHARE * self.cores {
             marks.push("busy");
         }
         if self.client_cores > CLIENT_BOUND_CORES {
@@ -139,26 +139,26 @@ pub fn cpu_model() -> String {
 }
 
 /// User and system time of a process and its ended threads. Without /proc it stays zero and no run is marked.
-fn process_time(pid: &str) -> Duration {
+fn process_cpu_time(pid: &str) -> Duration {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     // The command's name may contain anything, so count the fields behind its closing bracket.
     let fields: Vec<&str> = stat.rsplit_once(')').map_or("", |(_, rest)| rest).split_whitespace().collect();
     let ticks = |index: usize| fields.get(index).and_then(|ticks| ticks.parse::<u64>().ok()).unwrap_or(0);
-    from_ticks(ticks(11) + ticks(12))
+    ticks_to_duration(ticks(11) + ticks(12))
 }
 
 /// Time in which any core was not idle.
-fn machine_time() -> Duration {
+fn machine_cpu_time() -> Duration {
     let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
     let line = stat.lines().next().unwrap_or_default();
     let fields: Vec<u64> = line.split_whitespace().skip(1).filter_map(|ticks| ticks.parse().ok()).collect();
     // user nice system idle iowait irq softirq steal: all but idle and iowait, and not guest time, which user holds.
     let busy =
         fields.iter().enumerate().filter(|(index, _)| matches!(index, 0..=2 | 5..=7)).map(|(_, ticks)| ticks);
-    from_ticks(busy.sum())
+    ticks_to_duration(busy.sum())
 }
 
-fn from_ticks(ticks: u64) -> Duration {
+fn ticks_to_duration(ticks: u64) -> Duration {
     Duration::from_secs_f64(ticks as f64 / clock_ticks_per_second() as f64)
 }
 
@@ -167,27 +167,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn own_work_is_seen_as_the_clients() {
+    fn own_cpu_time_counts_as_client_usage() {
         let clock = CpuClock::read(None);
         let start = Instant::now();
         let mut number: u64 = 1;
         while start.elapsed() < Duration::from_millis(200) {
             number = std::hint::black_box(number.wrapping_mul(31));
         }
-        let used = clock.used();
-        assert!(used.client_cores > 0.2, "{used:?}");
+        let usage = clock.usage();
+        assert!(usage.client_cores > 0.2, "{usage:?}");
     }
 
     #[test]
-    fn marks_follow_the_limits() {
-        let quiet = CpuUse { client_cores: 0.5, server_cores: 1.0, foreign_cores: 0.05, cores: 2.0 };
+    fn marks_are_set_above_their_thresholds() {
+        let quiet = CpuUsage { client_cores: 0.5, server_cores: 1.0, other_cores: 0.05, cores: 2.0 };
         assert!(quiet.marks().is_empty());
-        let loud = CpuUse { client_cores: 0.95, foreign_cores: 0.2, ..quiet };
-        assert_eq!(loud.marks(), ["busy", "client-bound"]);
+        let busy = CpuUsage { client_cores: 0.95, other_cores: 0.2, ..quiet };
+        assert_eq!(busy.marks(), ["busy", "client-bound"]);
     }
 
     #[test]
-    fn this_process_has_memory() {
+    fn resident_bytes_reports_this_process() {
         assert!(resident_bytes(std::process::id()).unwrap() > 100 << 10);
     }
 }

@@ -2,13 +2,14 @@
 
 use std::process::{Command, ExitCode};
 
-use chronik_bench::drive::{self, ProduceArgs};
 use chronik_bench::error::BenchError;
 use chronik_bench::machine;
+use chronik_bench::produce_command::{self, ProduceArgs};
 use chronik_bench::report::{Report, Row};
 use chronik_bench::scenarios::{
-    Placement, Settings, authorization, compaction, consumer_group, fsync, gate, groups, idle, kfake,
-    latency, limits, peers, read_scaling, records, startup, throughput, timestamps, transactions, watching,
+    CpuPlacement, Settings, authorization, compaction, consumer_group, fsync, gate, groups, idle, kfake,
+    latency, limits, observability, python, read_scaling, records, startup, throughput, timestamps,
+    transactions,
 };
 use chronik_bench::serve::{self, ServeArgs};
 use clap::{Parser, Subcommand};
@@ -18,7 +19,7 @@ use clap::{Parser, Subcommand};
 #[command(name = "chronik-bench", version)]
 struct CommandLine {
     #[command(subcommand)]
-    command: Option<Choice>,
+    command: Option<BenchCommand>,
     #[command(flatten)]
     settings: Settings,
     /// Print JSON instead of a table
@@ -30,7 +31,7 @@ struct CommandLine {
 }
 
 #[derive(Debug, Subcommand)]
-enum Choice {
+enum BenchCommand {
     /// Everything with a target; what `make bench` runs, and the default
     All,
     /// What the machine gives: loopback, memory, disk, system call
@@ -78,65 +79,66 @@ enum Choice {
 }
 
 /// Its name, where it runs unless told otherwise, and what it does.
-type Measurement = (&'static str, Placement, fn(&Settings) -> Result<Vec<Row>, BenchError>);
+type Measurement = (&'static str, CpuPlacement, fn(&Settings) -> Result<Vec<Row>, BenchError>);
 
-const LIMITS: Measurement = ("limits", Placement::Free, limits::run);
-const STARTUP: Measurement = ("startup", Placement::Free, startup::run);
-const MOCK: Measurement = ("startup beside the mock", Placement::Free, peers::startup);
+const LIMITS: Measurement = ("limits", CpuPlacement::Free, limits::run);
+const STARTUP: Measurement = ("startup", CpuPlacement::Free, startup::run);
+const PYTHON_STARTUP: Measurement = ("startup beside the mock", CpuPlacement::Free, python::startup);
 const LATENCY: Measurement =
-    ("latency", Placement::Separate, |settings| latency::produce_rows(settings, "inproc"));
+    ("latency", CpuPlacement::Separate, |settings| latency::produce_rows(settings, "inproc"));
 const LATENCY_TCP: Measurement =
-    ("latency over TCP", Placement::Separate, |settings| latency::produce_rows(settings, "tcp"));
+    ("latency over TCP", CpuPlacement::Separate, |settings| latency::produce_rows(settings, "tcp"));
 const LATENCY_ONE_CORE: Measurement =
-    ("latency on one core", Placement::Shared, |settings| latency::produce_rows(settings, "inproc"));
-const END_TO_END: Measurement = ("end to end", Placement::Separate, latency::end_to_end_rows);
-const GATE: Measurement = ("gate", Placement::Separate, |settings| gate::run(settings, "inproc"));
-const GATE_TCP: Measurement = ("gate over TCP", Placement::Separate, |settings| gate::run(settings, "tcp"));
-const THROUGHPUT: Measurement = ("throughput", Placement::Free, throughput::run);
-const READ_SCALING: Measurement = ("read scaling", Placement::Free, read_scaling::run);
-const FSYNC: Measurement = ("fsync", Placement::Free, fsync::run);
-const IDLE: Measurement = ("idle", Placement::Free, idle::thousand);
-const MANY: Measurement = ("many partitions", Placement::Free, idle::ten_thousand);
-const GROUPS: Measurement = ("groups", Placement::Free, groups::run);
-const CONSUMER_GROUP: Measurement = ("consumer group", Placement::Free, consumer_group::run);
-const SUBSCRIBE: Measurement = ("first message", Placement::Free, peers::first_message);
-const RECORDS: Measurement = ("records", Placement::Free, records::run);
-const TRANSACTIONS: Measurement = ("transactions", Placement::Free, transactions::run);
-const COMPACTION: Measurement = ("compaction", Placement::Free, compaction::run);
-const TIMESTAMPS: Measurement = ("timestamps", Placement::Free, timestamps::run);
-const AUTHORIZATION: Measurement = ("authorization", Placement::Free, authorization::run);
-const TIMELINE: Measurement = ("timeline", Placement::Separate, watching::timeline);
-const METRICS: Measurement = ("metrics", Placement::Free, watching::metrics);
-const KFAKE: Measurement = ("kfake", Placement::Free, kfake::run);
-const WHEEL: Measurement = ("wheel", Placement::Free, |_| Ok(vec![peers::wheel()]));
+    ("latency on one core", CpuPlacement::Shared, |settings| latency::produce_rows(settings, "inproc"));
+const END_TO_END: Measurement = ("end to end", CpuPlacement::Separate, latency::end_to_end_rows);
+const GATE: Measurement = ("gate", CpuPlacement::Separate, |settings| gate::run(settings, "inproc"));
+const GATE_TCP: Measurement =
+    ("gate over TCP", CpuPlacement::Separate, |settings| gate::run(settings, "tcp"));
+const THROUGHPUT: Measurement = ("throughput", CpuPlacement::Free, throughput::run);
+const READ_SCALING: Measurement = ("read scaling", CpuPlacement::Free, read_scaling::run);
+const FSYNC: Measurement = ("fsync", CpuPlacement::Free, fsync::run);
+const IDLE: Measurement = ("idle", CpuPlacement::Free, idle::run_thousand);
+const IDLE_MANY_PARTITIONS: Measurement = ("many partitions", CpuPlacement::Free, idle::run_ten_thousand);
+const GROUPS: Measurement = ("groups", CpuPlacement::Free, groups::run);
+const CONSUMER_GROUP: Measurement = ("consumer group", CpuPlacement::Free, consumer_group::run);
+const SUBSCRIBE: Measurement = ("first message", CpuPlacement::Free, python::first_message);
+const RECORDS: Measurement = ("records", CpuPlacement::Free, records::run);
+const TRANSACTIONS: Measurement = ("transactions", CpuPlacement::Free, transactions::run);
+const COMPACTION: Measurement = ("compaction", CpuPlacement::Free, compaction::run);
+const TIMESTAMPS: Measurement = ("timestamps", CpuPlacement::Free, timestamps::run);
+const AUTHORIZATION: Measurement = ("authorization", CpuPlacement::Free, authorization::run);
+const TIMELINE: Measurement = ("timeline", CpuPlacement::Separate, observability::measure_timeline);
+const METRICS: Measurement = ("metrics", CpuPlacement::Free, observability::measure_metrics);
+const KFAKE: Measurement = ("kfake", CpuPlacement::Free, kfake::run);
+const WHEEL: Measurement = ("wheel", CpuPlacement::Free, |_| Ok(vec![python::wheel_size_row()]));
 
 fn main() -> ExitCode {
-    let line = CommandLine::parse();
-    match run(line) {
+    let command_line = CommandLine::parse();
+    match run(command_line) {
         Ok(code) => code,
         Err(error) => {
-            eprintln!("chronik-bench: {}", with_causes(&error));
+            eprintln!("chronik-bench: {}", format_error_chain(&error));
             ExitCode::FAILURE
         }
     }
 }
 
-fn run(line: CommandLine) -> Result<ExitCode, BenchError> {
-    let measurements: &[Measurement] = match line.command.unwrap_or(Choice::All) {
-        Choice::Serve(args) => return serve::run(args).map(|()| ExitCode::SUCCESS),
-        Choice::Null => {
-            let args = ServeArgs { kind: serve::Kind::Null, core: None };
+fn run(command_line: CommandLine) -> Result<ExitCode, BenchError> {
+    let measurements: &[Measurement] = match command_line.command.unwrap_or(BenchCommand::All) {
+        BenchCommand::Serve(args) => return serve::run(args).map(|()| ExitCode::SUCCESS),
+        BenchCommand::Null => {
+            let args = ServeArgs { kind: serve::ServerKind::Null, core: None };
             return serve::run(args).map(|()| ExitCode::SUCCESS);
         }
-        Choice::Produce(args) => {
-            line.settings.set_generator_affinity()?;
-            println!("{}", drive::produce(&args)?);
+        BenchCommand::Produce(args) => {
+            command_line.settings.set_generator_affinity()?;
+            println!("{}", produce_command::produce(&args)?);
             return Ok(ExitCode::SUCCESS);
         }
-        Choice::All => &[
+        BenchCommand::All => &[
             LIMITS,
             STARTUP,
-            MOCK,
+            PYTHON_STARTUP,
             LATENCY,
             LATENCY_ONE_CORE,
             LATENCY_TCP,
@@ -158,65 +160,65 @@ fn run(line: CommandLine) -> Result<ExitCode, BenchError> {
             TIMELINE,
             METRICS,
             IDLE,
-            MANY,
+            IDLE_MANY_PARTITIONS,
             WHEEL,
         ],
-        Choice::Limits => &[LIMITS],
-        Choice::Latency => &[LATENCY, LATENCY_ONE_CORE, LATENCY_TCP],
-        Choice::E2e => &[END_TO_END],
-        Choice::Gate => &[GATE, GATE_TCP],
-        Choice::Startup => &[STARTUP, MOCK],
-        Choice::Throughput => &[THROUGHPUT],
-        Choice::ReadScaling => &[READ_SCALING],
-        Choice::Fsync => &[FSYNC],
-        Choice::Kfake => &[KFAKE],
-        Choice::Idle => &[IDLE, MANY],
-        Choice::Groups => &[GROUPS, CONSUMER_GROUP],
-        Choice::Subscribe => &[SUBSCRIBE],
-        Choice::Records => &[RECORDS],
-        Choice::Transactions => &[TRANSACTIONS],
-        Choice::Compaction => &[COMPACTION],
-        Choice::Timestamps => &[TIMESTAMPS],
-        Choice::Authorization => &[AUTHORIZATION],
-        Choice::Watching => &[TIMELINE, METRICS],
+        BenchCommand::Limits => &[LIMITS],
+        BenchCommand::Latency => &[LATENCY, LATENCY_ONE_CORE, LATENCY_TCP],
+        BenchCommand::E2e => &[END_TO_END],
+        BenchCommand::Gate => &[GATE, GATE_TCP],
+        BenchCommand::Startup => &[STARTUP, PYTHON_STARTUP],
+        BenchCommand::Throughput => &[THROUGHPUT],
+        BenchCommand::ReadScaling => &[READ_SCALING],
+        BenchCommand::Fsync => &[FSYNC],
+        BenchCommand::Kfake => &[KFAKE],
+        BenchCommand::Idle => &[IDLE, IDLE_MANY_PARTITIONS],
+        BenchCommand::Groups => &[GROUPS, CONSUMER_GROUP],
+        BenchCommand::Subscribe => &[SUBSCRIBE],
+        BenchCommand::Records => &[RECORDS],
+        BenchCommand::Transactions => &[TRANSACTIONS],
+        BenchCommand::Compaction => &[COMPACTION],
+        BenchCommand::Timestamps => &[TIMESTAMPS],
+        BenchCommand::Authorization => &[AUTHORIZATION],
+        BenchCommand::Watching => &[TIMELINE, METRICS],
     };
-    let mut report = Report { circumstances: circumstances(&line.settings), rows: Vec::new() };
+    let mut report = Report { environment: describe_environment(&command_line.settings), rows: Vec::new() };
     for (name, placement, measure) in measurements {
         eprintln!("measuring {name} ...");
-        let placement = Some(line.settings.placement.unwrap_or(*placement));
-        let settings = Settings { placement, ..line.settings.clone() };
+        let placement = Some(command_line.settings.placement.unwrap_or(*placement));
+        let settings = Settings { placement, ..command_line.settings.clone() };
         settings.set_generator_affinity()?;
         match measure(&settings) {
             Ok(rows) => report.rows.extend(rows),
             // One failed measurement must not hide the others, and must not look like a success either.
             Err(error) => {
-                let mut row = Row::skipped(name, "", &format!("FAILED: {}", with_causes(&error)));
+                let mut row = Row::skipped(name, "", &format!("FAILED: {}", format_error_chain(&error)));
                 row.status = chronik_bench::report::TargetStatus::Missed;
                 report.rows.push(row);
             }
         }
     }
-    print!("{}", if line.json { report.json() } else { report.table() });
-    Ok(if line.strict && report.missed() { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+    print!("{}", if command_line.json { report.to_json() } else { report.to_table() });
+    Ok(if command_line.strict && report.has_missed_target() { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
 /// What a reader needs to judge the numbers.
-fn circumstances(settings: &Settings) -> Vec<(String, String)> {
+fn describe_environment(settings: &Settings) -> Vec<(String, String)> {
     let commit = Command::new("git").args(["rev-parse", "--short", "HEAD"]).output();
     let commit = commit
         .map_or_else(|_| String::new(), |output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
     let build = if cfg!(debug_assertions) { "debug build: numbers mean nothing" } else { "release" };
-    let line: Vec<String> = std::env::args().collect();
+    let args: Vec<String> = std::env::args().collect();
     [
         ("machine", format!("{} cores, {}", machine::machine_cores(), machine::cpu_model())),
         ("build", format!("{build}, version {}, commit {commit}", env!("CARGO_PKG_VERSION"))),
-        ("run", format!("{} ({} rounds)", line.join(" "), settings.rounds)),
+        ("run", format!("{} ({} rounds)", args.join(" "), settings.rounds)),
     ]
     .map(|(name, value)| (name.to_owned(), value))
     .into()
 }
 
-fn with_causes(error: &BenchError) -> String {
+fn format_error_chain(error: &BenchError) -> String {
     let mut text = error.to_string();
     let mut cause = std::error::Error::source(error);
     while let Some(inner) = cause {

@@ -26,7 +26,7 @@ const METADATA: &[u8] = b"topics";
 
 /// A member.
 #[derive(Debug, Clone)]
-pub struct Member {
+pub struct ClassicMember {
     /// Its group.
     pub group: String,
     /// What the coordinator calls it; empty before that.
@@ -35,14 +35,14 @@ pub struct Member {
     pub generation: i32,
 }
 
-impl Member {
+impl ClassicMember {
     /// One that the group does not know yet.
-    pub fn new(group: &str) -> Member {
-        Member { group: group.into(), id: String::new(), generation: -1 }
+    pub fn new(group: &str) -> ClassicMember {
+        ClassicMember { group: group.into(), id: String::new(), generation: -1 }
     }
 
     /// Asks for a place in the next generation.
-    pub fn post_join(&self, client: &mut Client) -> Result<(), BenchError> {
+    pub fn send_join(&self, client: &mut Client) -> Result<(), BenchError> {
         let request = JoinGroupRequest {
             group_id: self.group.clone(),
             session_timeout_ms: SESSION_TIMEOUT_MS,
@@ -55,14 +55,14 @@ impl Member {
             }],
             ..JoinGroupRequest::default()
         };
-        client.post(client.version::<JoinGroupRequest>(JOIN_VERSION_MAX)?, &request)
+        client.send_request(client.negotiate_version::<JoinGroupRequest>(JOIN_VERSION_MAX)?, &request)
     }
 
     /// Takes the answer. The coordinator gives a name to whom it does not know, and wants to be asked again: `None`
     /// then.
-    pub fn collect_join(&mut self, client: &mut Client) -> Result<Option<JoinGroupResponse>, BenchError> {
-        let version = client.version::<JoinGroupRequest>(JOIN_VERSION_MAX)?;
-        let response = client.collect::<JoinGroupRequest>(version)?;
+    pub fn receive_join(&mut self, client: &mut Client) -> Result<Option<JoinGroupResponse>, BenchError> {
+        let version = client.negotiate_version::<JoinGroupRequest>(JOIN_VERSION_MAX)?;
+        let response = client.receive_response::<JoinGroupRequest>(version)?;
         match response.error_code {
             ErrorCode::NONE => {
                 (self.id, self.generation) = (response.member_id.clone(), response.generation_id);
@@ -77,7 +77,7 @@ impl Member {
     }
 
     /// Asks for its part; a leader brings everybody's.
-    pub fn post_sync(
+    pub fn send_sync(
         &self,
         client: &mut Client,
         assignments: Vec<SyncGroupRequestAssignment>,
@@ -89,13 +89,13 @@ impl Member {
             assignments,
             ..SyncGroupRequest::default()
         };
-        client.post(client.version::<SyncGroupRequest>(SYNC_VERSION_MAX)?, &request)
+        client.send_request(client.negotiate_version::<SyncGroupRequest>(SYNC_VERSION_MAX)?, &request)
     }
 
     /// Takes its part.
-    pub fn collect_sync(&self, client: &mut Client) -> Result<Bytes, BenchError> {
-        let version = client.version::<SyncGroupRequest>(SYNC_VERSION_MAX)?;
-        let response = client.collect::<SyncGroupRequest>(version)?;
+    pub fn receive_sync(&self, client: &mut Client) -> Result<Bytes, BenchError> {
+        let version = client.negotiate_version::<SyncGroupRequest>(SYNC_VERSION_MAX)?;
+        let response = client.receive_response::<SyncGroupRequest>(version)?;
         match response.error_code {
             ErrorCode::NONE => Ok(response.assignment),
             code => Err(response_error("SyncGroup", code)),
@@ -103,20 +103,20 @@ impl Member {
     }
 
     /// Says that it lives.
-    pub fn post_heartbeat(&self, client: &mut Client) -> Result<(), BenchError> {
+    pub fn send_heartbeat(&self, client: &mut Client) -> Result<(), BenchError> {
         let request = HeartbeatRequest {
             group_id: self.group.clone(),
             generation_id: self.generation,
             member_id: self.id.clone(),
             ..HeartbeatRequest::default()
         };
-        client.post(client.version::<HeartbeatRequest>(HEARTBEAT_VERSION_MAX)?, &request)
+        client.send_request(client.negotiate_version::<HeartbeatRequest>(HEARTBEAT_VERSION_MAX)?, &request)
     }
 
     /// Takes the answer: whether all is well, or the group wants everybody to join again.
-    pub fn collect_heartbeat(&self, client: &mut Client) -> Result<bool, BenchError> {
-        let version = client.version::<HeartbeatRequest>(HEARTBEAT_VERSION_MAX)?;
-        match client.collect::<HeartbeatRequest>(version)?.error_code {
+    pub fn receive_heartbeat(&self, client: &mut Client) -> Result<bool, BenchError> {
+        let version = client.negotiate_version::<HeartbeatRequest>(HEARTBEAT_VERSION_MAX)?;
+        match client.receive_response::<HeartbeatRequest>(version)?.error_code {
             ErrorCode::NONE => Ok(true),
             ErrorCode::REBALANCE_IN_PROGRESS => Ok(false),
             code => Err(response_error("Heartbeat", code)),
@@ -130,7 +130,7 @@ impl Member {
             member_id: self.id.clone(),
             ..LeaveGroupRequest::default()
         };
-        let version = client.version::<LeaveGroupRequest>(LEAVE_VERSION_MAX)?;
+        let version = client.negotiate_version::<LeaveGroupRequest>(LEAVE_VERSION_MAX)?;
         match client.call(version, &request)?.error_code {
             ErrorCode::NONE => Ok(()),
             code => Err(response_error("LeaveGroup", code)),

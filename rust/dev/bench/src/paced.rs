@@ -27,7 +27,7 @@ pub fn closed_loop(
 
 /// What an open loop came to.
 #[derive(Debug, Clone)]
-pub struct Paced {
+pub struct OpenLoopResult {
     /// From each request's scheduled time to its answer.
     pub latencies: Latencies,
     /// Requests per second asked for.
@@ -42,7 +42,7 @@ pub fn open_loop(
     rate: f64,
     count: u64,
     mut exchange: impl FnMut(&mut Client, u64) -> Result<(), BenchError>,
-) -> Result<Paced, BenchError> {
+) -> Result<OpenLoopResult, BenchError> {
     let mut latencies = Latencies::new();
     let start = Instant::now();
     for number in 0..count {
@@ -52,14 +52,14 @@ pub fn open_loop(
         latencies.record(scheduled.elapsed());
     }
     let achieved_per_s = count as f64 / start.elapsed().as_secs_f64();
-    Ok(Paced { latencies, offered_per_s: rate, achieved_per_s })
+    Ok(OpenLoopResult { latencies, offered_per_s: rate, achieved_per_s })
 }
 
 /// Sleeps until `at`. Does not spin: on a small machine that takes the core the server needs. Waking late is part of
 /// every latency here, the echo server's included.
 pub(crate) fn wait_until(at: Instant) {
-    let left = at.saturating_duration_since(Instant::now());
-    if !left.is_zero() {
-        thread::sleep(left);
+    let remaining = at.saturating_duration_since(Instant::now());
+    if !remaining.is_zero() {
+        thread::sleep(remaining);
     }
 }

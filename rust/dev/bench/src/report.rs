@@ -17,11 +17,11 @@ pub enum TargetStatus {
 
 impl TargetStatus {
     /// Reached or not.
-    pub fn of(reached: bool) -> TargetStatus {
-        if reached { TargetStatus::Ok } else { TargetStatus::Missed }
+    pub fn from_met(is_met: bool) -> TargetStatus {
+        if is_met { TargetStatus::Ok } else { TargetStatus::Missed }
     }
 
-    fn text(self) -> &'static str {
+    fn label(self) -> &'static str {
         match self {
             TargetStatus::Ok => "ok",
             TargetStatus::Missed => "MISSED",
@@ -35,9 +35,9 @@ impl TargetStatus {
 #[derive(Debug, Clone)]
 pub struct Row {
     /// What was measured.
-    pub what: String,
+    pub title: String,
     /// What came out.
-    pub reached: String,
+    pub measured: String,
     /// The limit or peer of the same run.
     pub limit: String,
     /// How the two relate: median and range over the rounds.
@@ -54,10 +54,10 @@ pub struct Row {
 
 impl Row {
     /// A row for something that could not be measured here.
-    pub fn skipped(what: &str, target: &str, why: &str) -> Row {
+    pub fn skipped(title: &str, target: &str, reason: &str) -> Row {
         Row {
-            what: what.into(),
-            reached: why.into(),
+            title: title.into(),
+            measured: reason.into(),
             limit: String::new(),
             ratio: String::new(),
             target: target.into(),
@@ -68,18 +68,18 @@ impl Row {
     }
 
     /// A number by itself, without a target.
-    pub fn plain(what: &str, reached: String) -> Row {
-        Row { reached, status: TargetStatus::None, ..Row::skipped(what, "", "") }
+    pub fn new(title: &str, measured: String) -> Row {
+        Row { measured, status: TargetStatus::None, ..Row::skipped(title, "", "") }
     }
 
     fn cells(&self) -> [String; 8] {
         [
-            self.what.clone(),
-            self.reached.clone(),
+            self.title.clone(),
+            self.measured.clone(),
             self.limit.clone(),
             self.ratio.clone(),
             self.target.clone(),
-            self.status.text().to_owned(),
+            self.status.label().to_owned(),
             self.cpu.clone(),
             self.marks.join(", "),
         ]
@@ -90,7 +90,7 @@ impl Row {
 #[derive(Debug, Clone, Default)]
 pub struct Report {
     /// Name and value: machine, versions, command line.
-    pub circumstances: Vec<(String, String)>,
+    pub environment: Vec<(String, String)>,
     /// The rows in order.
     pub rows: Vec<Row>,
 }
@@ -101,7 +101,7 @@ const JSON_NAMES: [&str; 8] = ["what", "reached", "limit", "ratio", "target", "v
 
 impl Report {
     /// The table.
-    pub fn table(&self) -> String {
+    pub fn to_table(&self) -> String {
         let rows: Vec<[String; 8]> =
             std::iter::once(COLUMNS.map(str::to_owned)).chain(self.rows.iter().map(Row::cells)).collect();
         let mut widths = [0; 8];
@@ -111,7 +111,7 @@ impl Report {
             }
         }
         let mut text = String::new();
-        for (name, value) in &self.circumstances {
+        for (name, value) in &self.environment {
             // Writing to a string cannot fail.
             let _ = writeln!(text, "{name}: {value}");
         }
@@ -123,10 +123,11 @@ impl Report {
         text
     }
 
-    /// The same as JSON: an object with `circumstances` and `rows`, all values being strings.
-    pub fn json(&self) -> String {
-        let pair = |(name, value): &(String, String)| format!("{}: {}", quoted(name), quoted(value));
-        let circumstances: Vec<String> = self.circumstances.iter().map(pair).collect();
+    /// The same as JSON: an object with `environment` and `rows`, all values being strings.
+    pub fn to_json(&self) -> String {
+        let pair =
+            |(name, value): &(String, String)| format!("{}: {}", json_string(name), json_string(value));
+        let environment: Vec<String> = self.environment.iter().map(pair).collect();
         let rows = self.rows.iter().map(|row| {
             let pairs = JSON_NAMES.iter().zip(row.cells()).map(|(name, cell)| (name.to_string(), cell));
             let pairs: Vec<String> = pairs.map(|named| pair(&named)).collect();
@@ -135,27 +136,27 @@ impl Report {
         let rows: Vec<String> = rows.collect();
         format!(
             "{{\n  \"circumstances\": {{{}}},\n  \"rows\": [\n{}\n  ]\n}}\n",
-            circumstances.join(", "),
+            environment.join(", "),
             rows.join(",\n")
         )
     }
 
     /// Whether any target was missed in a run without marks.
-    pub fn missed(&self) -> bool {
+    pub fn has_missed_target(&self) -> bool {
         self.rows.iter().any(|row| row.status == TargetStatus::Missed && row.marks.is_empty())
     }
 }
 
-fn quoted(text: &str) -> String {
+fn json_string(text: &str) -> String {
     let mut quoted = String::from("\"");
-    for letter in text.chars() {
-        match letter {
+    for character in text.chars() {
+        match character {
             '"' => quoted.push_str("\\\""),
             '\\' => quoted.push_str("\\\\"),
             control if control.is_control() => {
                 let _ = write!(quoted, "\\u{:04x}", u32::from(control));
             }
-            plain => quoted.push(plain),
+            other => quoted.push(other),
         }
     }
     quoted.push('"');
@@ -171,12 +172,12 @@ mod tests {
     }
 
     #[test]
-    fn columns_line_up_and_circumstances_come_first() {
+    fn table_has_aligned_columns_after_the_environment() {
         let report = Report {
-            circumstances: vec![("cpu".into(), "test".into())],
+            environment: vec![("cpu".into(), "test".into())],
             rows: vec![row(TargetStatus::Ok, vec!["busy"])],
         };
-        let table = report.table();
+        let table = report.to_table();
         let lines: Vec<&str> = table.lines().collect();
         assert_eq!(lines[0], "cpu: test");
         let column = |line: &str, word: &str| line.find(word).map(|at| line[..at].chars().count());
@@ -184,19 +185,19 @@ mod tests {
     }
 
     #[test]
-    fn json_escapes_what_it_must() {
+    fn json_escapes_quotes_backslashes_and_control_characters() {
         let report = Report {
-            circumstances: vec![("tab\t".into(), "\\".into())],
+            environment: vec![("tab\t".into(), "\\".into())],
             rows: vec![row(TargetStatus::None, vec![])],
         };
-        let json = report.json();
+        let json = report.to_json();
         assert!(json.contains(r#""tab\u0009": "\\""#) && json.contains(r#""a \"b\"""#), "{json}");
     }
 
     #[test]
-    fn only_an_unmarked_miss_counts() {
+    fn missed_target_counts_only_without_marks() {
         let report = |marks| Report { rows: vec![row(TargetStatus::Missed, marks)], ..Report::default() };
-        assert!(report(vec![]).missed());
-        assert!(!report(vec!["busy"]).missed());
+        assert!(report(vec![]).has_missed_target());
+        assert!(!report(vec!["busy"]).has_missed_target());
     }
 }

@@ -27,7 +27,7 @@ pub struct ProduceFrame {
     /// Bytes of the batch in it.
     pub batch_bytes: usize,
     /// Where the answer has its error code.
-    error_at: usize,
+    error_code_position: usize,
 }
 
 impl ProduceFrame {
@@ -39,7 +39,7 @@ impl ProduceFrame {
         acks: i16,
         batch: &Bytes,
     ) -> Result<ProduceFrame, BenchError> {
-        let version = client.version::<ProduceRequest>(PRODUCE_VERSION_MAX)?;
+        let version = client.negotiate_version::<ProduceRequest>(PRODUCE_VERSION_MAX)?;
         let partition_data = vec![PartitionProduceData { index: partition, records: Some(batch.clone()) }];
         let topic_data =
             vec![TopicProduceData { name: topic.into(), partition_data, ..TopicProduceData::default() }];
@@ -49,18 +49,18 @@ impl ProduceFrame {
             bytes: encode(version, 0, &request)?,
             batch_bytes: batch.len(),
             // Correlation id, topic count, name, partition count, partition number.
-            error_at: 4 + 4 + 2 + topic.len() + 4 + 4,
+            error_code_position: 4 + 4 + 2 + topic.len() + 4 + 4,
         })
     }
 
     /// Whether the answer says that the batch was appended.
-    pub fn succeeded(&self, response: &[u8]) -> bool {
-        response.get(self.error_at..self.error_at + 2) == Some(&[0, 0])
+    pub fn is_success(&self, response: &[u8]) -> bool {
+        response.get(self.error_code_position..self.error_code_position + 2) == Some(&[0, 0])
     }
 
     /// The offset that the answer gives the batch's first record.
     pub fn base_offset(&self, response: &[u8]) -> Option<i64> {
-        let bytes = response.get(self.error_at + 2..)?.first_chunk::<8>()?;
+        let bytes = response.get(self.error_code_position + 2..)?.first_chunk::<8>()?;
         Some(i64::from_be_bytes(*bytes))
     }
 }
@@ -77,7 +77,7 @@ pub struct FetchFrame {
 impl FetchFrame {
     /// A request for the versions that `client`'s peer has.
     pub fn new(client: &Client, topic: &str, partition: i32, offset: i64) -> Result<FetchFrame, BenchError> {
-        let version = client.version::<FetchRequest>(FETCH_VERSION_MAX)?;
+        let version = client.negotiate_version::<FetchRequest>(FETCH_VERSION_MAX)?;
         let partition = FetchPartition {
             partition,
             fetch_offset: offset,
@@ -105,11 +105,11 @@ impl FetchFrame {
     }
 
     /// Where an answer of this version has its partition's error code, and the high watermark behind it.
-    pub fn error_at(&self) -> usize {
-        let name = self.request.topics.first().map_or(0, |topic| topic.topic.len());
+    pub fn error_code_position(&self) -> usize {
+        let name_length = self.request.topics.first().map_or(0, |topic| topic.topic.len());
         // From version 7 on an error code and the session stand before the topics.
-        let session = if self.version >= 7 { 6 } else { 0 };
-        4 + 4 + session + 4 + 2 + name + 4 + 4
+        let session_bytes = if self.version >= 7 { 6 } else { 0 };
+        4 + 4 + session_bytes + 4 + 2 + name_length + 4 + 4
     }
 }
 
@@ -148,13 +148,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_large_batch_just_fits_the_default_limit() {
+    fn large_batch_is_just_below_default_max_message_bytes() {
         let bytes = large_batch().unwrap().len();
         assert!((1_030_000..=1_048_588).contains(&bytes), "{bytes}");
     }
 
     #[test]
-    fn batches_are_what_was_asked_for() {
+    fn batch_has_expected_size_and_valid_checksum() {
         let small = batch(1, 100).unwrap();
         assert!((160..200).contains(&small.len()), "{}", small.len());
         chronik_wire::batch::BatchView::parse(small).unwrap().verify_checksum().unwrap();

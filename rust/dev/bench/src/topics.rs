@@ -14,7 +14,7 @@ use crate::error::BenchError;
 /// Longest wait for a topic's leaders.
 const LEADERS_TIMEOUT: Duration = Duration::from_secs(20);
 /// Pause between two looks at the metadata.
-const LEADERS_PAUSE: Duration = Duration::from_millis(5);
+const LEADERS_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Highest versions used: the last that name topics by name in the old encoding.
 const METADATA_VERSION_MAX: i16 = 8;
 const CREATE_TOPICS_VERSION_MAX: i16 = 4;
@@ -22,12 +22,12 @@ const DELETE_TOPICS_VERSION_MAX: i16 = 3;
 
 /// A topic's partitions and where they are served.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Placement {
+pub struct ReplicaAddresses {
     /// By partition: the leader's address, then the other replicas'.
-    pub replicas: Vec<Vec<String>>,
+    pub by_partition: Vec<Vec<String>>,
 }
 
-impl Placement {
+impl ReplicaAddresses {
     /// The address of a partition's leader.
     pub fn leader(&self, partition: usize) -> Result<&str, BenchError> {
         self.replica(partition, 0)
@@ -39,7 +39,7 @@ impl Placement {
     }
 
     fn replica(&self, partition: usize, index: usize) -> Result<&str, BenchError> {
-        let replica = self.replicas.get(partition).and_then(|replicas| replicas.get(index));
+        let replica = self.by_partition.get(partition).and_then(|replicas| replicas.get(index));
         replica
             .map(String::as_str)
             .ok_or_else(|| BenchError::Unexpected(format!("partition {partition} has no replica {index}")))
@@ -53,8 +53,8 @@ pub fn create(
     partitions: i32,
     replication_factor: i16,
     configs: &[(&str, &str)],
-) -> Result<Placement, BenchError> {
-    let version = client.version::<CreateTopicsRequest>(CREATE_TOPICS_VERSION_MAX)?;
+) -> Result<ReplicaAddresses, BenchError> {
+    let version = client.negotiate_version::<CreateTopicsRequest>(CREATE_TOPICS_VERSION_MAX)?;
     let configs = configs
         .iter()
         .map(|(name, value)| CreatableTopicConfig { name: (*name).into(), value: Some((*value).into()) })
@@ -77,7 +77,7 @@ pub fn create(
 
 /// Deletes a topic. Its memory and files are what the next round must not pay for.
 pub fn delete(client: &mut Client, name: &str) -> Result<(), BenchError> {
-    let version = client.version::<DeleteTopicsRequest>(DELETE_TOPICS_VERSION_MAX)?;
+    let version = client.negotiate_version::<DeleteTopicsRequest>(DELETE_TOPICS_VERSION_MAX)?;
     let request = DeleteTopicsRequest {
         topic_names: vec![name.into()],
         timeout_ms: 30_000,
@@ -91,18 +91,18 @@ pub fn delete(client: &mut Client, name: &str) -> Result<(), BenchError> {
 }
 
 /// Waits until every partition of a topic has a leader, and says where its replicas are.
-pub fn wait_for_leaders(client: &mut Client, name: &str) -> Result<Placement, BenchError> {
+pub fn wait_for_leaders(client: &mut Client, name: &str) -> Result<ReplicaAddresses, BenchError> {
     let deadline = Instant::now() + LEADERS_TIMEOUT;
     loop {
-        if let Some(placement) = placement(client, name)? {
-            return Ok(placement);
+        if let Some(addresses) = fetch_replica_addresses(client, name)? {
+            return Ok(addresses);
         }
         if Instant::now() > deadline {
             return Err(BenchError::Unexpected(format!(
                 "topic {name} had no leaders within {LEADERS_TIMEOUT:?}"
             )));
         }
-        std::thread::sleep(LEADERS_PAUSE);
+        std::thread::sleep(LEADERS_POLL_INTERVAL);
     }
 }
 
@@ -119,7 +119,7 @@ pub struct Broker {
 
 /// The brokers that this one's metadata shows.
 pub fn brokers(client: &mut Client) -> Result<Vec<Broker>, BenchError> {
-    let version = client.version::<MetadataRequest>(METADATA_VERSION_MAX)?;
+    let version = client.negotiate_version::<MetadataRequest>(METADATA_VERSION_MAX)?;
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
     let brokers = client.call(version, &request)?.brokers.into_iter().map(|broker| Broker {
         id: broker.node_id,
@@ -129,8 +129,8 @@ pub fn brokers(client: &mut Client) -> Result<Vec<Broker>, BenchError> {
     Ok(brokers.collect())
 }
 
-fn placement(client: &mut Client, name: &str) -> Result<Option<Placement>, BenchError> {
-    let version = client.version::<MetadataRequest>(METADATA_VERSION_MAX)?;
+fn fetch_replica_addresses(client: &mut Client, name: &str) -> Result<Option<ReplicaAddresses>, BenchError> {
+    let version = client.negotiate_version::<MetadataRequest>(METADATA_VERSION_MAX)?;
     let topic = MetadataRequestTopic { name: Some(name.into()), ..MetadataRequestTopic::default() };
     let request = MetadataRequest { topics: Some(vec![topic]), ..MetadataRequest::default() };
     let response = client.call(version, &request)?;
@@ -144,17 +144,17 @@ fn placement(client: &mut Client, name: &str) -> Result<Option<Placement>, Bench
     };
     let mut partitions: Vec<_> = topic.partitions.iter().collect();
     partitions.sort_by_key(|partition| partition.partition_index);
-    let mut replicas = Vec::new();
+    let mut by_partition = Vec::new();
     for partition in partitions {
         let Some(leader) = addresses.get(&partition.leader_id) else { return Ok(None) };
         let others = partition.replica_nodes.iter().filter(|node| **node != partition.leader_id);
         let others = others.filter_map(|node| addresses.get(node));
-        replicas.push(std::iter::once(leader).chain(others).cloned().collect());
+        by_partition.push(std::iter::once(leader).chain(others).cloned().collect());
     }
-    Ok((!replicas.is_empty()).then_some(Placement { replicas }))
+    Ok((!by_partition.is_empty()).then_some(ReplicaAddresses { by_partition }))
 }
 
 /// Whether this broker shows a leader for every partition of a topic.
 pub fn has_leaders(client: &mut Client, name: &str) -> Result<bool, BenchError> {
-    Ok(placement(client, name)?.is_some())
+    Ok(fetch_replica_addresses(client, name)?.is_some())
 }

@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Child, ChildStdin, Command, Output, Stdio};
 
-fn program() -> Command {
+fn bench_command() -> Command {
     Command::new(env!("CARGO_BIN_EXE_chronik-bench"))
 }
 
@@ -16,7 +16,7 @@ struct Server {
 
 impl Server {
     fn start(args: &[&str]) -> Server {
-        let child = program().args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+        let child = bench_command().args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut process = child.expect("the program starts");
         let input = process.stdin.take().expect("standard input was asked for");
         let mut line = String::new();
@@ -35,13 +35,13 @@ impl Drop for Server {
     }
 }
 
-fn text(output: &Output) -> String {
+fn combined_output(output: &Output) -> String {
     let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     format!("{out}{err}")
 }
 
 #[test]
-fn both_loops_drive_the_null_broker() {
+fn produce_runs_closed_and_open_loops_against_the_null_broker() {
     let server = Server::start(&["null"]);
     for (args, expected) in [
         (
@@ -53,40 +53,49 @@ fn both_loops_drive_the_null_broker() {
             "open loop: offered 500/s, achieved ",
         ),
     ] {
-        let output = program().args(["produce", "--bootstrap", &server.address]).args(args).output();
+        let output = bench_command().args(["produce", "--bootstrap", &server.address]).args(args).output();
         let output = output.expect("the program runs");
-        assert!(output.status.success() && text(&output).contains(expected), "{}", text(&output));
+        assert!(
+            output.status.success() && combined_output(&output).contains(expected),
+            "{}",
+            combined_output(&output)
+        );
     }
 }
 
 #[test]
-fn a_cluster_is_driven_like_any_broker() {
-    ["cluster", "servers"].into_iter().for_each(drive);
+fn produce_runs_against_in_process_and_standalone_nodes() {
+    ["cluster", "servers"].into_iter().for_each(produce_to_server);
 }
 
-fn drive(kind: &str) {
+fn produce_to_server(kind: &str) {
     let server = Server::start(&["serve", kind]);
-    let output = program()
+    let output = bench_command()
         .args(["produce", "--bootstrap", &server.address, "--replication-factor", "3", "--partitions", "3"])
         .args(["--connections", "6", "--requests", "600"])
         .output()
         .expect("the program runs");
-    assert!(output.status.success() && text(&output).contains("(600 samples)"), "{}", text(&output));
+    assert!(
+        output.status.success() && combined_output(&output).contains("(600 samples)"),
+        "{}",
+        combined_output(&output)
+    );
 }
 
 #[test]
 fn the_gate_comparison_counts_gate_rounds() {
     // The measurement itself fails unless the gated fetches, and only they, asked the leader.
-    let output = program().args(["gate", "--rounds", "1", "--json"]).output().expect("the program runs");
-    let report = text(&output);
+    let output =
+        bench_command().args(["gate", "--rounds", "1", "--json"]).output().expect("the program runs");
+    let report = combined_output(&output);
     assert!(output.status.success() && !report.contains("FAILED"), "{report}");
     assert_eq!(report.matches("the gate at a follower's tail").count(), 2, "{report}");
 }
 
 #[test]
-fn a_broker_that_is_not_there_is_an_error() {
+fn produce_fails_when_the_broker_is_unreachable() {
     let output =
-        program().args(["produce", "--bootstrap", "127.0.0.1:1"]).output().expect("the program runs");
+        bench_command().args(["produce", "--bootstrap", "127.0.0.1:1"]).output().expect("the program runs");
     assert!(!output.status.success());
-    assert!(text(&output).contains("connecting to 127.0.0.1:1"), "{}", text(&output));
+    assert!(combined_output(&output).contains("connecting to 127.0.0.1:1"), "{}", combined_output(&output));
 }

@@ -29,7 +29,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     };
     let entries: Vec<Acl> = (0..ACLS_MAX).map(entry).collect();
     let acls = AclIndex::new(&entries);
-    let allowed = |operation| {
+    let count_allowed = |operation| {
         let is_allowed = |entry: &&Acl| {
             let requester =
                 AclRequester { principal: &entry.principal, legacy: None, host: [127, 0, 0, 1].into() };
@@ -43,7 +43,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let mut rounds_ns = Vec::new();
     for _ in 0..settings.rounds {
         let begin = Instant::now();
-        if (allowed(Operation::Read), allowed(Operation::Write)) != (ACLS_MAX, 0) {
+        if (count_allowed(Operation::Read), count_allowed(Operation::Write)) != (ACLS_MAX, 0) {
             return Err(BenchError::Unexpected("the decisions are not those of the entries".into()));
         }
         rounds_ns.push(begin.elapsed().as_nanos() as f64 / (2 * ACLS_MAX) as f64);
@@ -51,8 +51,8 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let decision_ns = median(rounds_ns)?;
     Ok(vec![Row {
         target: format!("≤ {DECISION_NS_MAX} ns"),
-        status: TargetStatus::of(decision_ns <= DECISION_NS_MAX),
-        ..Row::plain(
+        status: TargetStatus::from_met(decision_ns <= DECISION_NS_MAX),
+        ..Row::new(
             &format!("one decision among {ACLS_MAX} access control entries"),
             format!("{decision_ns:.0} ns"),
         )

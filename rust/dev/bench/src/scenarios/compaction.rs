@@ -7,12 +7,12 @@ use bytes::Bytes;
 use chronik_wire::batch::BatchBuilder;
 
 use super::latency::produce;
-use super::{Settings, median, ratios, show_ratio};
-use crate::child::Server;
+use super::{Settings, format_ratio, median, ratios};
+use crate::child::ChildServer;
 use crate::client::Client;
 use crate::error::BenchError;
 use crate::latencies::Latencies;
-use crate::machine::{CpuClock, CpuUse};
+use crate::machine::{CpuClock, CpuUsage};
 use crate::paced;
 use crate::report::{Row, TargetStatus};
 use crate::requests::{ProduceFrame, batch};
@@ -31,114 +31,114 @@ const SEGMENT_BYTES: &str = "8388608";
 const RATE: f64 = 1_000.0;
 const REQUESTS_PER_CHECK: u64 = 50;
 /// Requests of the producer without compaction.
-const QUIET: u64 = 3_000;
-const COUNTER: &str = "compactions";
+const BASELINE_REQUESTS: u64 = 3_000;
+const COMPACTIONS_COUNTER: &str = "compactions";
 const NODES: u64 = 3;
 const COMPACTION_TIMEOUT: Duration = Duration::from_secs(120);
 const MB_PER_S_MIN: f64 = 100.0;
-const P99_TIMES_MAX: f64 = 2.0;
+const P99_RATIO_MAX: f64 = 2.0;
 
 /// One round.
 struct Round {
     mb_per_s: f64,
-    quiet: Latencies,
-    beside: Latencies,
-    cpu: CpuUse,
+    baseline: Latencies,
+    during_compaction: Latencies,
+    cpu: CpuUsage,
 }
 
 /// The rows.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let mut server = settings.serve(&["cluster"])?;
+    let mut server = settings.start_server(&["cluster"])?;
     let mut admin = Client::connect(server.address()?)?;
-    let placement = topics::create(&mut admin, "beside", 1, 3, &[])?;
-    let mut producer = Client::connect(placement.leader(0)?)?;
+    let replicas = topics::create(&mut admin, "beside", 1, 3, &[])?;
+    let mut producer = Client::connect(replicas.leader(0)?)?;
     let frame = ProduceFrame::new(&producer, "beside", 0, -1, &batch(1, 100)?)?;
-    paced::open_loop(&mut producer, RATE, QUIET / 4, |client, _| produce(client, &frame))?;
+    paced::open_loop(&mut producer, RATE, BASELINE_REQUESTS / 4, |client, _| produce(client, &frame))?;
     let mut rounds = Vec::new();
     for number in 0..settings.rounds {
-        rounds.push(round(&mut server, &mut admin, (&mut producer, &frame), number)?);
+        rounds.push(run_round(&mut server, &mut admin, (&mut producer, &frame), number)?);
     }
-    let cpu = CpuUse::mean(&rounds.iter().map(|round| round.cpu).collect::<Vec<_>>());
+    let cpu = CpuUsage::mean(&rounds.iter().map(|round| round.cpu).collect::<Vec<_>>());
     let speed = ratios(rounds.iter().map(|round| (round.mb_per_s, 1.0)))?;
-    let p99 = ratios(rounds.iter().map(|round| (round.beside.p99_us(), round.quiet.p99_us())))?;
-    let row = |what: &str, reached: String| Row {
-        cpu: cpu.shares(),
+    let p99 = ratios(rounds.iter().map(|round| (round.during_compaction.p99_us(), round.baseline.p99_us())))?;
+    let row = |title: &str, measured: String| Row {
+        cpu: cpu.format_cores(),
         marks: cpu.marks(),
-        ..Row::plain(what, reached)
+        ..Row::new(title, measured)
     };
     Ok(vec![
         Row {
             target: format!("≥ {MB_PER_S_MIN} MB/s"),
-            status: TargetStatus::of(speed.median >= MB_PER_S_MIN),
+            status: TargetStatus::from_met(speed.median >= MB_PER_S_MIN),
             ..row(
                 "compaction, records of 1 KiB, a quarter stays, at all 3 nodes",
                 format!("{:.0} MB/s ({:.0}-{:.0})", speed.median, speed.low, speed.high),
             )
         },
         Row {
-            limit: format!("without {:.1} µs", median(rounds.iter().map(|round| round.quiet.p99_us()))?),
-            ratio: show_ratio(p99),
-            target: format!("≤ {P99_TIMES_MAX}"),
-            status: TargetStatus::of(p99.median <= P99_TIMES_MAX),
+            limit: format!("without {:.1} µs", median(rounds.iter().map(|round| round.baseline.p99_us()))?),
+            ratio: format_ratio(p99),
+            target: format!("≤ {P99_RATIO_MAX}"),
+            status: TargetStatus::from_met(p99.median <= P99_RATIO_MAX),
             ..row(
                 &format!("produce 100 B during compaction, open loop at {RATE}/s, p99"),
-                format!("{:.1} µs", median(rounds.iter().map(|round| round.beside.p99_us()))?),
+                format!("{:.1} µs", median(rounds.iter().map(|round| round.during_compaction.p99_us()))?),
             )
         },
     ])
 }
 
-fn round(
-    server: &mut Server,
+fn run_round(
+    server: &mut ChildServer,
     admin: &mut Client,
     (producer, frame): (&mut Client, &ProduceFrame),
     number: usize,
 ) -> Result<Round, BenchError> {
     let topic = format!("compacted-{number}");
-    let bytes = fill(admin, &topic)?;
-    let quiet = paced::open_loop(producer, RATE, QUIET, |client, _| produce(client, frame))?;
-    let mut beside = Latencies::new();
-    let goal = server.query_number("stats", COUNTER)? + NODES;
+    let bytes = fill_topic(admin, &topic)?;
+    let baseline = paced::open_loop(producer, RATE, BASELINE_REQUESTS, |client, _| produce(client, frame))?;
+    let mut during_compaction = Latencies::new();
+    let expected_compactions = server.query_number("stats", COMPACTIONS_COUNTER)? + NODES;
     let clock = CpuClock::read(Some(server.pid()));
     let begin = Instant::now();
     server.query("advance")?;
-    while server.query_number("stats", COUNTER)? < goal {
+    while server.query_number("stats", COMPACTIONS_COUNTER)? < expected_compactions {
         if begin.elapsed() > COMPACTION_TIMEOUT {
             return Err(BenchError::Unexpected(format!(
                 "{topic} was not compacted within {COMPACTION_TIMEOUT:?}"
             )));
         }
         let part = paced::open_loop(producer, RATE, REQUESTS_PER_CHECK, |client, _| produce(client, frame))?;
-        beside.add(&part.latencies);
+        during_compaction.merge(&part.latencies);
     }
     let mb_per_s = bytes as f64 / 1e6 / begin.elapsed().as_secs_f64();
-    let cpu = clock.used();
+    let cpu = clock.usage();
     topics::delete(admin, &topic)?;
-    Ok(Round { mb_per_s, quiet: quiet.latencies, beside, cpu })
+    Ok(Round { mb_per_s, baseline: baseline.latencies, during_compaction, cpu })
 }
 
 /// Writes the log that is to be compacted; returns its size in bytes.
-fn fill(admin: &mut Client, topic: &str) -> Result<usize, BenchError> {
+fn fill_topic(admin: &mut Client, topic: &str) -> Result<usize, BenchError> {
     let configs = [("cleanup.policy", "compact"), ("segment.bytes", SEGMENT_BYTES)];
-    let placement = topics::create(admin, topic, 1, 3, &configs)?;
-    let mut client = Client::connect(placement.leader(0)?)?;
+    let replicas = topics::create(admin, topic, 1, 3, &configs)?;
+    let mut client = Client::connect(replicas.leader(0)?)?;
     let mut noise = 0x9e37_79b9_7f4a_7c15_u64;
-    let (mut bytes, mut open) = (0, VecDeque::new());
+    let (mut bytes, mut in_flight) = (0, VecDeque::new());
     for _ in 0..BATCHES {
         let frame = ProduceFrame::new(&client, topic, 0, -1, &keyed_batch(&mut noise)?)?;
         bytes += frame.batch_bytes;
-        client.send(&frame.bytes)?;
-        open.push_back(frame);
-        if open.len() == DEPTH {
-            open.pop_front().map_or(Ok(()), |frame| acknowledged(&mut client, &frame))?;
+        client.send_frame(&frame.bytes)?;
+        in_flight.push_back(frame);
+        if in_flight.len() == DEPTH {
+            in_flight.pop_front().map_or(Ok(()), |frame| receive_ack(&mut client, &frame))?;
         }
     }
-    open.iter().try_for_each(|frame| acknowledged(&mut client, frame))?;
+    in_flight.iter().try_for_each(|frame| receive_ack(&mut client, frame))?;
     Ok(bytes)
 }
 
-fn acknowledged(client: &mut Client, frame: &ProduceFrame) -> Result<(), BenchError> {
-    if frame.succeeded(client.receive()?) {
+fn receive_ack(client: &mut Client, frame: &ProduceFrame) -> Result<(), BenchError> {
+    if frame.is_success(client.receive_frame()?) {
         return Ok(());
     }
     Err(BenchError::Unexpected("a produce was answered with an error".into()))

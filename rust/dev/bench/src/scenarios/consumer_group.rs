@@ -25,8 +25,8 @@ const JOINS_PER_ROUND: usize = 4;
 const REBALANCE_TIMEOUT_MS: i32 = 30_000;
 const VERSION_MAX: i16 = 1;
 /// What a member that joins, and one that leaves, says its epoch is.
-const JOINING: i32 = 0;
-const LEAVING: i32 = -1;
+const JOIN_EPOCH: i32 = 0;
+const LEAVE_EPOCH: i32 = -1;
 /// Rounds of heartbeats in which a group must have come together.
 const HEARTBEATS_MAX: usize = 50;
 /// Longest wait for a coordinator to become active.
@@ -46,7 +46,7 @@ struct Member {
 /// From the first heartbeat of a member that comes until all partitions are with their members, each of which
 /// heartbeats again as soon as it has its answer. Consumers heartbeat as often as the coordinator tells them.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let server = settings.serve(&["cluster"])?;
+    let server = settings.start_server(&["cluster"])?;
     let mut admin = Client::connect(server.address()?)?;
     topics::create(&mut admin, TOPIC, PARTITIONS as i32, 3, &[])?;
     let coordinator = coordinators::find(&mut admin, GROUP_NAME, GROUP)?;
@@ -60,9 +60,9 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     for _ in 0..settings.rounds {
         let mut best_ms = f64::INFINITY;
         for _ in 0..JOINS_PER_ROUND {
-            if let Some(mut gone) = members.pop() {
-                gone.epoch = LEAVING;
-                gone.heartbeat()?;
+            if let Some(mut leaving) = members.pop() {
+                leaving.epoch = LEAVE_EPOCH;
+                leaving.heartbeat()?;
             }
             converge(&mut members)?;
             let joining = Member::new(&coordinator, MEMBERS)?;
@@ -73,16 +73,16 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         }
         rounds.push(best_ms);
     }
-    let cpu = clock.used();
+    let cpu = clock.usage();
     let spread = Spread::of(rounds.iter().copied());
     let spread = spread.ok_or_else(|| BenchError::Unexpected("no round was measured".into()))?;
     Ok(vec![Row {
         limit: format!("{heartbeats} heartbeats of each"),
         target: format!("≤ {REBALANCE_MS_MAX} ms"),
-        status: TargetStatus::of(spread.median <= REBALANCE_MS_MAX),
-        cpu: cpu.shares(),
+        status: TargetStatus::from_met(spread.median <= REBALANCE_MS_MAX),
+        cpu: cpu.format_cores(),
         marks: cpu.marks(),
-        ..Row::plain(
+        ..Row::new(
             &format!("rebalance of {MEMBERS} members that the coordinator assigns (KIP-848)"),
             format!("{:.1} ms ({:.1}-{:.1})", median(rounds)?, spread.low, spread.high),
         )
@@ -92,13 +92,16 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
 /// Everybody heartbeats until everything is assigned evenly and taken; returns how many times that was.
 fn converge(members: &mut [Member]) -> Result<usize, BenchError> {
     for heartbeat in 1..=HEARTBEATS_MAX {
-        members.iter_mut().try_for_each(Member::post)?;
-        members.iter_mut().try_for_each(Member::collect)?;
-        let shares = || members.iter().map(Member::share);
-        let (least, most) = (shares().min().unwrap_or(0), shares().max().unwrap_or(0));
+        members.iter_mut().try_for_each(Member::send_heartbeat)?;
+        members.iter_mut().try_for_each(Member::receive_heartbeat)?;
+        let partition_counts = || members.iter().map(Member::partition_count);
+        let (least, most) = (partition_counts().min().unwrap_or(0), partition_counts().max().unwrap_or(0));
         let epoch = members.first().map(|member| member.epoch);
-        let settled = |member: &Member| Some(member.epoch) == epoch && !member.must_ack_assignment;
-        if shares().sum::<usize>() == PARTITIONS && most - least <= 1 && members.iter().all(settled) {
+        let is_reconciled = |member: &Member| Some(member.epoch) == epoch && !member.must_ack_assignment;
+        if partition_counts().sum::<usize>() == PARTITIONS
+            && most - least <= 1
+            && members.iter().all(is_reconciled)
+        {
             return Ok(heartbeat);
         }
     }
@@ -112,19 +115,19 @@ impl Member {
         Ok(Member {
             client: Client::connect(coordinator)?,
             id: format!("member-{number}"),
-            epoch: JOINING,
+            epoch: JOIN_EPOCH,
             owned: Vec::new(),
             must_ack_assignment: true,
         })
     }
 
     /// How many partitions it has.
-    fn share(&self) -> usize {
+    fn partition_count(&self) -> usize {
         self.owned.iter().map(|topic| topic.partitions.len()).sum()
     }
 
-    fn post(&mut self) -> Result<(), BenchError> {
-        let joins = self.epoch == JOINING;
+    fn send_heartbeat(&mut self) -> Result<(), BenchError> {
+        let joins = self.epoch == JOIN_EPOCH;
         let request = ConsumerGroupHeartbeatRequest {
             group_id: GROUP_NAME.into(),
             member_id: self.id.clone(),
@@ -134,20 +137,23 @@ impl Member {
             topic_partitions: std::mem::take(&mut self.must_ack_assignment).then(|| self.owned.clone()),
             ..ConsumerGroupHeartbeatRequest::default()
         };
-        self.client.post(self.client.version::<ConsumerGroupHeartbeatRequest>(VERSION_MAX)?, &request)
+        self.client.send_request(
+            self.client.negotiate_version::<ConsumerGroupHeartbeatRequest>(VERSION_MAX)?,
+            &request,
+        )
     }
 
-    fn collect(&mut self) -> Result<(), BenchError> {
-        let version = self.client.version::<ConsumerGroupHeartbeatRequest>(VERSION_MAX)?;
+    fn receive_heartbeat(&mut self) -> Result<(), BenchError> {
+        let version = self.client.negotiate_version::<ConsumerGroupHeartbeatRequest>(VERSION_MAX)?;
         let deadline = Instant::now() + COORDINATOR_TIMEOUT;
         let response = loop {
-            let response = self.client.collect::<ConsumerGroupHeartbeatRequest>(version)?;
+            let response = self.client.receive_response::<ConsumerGroupHeartbeatRequest>(version)?;
             match response.error_code {
                 ErrorCode::NONE => break response,
-                code if coordinators::opens_soon(code) && Instant::now() < deadline => {
+                code if coordinators::is_retriable(code) && Instant::now() < deadline => {
                     std::thread::sleep(Duration::from_millis(1));
-                    self.must_ack_assignment |= self.epoch == JOINING;
-                    self.post()?;
+                    self.must_ack_assignment |= self.epoch == JOIN_EPOCH;
+                    self.send_heartbeat()?;
                 }
                 code => return Err(response_error("ConsumerGroupHeartbeat", code)),
             }
@@ -161,7 +167,7 @@ impl Member {
     }
 
     fn heartbeat(&mut self) -> Result<(), BenchError> {
-        self.post()?;
-        self.collect()
+        self.send_heartbeat()?;
+        self.receive_heartbeat()
     }
 }

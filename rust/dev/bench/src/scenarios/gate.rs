@@ -1,8 +1,8 @@
 //! What the read gate costs: fetches at a follower's tail with it and without it, in turn.
 
-use super::limits::round_trips;
-use super::{Settings, median, ratios, show_ratio};
-use crate::child::Server;
+use super::limits::measure_round_trips;
+use super::{Settings, format_ratio, median, ratios};
+use crate::child::ChildServer;
 use crate::client::Client;
 use crate::error::BenchError;
 use crate::latencies::{Latencies, Spread};
@@ -15,45 +15,50 @@ use crate::topics;
 const REQUESTS_PER_ROUND: u64 = 2_000;
 const WARM_UP_REQUESTS: u64 = 500;
 /// The topic key that decides, and the counter that proves it did.
-const CONSISTENCY: &str = "chronik.read.consistency";
+const CONSISTENCY_CONFIG: &str = "chronik.read.consistency";
 const ROUNDS_COUNTER: &str = "read_gate_rounds";
 /// The goals: microseconds in process, round trips over TCP.
-const INPROC_US: f64 = 30.0;
-const TCP_ROUND_TRIPS: f64 = 2.5;
+const INPROC_US_MAX: f64 = 30.0;
+const TCP_ROUND_TRIPS_MAX: f64 = 2.5;
 
 /// A fetch at the tail of one topic's follower.
-struct Tail {
+struct TailFetcher {
     client: Client,
     request: Vec<u8>,
-    error_at: usize,
+    error_code_position: usize,
 }
 
-impl Tail {
-    fn new(server: &Server, consistency: &str) -> Result<Tail, BenchError> {
+impl TailFetcher {
+    fn new(server: &ChildServer, consistency: &str) -> Result<TailFetcher, BenchError> {
         let topic = format!("gate-{consistency}");
         let mut admin = Client::connect(server.address()?)?;
-        let placement = topics::create(&mut admin, &topic, 1, 3, &[(CONSISTENCY, consistency)])?;
-        let mut producer = Client::connect(placement.leader(0)?)?;
+        let replicas = topics::create(&mut admin, &topic, 1, 3, &[(CONSISTENCY_CONFIG, consistency)])?;
+        let mut producer = Client::connect(replicas.leader(0)?)?;
         let frame = ProduceFrame::new(&producer, &topic, 0, -1, &batch(1, 100)?)?;
-        producer.send(&frame.bytes)?;
-        let response = producer.receive()?;
-        let end = frame.base_offset(response).filter(|_| frame.succeeded(response)).map(|offset| offset + 1);
+        producer.send_frame(&frame.bytes)?;
+        let response = producer.receive_frame()?;
+        let end = frame.base_offset(response).filter(|_| frame.is_success(response)).map(|offset| offset + 1);
         let end = end.ok_or_else(|| BenchError::Unexpected("a produce was answered with an error".into()))?;
-        let client = Client::connect(placement.follower(0)?)?;
+        let client = Client::connect(replicas.follower(0)?)?;
         let mut fetch = FetchFrame::new(&client, &topic, 0, end)?;
         fetch.request.max_wait_ms = 0;
         fetch.request.min_bytes = 0;
-        let mut tail = Tail { client, request: fetch.encode()?.to_vec(), error_at: fetch.error_at() };
-        tail.wait_for_end(end)?;
-        Ok(tail)
+        let mut fetcher = TailFetcher {
+            client,
+            request: fetch.encode()?.to_vec(),
+            error_code_position: fetch.error_code_position(),
+        };
+        fetcher.wait_for_high_watermark(end)?;
+        Ok(fetcher)
     }
 
     /// The follower may hear of the commit a moment later, and until then, without the gate, refuse the offset.
-    fn wait_for_end(&mut self, end: i64) -> Result<(), BenchError> {
+    fn wait_for_high_watermark(&mut self, end: i64) -> Result<(), BenchError> {
         for _ in 0..1_000 {
-            self.client.send(&self.request)?;
-            let response = self.client.receive()?;
-            let high_watermark = response.get(self.error_at + 2..).and_then(|rest| rest.first_chunk::<8>());
+            self.client.send_frame(&self.request)?;
+            let response = self.client.receive_frame()?;
+            let high_watermark =
+                response.get(self.error_code_position + 2..).and_then(|rest| rest.first_chunk::<8>());
             if high_watermark.map(|bytes| i64::from_be_bytes(*bytes)) == Some(end) {
                 return Ok(());
             }
@@ -62,11 +67,11 @@ impl Tail {
         Err(BenchError::Unexpected(format!("the follower never showed the end {end}")))
     }
 
-    fn round(&mut self, count: u64) -> Result<Latencies, BenchError> {
-        let (request, error_at) = (&self.request, self.error_at);
+    fn run_round(&mut self, count: u64) -> Result<Latencies, BenchError> {
+        let (request, error_code_position) = (&self.request, self.error_code_position);
         paced::closed_loop(&mut self.client, count, |client| {
-            client.send(request)?;
-            match client.receive()?.get(error_at..error_at + 2) {
+            client.send_frame(request)?;
+            match client.receive_frame()?.get(error_code_position..error_code_position + 2) {
                 Some([0, 0]) => Ok(()),
                 other => {
                     Err(BenchError::Unexpected(format!("a fetch at the tail was answered with {other:?}")))
@@ -78,27 +83,28 @@ impl Tail {
 
 /// Rows for one transport.
 pub fn run(settings: &Settings, transport: &str) -> Result<Vec<Row>, BenchError> {
-    let mut server = settings.serve(&["cluster", "--transport", transport])?;
-    let echo_server = settings.serve(&["echo"])?;
-    let mut echo = Client::plain(echo_server.address()?)?;
-    let (mut with, mut without) = (Tail::new(&server, "linearizable")?, Tail::new(&server, "local")?);
-    with.round(WARM_UP_REQUESTS)?;
-    without.round(WARM_UP_REQUESTS)?;
+    let mut server = settings.start_server(&["cluster", "--transport", transport])?;
+    let echo_server = settings.start_server(&["echo"])?;
+    let mut echo = Client::connect_raw(echo_server.address()?)?;
+    let (mut with_gate, mut without_gate) =
+        (TailFetcher::new(&server, "linearizable")?, TailFetcher::new(&server, "local")?);
+    with_gate.run_round(WARM_UP_REQUESTS)?;
+    without_gate.run_round(WARM_UP_REQUESTS)?;
     let clock = CpuClock::read(Some(server.pid()));
     let mut rounds = Vec::new();
     let (mut gated_rounds, mut ungated_rounds) = (0, 0);
     for _ in 0..settings.rounds {
-        let floor = round_trips(&mut echo, &with.request, REQUESTS_PER_ROUND)?;
+        let baseline = measure_round_trips(&mut echo, &with_gate.request, REQUESTS_PER_ROUND)?;
         let before = server.query_number("stats", ROUNDS_COUNTER)?;
-        let gated = with.round(REQUESTS_PER_ROUND)?;
+        let gated = with_gate.run_round(REQUESTS_PER_ROUND)?;
         let between = server.query_number("stats", ROUNDS_COUNTER)?;
-        let ungated = without.round(REQUESTS_PER_ROUND)?;
+        let ungated = without_gate.run_round(REQUESTS_PER_ROUND)?;
         let after = server.query_number("stats", ROUNDS_COUNTER)?;
         gated_rounds += between - before;
         ungated_rounds += after - between;
-        rounds.push((gated.p50_us(), ungated.p50_us(), floor.p50_us()));
+        rounds.push((gated.p50_us(), ungated.p50_us(), baseline.p50_us()));
     }
-    let cpu = clock.used();
+    let cpu = clock.usage();
     let fetches = REQUESTS_PER_ROUND * settings.rounds as u64;
     if gated_rounds < fetches || ungated_rounds >= fetches {
         return Err(BenchError::Unexpected(format!(
@@ -108,27 +114,27 @@ pub fn run(settings: &Settings, transport: &str) -> Result<Vec<Row>, BenchError>
     }
     let added = Spread::of(rounds.iter().map(|(gated, ungated, _)| gated - ungated));
     let added = added.ok_or_else(|| BenchError::Unexpected("no round was measured".into()))?;
-    let trips = ratios(rounds.iter().map(|(gated, ungated, floor)| (gated - ungated, *floor)))?;
+    let trips = ratios(rounds.iter().map(|(gated, ungated, baseline)| (gated - ungated, *baseline)))?;
     let over_tcp = transport == "tcp";
-    let reached_it = if over_tcp { trips.median <= TCP_ROUND_TRIPS } else { added.median <= INPROC_US };
+    let is_met = if over_tcp { trips.median <= TCP_ROUND_TRIPS_MAX } else { added.median <= INPROC_US_MAX };
     Ok(vec![Row {
-        what: format!("the gate at a follower's tail, {transport}, added to p50"),
-        reached: format!(
+        title: format!("the gate at a follower's tail, {transport}, added to p50"),
+        measured: format!(
             "{:.1} µs ({:.1}-{:.1}) on {:.1}",
             added.median,
             added.low,
             added.high,
             median(rounds.iter().map(|(_, ungated, _)| *ungated))?
         ),
-        limit: format!("round trip {:.1} µs", median(rounds.iter().map(|(.., floor)| *floor))?),
-        ratio: show_ratio(trips),
+        limit: format!("round trip {:.1} µs", median(rounds.iter().map(|(.., baseline)| *baseline))?),
+        ratio: format_ratio(trips),
         target: if over_tcp {
-            format!("≤ {TCP_ROUND_TRIPS} trips")
+            format!("≤ {TCP_ROUND_TRIPS_MAX} trips")
         } else {
-            format!("≤ {INPROC_US} µs")
+            format!("≤ {INPROC_US_MAX} µs")
         },
-        status: TargetStatus::of(reached_it),
-        cpu: cpu.shares(),
+        status: TargetStatus::from_met(is_met),
+        cpu: cpu.format_cores(),
         marks: cpu.marks(),
     }])
 }

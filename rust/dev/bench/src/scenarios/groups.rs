@@ -10,13 +10,13 @@ use chronik_wire::messages::sync_group::SyncGroupRequestAssignment;
 use chronik_wire::messages::{ListGroupsRequest, OffsetCommitRequest};
 
 use super::{Settings, median};
-use crate::child::Server;
+use crate::child::ChildServer;
 use crate::client::Client;
 use crate::coordinators::{self, GROUP, response_error};
 use crate::error::BenchError;
 use crate::latencies::Spread;
 use crate::machine::CpuClock;
-use crate::member::Member;
+use crate::member::ClassicMember;
 use crate::report::{Row, TargetStatus};
 use crate::topics;
 
@@ -35,15 +35,15 @@ const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The rows.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let server = settings.serve(&["cluster"])?;
-    let mut rows = vec![rebalance(settings, &server)?];
-    rows.extend(thousand(&server)?);
+    let server = settings.start_server(&["cluster"])?;
+    let mut rows = vec![measure_rebalance(settings, &server)?];
+    rows.extend(measure_many_groups(&server)?);
     Ok(rows)
 }
 
 /// A member with a connection of its own.
 struct GroupMember {
-    member: Member,
+    member: ClassicMember,
     client: Client,
 }
 
@@ -55,7 +55,7 @@ struct Group {
 }
 
 /// From the first request of a member that comes until every member has its part.
-fn rebalance(settings: &Settings, server: &Server) -> Result<Row, BenchError> {
+fn measure_rebalance(settings: &Settings, server: &ChildServer) -> Result<Row, BenchError> {
     let mut admin = Client::connect(server.address()?)?;
     let coordinator = coordinators::find(&mut admin, "fifty", GROUP)?;
     let mut group = Group { coordinator, name: "fifty".into(), members: Vec::new() };
@@ -67,22 +67,22 @@ fn rebalance(settings: &Settings, server: &Server) -> Result<Row, BenchError> {
     for _ in 0..settings.rounds {
         let mut best_ms = f64::INFINITY;
         for _ in 0..JOINS_PER_ROUND {
-            group.departure()?;
+            group.remove_member()?;
             let begin = Instant::now();
             group.add_member()?;
             best_ms = best_ms.min(begin.elapsed().as_secs_f64() * 1e3);
         }
         rounds.push(best_ms);
     }
-    let cpu = clock.used();
+    let cpu = clock.usage();
     let spread = Spread::of(rounds.iter().copied());
     let spread = spread.ok_or_else(|| BenchError::Unexpected("no round was measured".into()))?;
     Ok(Row {
         target: format!("≤ {REBALANCE_MS_MAX} ms"),
-        status: TargetStatus::of(spread.median <= REBALANCE_MS_MAX),
-        cpu: cpu.shares(),
+        status: TargetStatus::from_met(spread.median <= REBALANCE_MS_MAX),
+        cpu: cpu.format_cores(),
         marks: cpu.marks(),
-        ..Row::plain(
+        ..Row::new(
             &format!("rebalance of {MEMBERS} members, until all have their part"),
             format!("{:.1} ms ({:.1}-{:.1})", median(rounds)?, spread.low, spread.high),
         )
@@ -93,54 +93,57 @@ impl Group {
     /// A member comes; the others hear of it from their heartbeats.
     fn add_member(&mut self) -> Result<(), BenchError> {
         let mut client = Client::connect(&self.coordinator)?;
-        let mut member = Member::new(&self.name);
-        join_until_named(&mut member, &mut client)?;
+        let mut member = ClassicMember::new(&self.name);
+        obtain_member_id(&mut member, &mut client)?;
         if self.members.is_empty() {
             self.members.push(GroupMember { member, client });
-            return self.assemble(0);
+            return self.complete_rebalance(0);
         }
-        member.post_join(&mut client)?;
+        member.send_join(&mut client)?;
         self.members.push(GroupMember { member, client });
         let known = self.members.len() - 1;
-        self.called(known)?;
-        self.assemble(known)
+        self.rejoin_members(known)?;
+        self.complete_rebalance(known)
     }
 
     /// The member that came last goes.
-    fn departure(&mut self) -> Result<(), BenchError> {
+    fn remove_member(&mut self) -> Result<(), BenchError> {
         let Some(mut member) = self.members.pop() else { return Ok(()) };
         member.member.leave(&mut member.client)?;
-        self.called(self.members.len())?;
-        self.assemble(self.members.len())
+        self.rejoin_members(self.members.len())?;
+        self.complete_rebalance(self.members.len())
     }
 
     /// The first `known` members send a heartbeat, are told to join again, and ask to.
-    fn called(&mut self, known: usize) -> Result<(), BenchError> {
+    fn rejoin_members(&mut self, known: usize) -> Result<(), BenchError> {
         let mut known: Vec<&mut GroupMember> = self.members.iter_mut().take(known).collect();
         for GroupMember { member, client } in &mut known {
-            member.post_heartbeat(client)?;
+            member.send_heartbeat(client)?;
         }
         for GroupMember { member, client } in &mut known {
-            if member.collect_heartbeat(client)? {
+            if member.receive_heartbeat(client)? {
                 return Err(BenchError::Unexpected("a member was not told of the rebalance".into()));
             }
-            member.post_join(client)?;
+            member.send_join(client)?;
         }
         Ok(())
     }
 
     /// Everybody joins the next generation and fetches a part. All but a first member have asked already.
-    fn assemble(&mut self, rejoined: usize) -> Result<(), BenchError> {
+    fn complete_rebalance(&mut self, rejoined: usize) -> Result<(), BenchError> {
         if let (0, Some(GroupMember { member, client })) = (rejoined, self.members.first_mut()) {
-            member.post_join(client)?;
+            member.send_join(client)?;
         }
         let mut assignments = BTreeMap::new();
         for (index, GroupMember { member, client }) in self.members.iter_mut().enumerate() {
-            let Some(joined) = member.collect_join(client)? else {
+            let Some(joined) = member.receive_join(client)? else {
                 return Err(BenchError::Unexpected("a member lost its name".into()));
             };
             if joined.leader == member.id {
-                assignments.insert(index, parts(joined.members.into_iter().map(|member| member.member_id)));
+                assignments.insert(
+                    index,
+                    build_assignments(joined.members.into_iter().map(|member| member.member_id)),
+                );
             }
         }
         let generation = self.members.first().map(|member| member.member.generation);
@@ -148,10 +151,10 @@ impl Group {
             if Some(member.generation) != generation {
                 return Err(BenchError::Unexpected("the group came together in two generations".into()));
             }
-            member.post_sync(client, assignments.remove(&index).unwrap_or_default())?;
+            member.send_sync(client, assignments.remove(&index).unwrap_or_default())?;
         }
         for GroupMember { member, client } in &mut self.members {
-            if member.collect_sync(client)? != member.id.as_bytes() {
+            if member.receive_sync(client)? != member.id.as_bytes() {
                 return Err(BenchError::Unexpected("a member got another's part".into()));
             }
         }
@@ -160,7 +163,7 @@ impl Group {
 }
 
 /// Gives everybody its own name as its part.
-fn parts(members: impl Iterator<Item = String>) -> Vec<SyncGroupRequestAssignment> {
+fn build_assignments(members: impl Iterator<Item = String>) -> Vec<SyncGroupRequestAssignment> {
     members
         .map(|member_id| {
             let assignment = Bytes::copy_from_slice(member_id.as_bytes());
@@ -170,17 +173,17 @@ fn parts(members: impl Iterator<Item = String>) -> Vec<SyncGroupRequestAssignmen
 }
 
 /// Asks until the coordinator, which may be about to become active, has given the member a name.
-fn join_until_named(member: &mut Member, client: &mut Client) -> Result<(), BenchError> {
+fn obtain_member_id(member: &mut ClassicMember, client: &mut Client) -> Result<(), BenchError> {
     let deadline = Instant::now() + COORDINATOR_TIMEOUT;
     loop {
-        member.post_join(client)?;
-        match member.collect_join(client) {
+        member.send_join(client)?;
+        match member.receive_join(client) {
             Ok(None) => return Ok(()),
             Ok(Some(_)) => {
                 return Err(BenchError::Unexpected("a member joined without having been named".into()));
             }
             Err(BenchError::ErrorResponse { code, .. })
-                if coordinators::opens_soon(code) && Instant::now() < deadline =>
+                if coordinators::is_retriable(code) && Instant::now() < deadline =>
             {
                 std::thread::sleep(Duration::from_millis(1));
             }
@@ -190,86 +193,86 @@ fn join_until_named(member: &mut Member, client: &mut Client) -> Result<(), Benc
 }
 
 /// A thousand groups form, commit and live.
-fn thousand(server: &Server) -> Result<Vec<Row>, BenchError> {
+fn measure_many_groups(server: &ChildServer) -> Result<Vec<Row>, BenchError> {
     let mut admin = Client::connect(server.address()?)?;
     topics::create(&mut admin, "thousand", 1, 3, &[])?;
-    let mut by_coordinator: BTreeMap<String, Vec<Member>> = BTreeMap::new();
+    let mut by_coordinator: BTreeMap<String, Vec<ClassicMember>> = BTreeMap::new();
     for number in 0..GROUPS {
         let name = format!("group-{number}");
         let coordinator = coordinators::find(&mut admin, &name, GROUP)?;
-        by_coordinator.entry(coordinator).or_default().push(Member::new(&name));
+        by_coordinator.entry(coordinator).or_default().push(ClassicMember::new(&name));
     }
-    let mut lanes = Vec::new();
+    let mut connections = Vec::new();
     for (coordinator, members) in by_coordinator {
-        lanes.push((Client::connect(&coordinator)?, members));
+        connections.push((Client::connect(&coordinator)?, members));
     }
     let clock = CpuClock::read(Some(server.pid()));
     let begin = Instant::now();
-    for (client, members) in &mut lanes {
-        form(client, members)?;
+    for (client, members) in &mut connections {
+        join_sync_and_commit(client, members)?;
     }
-    let formed_ms = begin.elapsed().as_secs_f64() * 1e3;
-    let forming = clock.used();
+    let join_ms = begin.elapsed().as_secs_f64() * 1e3;
+    let join_cpu = clock.usage();
     let clock = CpuClock::read(Some(server.pid()));
     let begin = Instant::now();
     for _ in 0..HEARTBEATS {
-        for (client, members) in &mut lanes {
-            members.iter().try_for_each(|member| member.post_heartbeat(client))?;
+        for (client, members) in &mut connections {
+            members.iter().try_for_each(|member| member.send_heartbeat(client))?;
             for member in members {
-                if !member.collect_heartbeat(client)? {
+                if !member.receive_heartbeat(client)? {
                     return Err(BenchError::Unexpected(format!("group {} fell apart", member.group)));
                 }
             }
         }
     }
     let heartbeat_us = begin.elapsed().as_secs_f64() * 1e6 / (GROUPS * HEARTBEATS) as f64;
-    let beating = clock.used();
-    let listed = listed(server)?;
+    let heartbeat_cpu = clock.usage();
+    let listed = count_listed_groups(server)?;
     let row =
-        |what: String, reached: String| Row { status: TargetStatus::None, ..Row::plain(&what, reached) };
+        |title: String, measured: String| Row { status: TargetStatus::None, ..Row::new(&title, measured) };
     Ok(vec![
         Row {
             target: format!("all {GROUPS}"),
-            status: TargetStatus::of(listed == GROUPS),
-            cpu: forming.shares(),
-            marks: forming.marks(),
+            status: TargetStatus::from_met(listed == GROUPS),
+            cpu: join_cpu.format_cores(),
+            marks: join_cpu.marks(),
             ..row(
                 format!("{GROUPS} groups join, sync and commit"),
-                format!("{listed} groups in {formed_ms:.0} ms"),
+                format!("{listed} groups in {join_ms:.0} ms"),
             )
         },
         Row {
-            cpu: beating.shares(),
+            cpu: heartbeat_cpu.format_cores(),
             ..row(format!("{GROUPS} groups live, a heartbeat"), format!("{heartbeat_us:.1} µs"))
         },
     ])
 }
 
 /// Lets groups of one member each join, fetch their part and commit an offset, all at a time.
-fn form(client: &mut Client, members: &mut [Member]) -> Result<(), BenchError> {
+fn join_sync_and_commit(client: &mut Client, members: &mut [ClassicMember]) -> Result<(), BenchError> {
     if let Some(first) = members.first_mut() {
-        join_until_named(first, client)?;
+        obtain_member_id(first, client)?;
     }
     for member in members.iter().skip(1) {
-        member.post_join(client)?;
+        member.send_join(client)?;
     }
     for member in members.iter_mut().skip(1) {
-        member.collect_join(client)?;
+        member.receive_join(client)?;
     }
-    members.iter().try_for_each(|member| member.post_join(client))?;
+    members.iter().try_for_each(|member| member.send_join(client))?;
     for member in members.iter_mut() {
-        if member.collect_join(client)?.is_none() {
+        if member.receive_join(client)?.is_none() {
             return Err(BenchError::Unexpected(format!("group {} took no member", member.group)));
         }
     }
     for member in members.iter() {
-        member.post_sync(client, parts(std::iter::once(member.id.clone())))?;
+        member.send_sync(client, build_assignments(std::iter::once(member.id.clone())))?;
     }
-    members.iter().try_for_each(|member| member.collect_sync(client).map(drop))?;
-    let version = client.version::<OffsetCommitRequest>(COMMIT_VERSION_MAX)?;
-    members.iter().try_for_each(|member| client.post(version, &commit_request(member)))?;
+    members.iter().try_for_each(|member| member.receive_sync(client).map(drop))?;
+    let version = client.negotiate_version::<OffsetCommitRequest>(COMMIT_VERSION_MAX)?;
+    members.iter().try_for_each(|member| client.send_request(version, &commit_request(member)))?;
     for _ in members.iter() {
-        let response = client.collect::<OffsetCommitRequest>(version)?;
+        let response = client.receive_response::<OffsetCommitRequest>(version)?;
         let codes = response.topics.iter().flat_map(|topic| &topic.partitions);
         if let Some(error_code) =
             codes.map(|partition| partition.error_code).find(|code| *code != ErrorCode::NONE)
@@ -280,7 +283,7 @@ fn form(client: &mut Client, members: &mut [Member]) -> Result<(), BenchError> {
     Ok(())
 }
 
-fn commit_request(member: &Member) -> OffsetCommitRequest {
+fn commit_request(member: &ClassicMember) -> OffsetCommitRequest {
     let partition = OffsetCommitRequestPartition { committed_offset: 0, ..Default::default() };
     OffsetCommitRequest {
         group_id: member.group.clone(),
@@ -296,11 +299,11 @@ fn commit_request(member: &Member) -> OffsetCommitRequest {
 }
 
 /// How many of the thousand groups the brokers list together.
-fn listed(server: &Server) -> Result<usize, BenchError> {
+fn count_listed_groups(server: &ChildServer) -> Result<usize, BenchError> {
     let mut count = 0;
     for address in server.bootstrap()?.split(',') {
         let mut client = Client::connect(address)?;
-        let version = client.version::<ListGroupsRequest>(LIST_VERSION_MAX)?;
+        let version = client.negotiate_version::<ListGroupsRequest>(LIST_VERSION_MAX)?;
         let response = client.call(version, &ListGroupsRequest::default())?;
         if response.error_code != ErrorCode::NONE {
             return Err(response_error("ListGroups", response.error_code));

@@ -9,12 +9,12 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::header::decode_response;
 use chronik_wire::messages::FetchRequest;
 
-use super::limits::round_trips;
-use super::{Settings, median, ratios, show_ratio};
+use super::limits::measure_round_trips;
+use super::{Settings, format_ratio, median, ratios};
 use crate::client::Client;
 use crate::error::BenchError;
 use crate::latencies::Latencies;
-use crate::machine::{CpuClock, CpuUse};
+use crate::machine::{CpuClock, CpuUsage};
 use crate::paced::{self, wait_until};
 use crate::report::{Row, TargetStatus};
 use crate::requests::{FetchFrame, ProduceFrame, batch};
@@ -36,9 +36,9 @@ const CONSUMER_WAIT_MS: i32 = 10_000;
 
 /// Sends a produce and checks that it was acknowledged.
 pub(super) fn produce(client: &mut Client, frame: &ProduceFrame) -> Result<(), BenchError> {
-    client.send(&frame.bytes)?;
-    let response = client.receive()?;
-    if frame.succeeded(response) {
+    client.send_frame(&frame.bytes)?;
+    let response = client.receive_frame()?;
+    if frame.is_success(response) {
         return Ok(());
     }
     Err(BenchError::Unexpected("a produce was answered with an error".into()))
@@ -46,88 +46,93 @@ pub(super) fn produce(client: &mut Client, frame: &ProduceFrame) -> Result<(), B
 
 /// Produces of 100 B with acks=all at replication factor 3 on one connection: closed loop and open loop.
 pub fn produce_rows(settings: &Settings, transport: &str) -> Result<Vec<Row>, BenchError> {
-    let server = settings.serve(&["cluster", "--transport", transport])?;
-    let echo_server = settings.serve(&["echo"])?;
-    let mut echo = Client::plain(echo_server.address()?)?;
+    let server = settings.start_server(&["cluster", "--transport", transport])?;
+    let echo_server = settings.start_server(&["echo"])?;
+    let mut echo = Client::connect_raw(echo_server.address()?)?;
     let mut admin = Client::connect(server.address()?)?;
     let placement = topics::create(&mut admin, "produce-latency", 1, 3, &[])?;
     let mut client = Client::connect(placement.leader(0)?)?;
     let frame = ProduceFrame::new(&client, "produce-latency", 0, -1, &batch(1, 100)?)?;
     paced::closed_loop(&mut client, WARM_UP_REQUESTS, |client| produce(client, &frame))?;
-    round_trips(&mut echo, &frame.bytes, WARM_UP_REQUESTS)?;
+    measure_round_trips(&mut echo, &frame.bytes, WARM_UP_REQUESTS)?;
 
     let (clock, echo_clock) = (CpuClock::read(Some(server.pid())), CpuClock::read(Some(echo_server.pid())));
     let (mut closed, mut open) = (Vec::new(), Vec::new());
     for _ in 0..settings.rounds {
-        let floor = round_trips(&mut echo, &frame.bytes, REQUESTS_PER_ROUND)?;
-        let reached = paced::closed_loop(&mut client, REQUESTS_PER_ROUND, |client| produce(client, &frame))?;
-        closed.push((reached, floor));
+        let baseline = measure_round_trips(&mut echo, &frame.bytes, REQUESTS_PER_ROUND)?;
+        let measured = paced::closed_loop(&mut client, REQUESTS_PER_ROUND, |client| produce(client, &frame))?;
+        closed.push((measured, baseline));
     }
-    let closed_cpu = clock.used();
+    let closed_cpu = clock.usage();
     let requests = settings.rounds as f64 * REQUESTS_PER_ROUND as f64;
     let [cpu_us, echo_cpu_us] =
-        [clock, echo_clock].map(|clock| clock.server_time().as_secs_f64() * 1e6 / requests);
+        [clock, echo_clock].map(|clock| clock.server_cpu_time().as_secs_f64() * 1e6 / requests);
     let clock = CpuClock::read(Some(server.pid()));
     for _ in 0..settings.rounds {
         let count = OPEN_RATE as u64 / 2;
-        let floor = paced::open_loop(&mut echo, OPEN_RATE, count, |client, _| {
-            client.send(&frame.bytes)?;
-            client.receive().map(|_| ())
+        let baseline = paced::open_loop(&mut echo, OPEN_RATE, count, |client, _| {
+            client.send_frame(&frame.bytes)?;
+            client.receive_frame().map(|_| ())
         })?;
-        let reached = paced::open_loop(&mut client, OPEN_RATE, count, |client, _| produce(client, &frame))?;
-        open.push((reached.latencies, floor.latencies));
+        let measured = paced::open_loop(&mut client, OPEN_RATE, count, |client, _| produce(client, &frame))?;
+        open.push((measured.latencies, baseline.latencies));
     }
-    let open_cpu = clock.used();
+    let open_cpu = clock.usage();
     let placement = settings.placement().label();
     let name =
         |kind: &str| format!("produce 100 B, acks=all, RF 3, {transport}, 1 connection, {placement}, {kind}");
     // Over TCP the way is two hops longer; the goal there is performance goal 9.
     let limits = if transport == "tcp" { (2.5, 4.0) } else { (1.5, 3.0) };
-    let mut rows = beside_round_trip(&name("closed loop"), &closed, limits, closed_cpu)?;
+    let mut rows = compare_with_round_trip(&name("closed loop"), &closed, limits, closed_cpu)?;
     if transport == "tcp" {
         rows.push(cpu_row(&name("closed loop"), cpu_us, echo_cpu_us, closed_cpu));
     }
-    rows.extend(beside_round_trip(&name(&format!("open loop at {OPEN_RATE}/s")), &open, limits, open_cpu)?);
+    rows.extend(compare_with_round_trip(
+        &name(&format!("open loop at {OPEN_RATE}/s")),
+        &open,
+        limits,
+        open_cpu,
+    )?);
     Ok(rows)
 }
 
 /// Processor time of all nodes for one produce. The least that they read and write is three times what the echo does:
 /// request and answer, and the append and its answer at both ends.
-fn cpu_row(what: &str, cpu_us: f64, echo_cpu_us: f64, cpu: CpuUse) -> Row {
-    let floor_us = 3.0 * echo_cpu_us;
+fn cpu_row(title: &str, cpu_us: f64, echo_cpu_us: f64, cpu: CpuUsage) -> Row {
+    let baseline_us = 3.0 * echo_cpu_us;
     Row {
-        what: format!("{what}, processor time"),
-        reached: format!("{cpu_us:.0} µs"),
-        limit: format!("3 echoes {floor_us:.0} µs"),
-        ratio: format!("{:.2}", cpu_us / floor_us),
+        title: format!("{title}, processor time"),
+        measured: format!("{cpu_us:.0} µs"),
+        limit: format!("3 echoes {baseline_us:.0} µs"),
+        ratio: format!("{:.2}", cpu_us / baseline_us),
         target: format!("≤ {TCP_CPU_US_MAX} µs"),
-        status: TargetStatus::of(cpu_us <= TCP_CPU_US_MAX),
-        cpu: cpu.shares(),
+        status: TargetStatus::from_met(cpu_us <= TCP_CPU_US_MAX),
+        cpu: cpu.format_cores(),
         marks: cpu.marks(),
     }
 }
 
 /// Rows for p50 and p99 of rounds paired with their floor.
-fn beside_round_trip(
-    what: &str,
+fn compare_with_round_trip(
+    title: &str,
     rounds: &[(Latencies, Latencies)],
-    (p50_times, p99_times): (f64, f64),
-    cpu: CpuUse,
+    (p50_ratio_max, p99_ratio_max): (f64, f64),
+    cpu: CpuUsage,
 ) -> Result<Vec<Row>, BenchError> {
     let mut rows = Vec::new();
-    for (name, quantile, times) in [("p50", 0.5, p50_times), ("p99", 0.99, p99_times)] {
+    for (name, quantile, ratio_max) in [("p50", 0.5, p50_ratio_max), ("p99", 0.99, p99_ratio_max)] {
         let pairs = rounds
             .iter()
-            .map(|(reached, floor)| (reached.quantile_us(quantile), floor.quantile_us(quantile)));
+            .map(|(measured, baseline)| (measured.quantile_us(quantile), baseline.quantile_us(quantile)));
         let ratio = ratios(pairs.clone())?;
         rows.push(Row {
-            what: format!("{what}, {name}"),
-            reached: format!("{:.1} µs", median(pairs.clone().map(|(reached, _)| reached))?),
-            limit: format!("round trip {:.1} µs", median(pairs.map(|(_, floor)| floor))?),
-            ratio: show_ratio(ratio),
-            target: format!("≤ {times}"),
-            status: TargetStatus::of(ratio.median <= times),
-            cpu: cpu.shares(),
+            title: format!("{title}, {name}"),
+            measured: format!("{:.1} µs", median(pairs.clone().map(|(measured, _)| measured))?),
+            limit: format!("round trip {:.1} µs", median(pairs.map(|(_, baseline)| baseline))?),
+            ratio: format_ratio(ratio),
+            target: format!("≤ {ratio_max}"),
+            status: TargetStatus::from_met(ratio.median <= ratio_max),
+            cpu: cpu.format_cores(),
             marks: cpu.marks(),
         });
     }
@@ -136,42 +141,43 @@ fn beside_round_trip(
 
 /// From the scheduled time of a produce to its arrival at a consumer parked at the leader, and at a follower.
 pub fn end_to_end_rows(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let server = settings.serve(&["cluster"])?;
-    let echo_server = settings.serve(&["echo"])?;
-    let mut echo = Client::plain(echo_server.address()?)?;
+    let server = settings.start_server(&["cluster"])?;
+    let echo_server = settings.start_server(&["echo"])?;
+    let mut echo = Client::connect_raw(echo_server.address()?)?;
     let mut rows = Vec::new();
-    for (from, replica) in [("leader", 0), ("follower", 1)] {
-        let topic = format!("end-to-end-{from}");
+    for (role, replica) in [("leader", 0), ("follower", 1)] {
+        let topic = format!("end-to-end-{role}");
         let mut admin = Client::connect(server.address()?)?;
         let placement = topics::create(&mut admin, &topic, 1, 3, &[])?;
         let mut producer = Client::connect(placement.leader(0)?)?;
         let frame = ProduceFrame::new(&producer, &topic, 0, -1, &batch(1, 100)?)?;
         let address = if replica == 0 { placement.leader(0)? } else { placement.follower(0)? };
         let consumer = Consumer::start(address, &topic)?;
-        end_to_end(&mut producer, &frame, &consumer, 50)?;
+        measure_end_to_end(&mut producer, &frame, &consumer, 50)?;
         let clock = CpuClock::read(Some(server.pid()));
         let mut rounds = Vec::new();
         for _ in 0..settings.rounds {
-            let floor = paced::open_loop(&mut echo, END_TO_END_RATE, END_TO_END_PER_ROUND, |client, _| {
-                client.send(&frame.bytes)?;
-                client.receive().map(|_| ())
-            })?;
-            let reached = end_to_end(&mut producer, &frame, &consumer, END_TO_END_PER_ROUND)?;
-            rounds.push((reached, floor.latencies));
+            let baseline =
+                paced::open_loop(&mut echo, END_TO_END_RATE, END_TO_END_PER_ROUND, |client, _| {
+                    client.send_frame(&frame.bytes)?;
+                    client.receive_frame().map(|_| ())
+                })?;
+            let measured = measure_end_to_end(&mut producer, &frame, &consumer, END_TO_END_PER_ROUND)?;
+            rounds.push((measured, baseline.latencies));
         }
-        let what =
-            format!("produce -> long-polling consumer at the {from}, RF 3, open loop at {END_TO_END_RATE}/s");
-        let mut both = beside_round_trip(&what, &rounds, (2.5, 10.0), clock.used())?;
+        let title =
+            format!("produce -> long-polling consumer at the {role}, RF 3, open loop at {END_TO_END_RATE}/s");
+        let mut quantile_rows = compare_with_round_trip(&title, &rounds, (2.5, 10.0), clock.usage())?;
         // The goal is about the median; the 99th percentile is there to be seen.
-        if let Some(p99) = both.get_mut(1) {
+        if let Some(p99) = quantile_rows.get_mut(1) {
             (p99.target, p99.status) = (String::new(), TargetStatus::None);
         }
-        rows.extend(both);
+        rows.extend(quantile_rows);
     }
     Ok(rows)
 }
 
-fn end_to_end(
+fn measure_end_to_end(
     producer: &mut Client,
     frame: &ProduceFrame,
     consumer: &Consumer,
@@ -202,9 +208,11 @@ impl Consumer {
         frame.request.max_wait_ms = CONSUMER_WAIT_MS;
         let (sender, arrivals) = channel();
         let thread = std::thread::spawn(move || {
-            let mut next = 0;
+            let mut next_offset = 0;
             // Ends when nobody listens to it any more, at the latest after one long poll.
-            while let Ok(true) = report(&sender, consume(&mut client, &mut frame, &mut next)) {}
+            while let Ok(true) = report_arrival(&sender, poll_once(&mut client, &mut frame, &mut next_offset))
+            {
+            }
         });
         Ok(Consumer { arrivals, _thread: thread })
     }
@@ -216,7 +224,7 @@ impl Consumer {
 }
 
 /// Hands an arrival over. False after an error; `Err` if nobody listens.
-fn report(
+fn report_arrival(
     sender: &Sender<Result<Instant, BenchError>>,
     arrival: Result<Option<Instant>, BenchError>,
 ) -> Result<bool, ()> {
@@ -228,14 +236,14 @@ fn report(
 }
 
 /// One long poll. `None` if it brought nothing.
-fn consume(
+fn poll_once(
     client: &mut Client,
     frame: &mut FetchFrame,
-    next: &mut i64,
+    next_offset: &mut i64,
 ) -> Result<Option<Instant>, BenchError> {
-    frame.set_offset(*next);
-    client.send(&frame.encode()?)?;
-    let frame_bytes = client.receive()?;
+    frame.set_offset(*next_offset);
+    client.send_frame(&frame.encode()?)?;
+    let frame_bytes = client.receive_frame()?;
     let at = Instant::now();
     let (_, response) = decode_response::<FetchRequest>(Bytes::copy_from_slice(frame_bytes), frame.version)?;
     let partition = response.responses.iter().flat_map(|topic| &topic.partitions).next();
@@ -246,6 +254,6 @@ fn consume(
     if partition.records.is_empty() {
         return Ok(None);
     }
-    *next += 1;
+    *next_offset += 1;
     Ok(Some(at))
 }

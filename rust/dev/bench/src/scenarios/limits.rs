@@ -24,10 +24,10 @@ const SYNC_TIME: Duration = Duration::from_millis(500);
 const COPY_BYTES: usize = 64 << 20;
 
 /// Round trips to the echo server, one after the other, with requests of this size.
-pub fn round_trips(echo: &mut Client, request: &[u8], count: u64) -> Result<Latencies, BenchError> {
+pub fn measure_round_trips(echo: &mut Client, request: &[u8], count: u64) -> Result<Latencies, BenchError> {
     paced::closed_loop(echo, count, |client| {
-        client.send(request)?;
-        client.receive().map(|_| ())
+        client.send_frame(request)?;
+        client.receive_frame().map(|_| ())
     })
 }
 
@@ -56,17 +56,17 @@ pub fn syncs_per_s(directory: &Path) -> Result<f64, BenchError> {
 pub fn sync_latencies(directory: &Path) -> Result<Latencies, BenchError> {
     fs::create_dir_all(directory).map_err(BenchError::io(format!("creating {}", directory.display())))?;
     let path = directory.join(format!("sync-probe-{}", std::process::id()));
-    let what = || BenchError::io(format!("writing {}", path.display()));
-    let mut file = File::create(&path).map_err(what())?;
+    let write_error = || BenchError::io(format!("writing {}", path.display()));
+    let mut file = File::create(&path).map_err(write_error())?;
     let (buffer, mut latencies) = (vec![7; SYNC_APPEND_BYTES], Latencies::new());
     let end = Instant::now() + SYNC_TIME;
     while Instant::now() < end {
         let start = Instant::now();
-        file.write_all(&buffer).map_err(what())?;
-        file.sync_data().map_err(what())?;
+        file.write_all(&buffer).map_err(write_error())?;
+        file.sync_data().map_err(write_error())?;
         latencies.record(start.elapsed());
     }
-    fs::remove_file(&path).map_err(what())?;
+    fs::remove_file(&path).map_err(write_error())?;
     Ok(latencies)
 }
 
@@ -89,7 +89,7 @@ pub fn copy_bytes_per_s() -> f64 {
 }
 
 /// Latency of the cheapest system call.
-pub fn system_calls() -> Latencies {
+pub fn system_call_latencies() -> Latencies {
     let mut latencies = Latencies::new();
     for _ in 0..1_000 {
         // One clock reading around a hundred calls: reading it costs a tenth of a call.
@@ -104,21 +104,21 @@ pub fn system_calls() -> Latencies {
 
 /// All of them as rows.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let echo = settings.serve(&["echo"])?;
-    let mut client = Client::plain(echo.address()?)?;
+    let echo = settings.start_server(&["echo"])?;
+    let mut client = Client::connect_raw(echo.address()?)?;
     let mut request = vec![0; 200];
     request.splice(..4, 196_u32.to_be_bytes());
-    round_trips(&mut client, &request, 500)?;
-    let round_trips = round_trips(&mut client, &request, 5_000)?;
-    let sink = settings.serve(&["sink"])?;
+    measure_round_trips(&mut client, &request, 500)?;
+    let round_trips = measure_round_trips(&mut client, &request, 5_000)?;
+    let sink = settings.start_server(&["sink"])?;
     let stream = stream_bytes_per_s(sink.address()?, 2 << 30)?;
     let syncs = sync_latencies(&settings.data_dir)?;
     let disk = if is_memory_file_system(&settings.data_dir) { " (memory file system!)" } else { "" };
     Ok(vec![
-        Row::plain("loopback round trip, 200 B and 64 B", round_trips.to_string()),
-        Row::plain("loopback stream, 1 MiB writes", format!("{:.2} GB/s", stream / 1e9)),
-        Row::plain("memcpy, 64 MiB", format!("{:.2} GB/s", copy_bytes_per_s() / 1e9)),
-        Row::plain("append 4 KiB + fdatasync", format!("{syncs}{disk}")),
-        Row::plain("system call", format!("{:.2} µs", system_calls().p50_us())),
+        Row::new("loopback round trip, 200 B and 64 B", round_trips.to_string()),
+        Row::new("loopback stream, 1 MiB writes", format!("{:.2} GB/s", stream / 1e9)),
+        Row::new("memcpy, 64 MiB", format!("{:.2} GB/s", copy_bytes_per_s() / 1e9)),
+        Row::new("append 4 KiB + fdatasync", format!("{syncs}{disk}")),
+        Row::new("system call", format!("{:.2} µs", system_call_latencies().p50_us())),
     ])
 }

@@ -10,27 +10,27 @@ pub mod idle;
 pub mod kfake;
 pub mod latency;
 pub mod limits;
-pub mod peers;
+pub mod observability;
+pub mod python;
 pub mod read_scaling;
 pub mod records;
 pub mod startup;
 pub mod throughput;
 pub mod timestamps;
 pub mod transactions;
-pub mod watching;
 
 use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::child::Server;
+use crate::child::ChildServer;
 use crate::error::BenchError;
 use crate::latencies::Spread;
 
 /// Where generator and server run. The kernel's own choice changes a latency by a factor of four from one run to the
 /// next, so latencies are taken with both bound, and their floor in the same place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Placement {
+pub enum CpuPlacement {
     /// On a core each, where there are two
     Separate,
     /// Both on one core
@@ -39,22 +39,22 @@ pub enum Placement {
     Free,
 }
 
-impl Placement {
+impl CpuPlacement {
     /// Cores of generator and server, if they are bound.
     fn cores(self) -> Option<(usize, usize)> {
         match self {
-            Placement::Separate if crate::machine::machine_cores() > 1 => Some((0, 1)),
-            Placement::Shared => Some((0, 0)),
-            Placement::Separate | Placement::Free => None,
+            CpuPlacement::Separate if crate::machine::machine_cores() > 1 => Some((0, 1)),
+            CpuPlacement::Shared => Some((0, 0)),
+            CpuPlacement::Separate | CpuPlacement::Free => None,
         }
     }
 
     /// How a row says it.
     pub fn label(self) -> &'static str {
         match self {
-            Placement::Separate => "a core each",
-            Placement::Shared => "one core",
-            Placement::Free => "not bound",
+            CpuPlacement::Separate => "a core each",
+            CpuPlacement::Shared => "one core",
+            CpuPlacement::Free => "not bound",
         }
     }
 }
@@ -67,7 +67,7 @@ pub struct Settings {
     pub rounds: usize,
     /// Where generator and server run [default: by measurement; latencies on a core each, the rest free]
     #[arg(long, global = true)]
-    pub placement: Option<Placement>,
+    pub placement: Option<CpuPlacement>,
     /// Directory for the files of clusters under test; a real disk, not a memory file system
     #[arg(long, global = true, default_value = "target/bench-data")]
     pub data_dir: PathBuf,
@@ -75,18 +75,18 @@ pub struct Settings {
 
 impl Settings {
     /// Starts a server under test.
-    pub fn serve(&self, args: &[&str]) -> Result<Server, BenchError> {
+    pub fn start_server(&self, args: &[&str]) -> Result<ChildServer, BenchError> {
         let core = self.placement().cores().map(|(_, server)| server.to_string());
         let mut args = args.to_vec();
         if let Some(core) = &core {
             args.extend(["--core", core]);
         }
-        Server::start(&args)
+        ChildServer::start(&args)
     }
 
     /// The placement in force.
-    pub fn placement(&self) -> Placement {
-        self.placement.unwrap_or(Placement::Free)
+    pub fn placement(&self) -> CpuPlacement {
+        self.placement.unwrap_or(CpuPlacement::Free)
     }
 
     /// Binds the generator, or lets it go where it likes.
@@ -100,7 +100,7 @@ impl Settings {
 
 /// Ratios of paired rounds: of the numerators to the denominators.
 pub(crate) fn ratios(pairs: impl IntoIterator<Item = (f64, f64)>) -> Result<Spread, BenchError> {
-    let spread = Spread::of(pairs.into_iter().map(|(over, denominator)| over / denominator));
+    let spread = Spread::of(pairs.into_iter().map(|(numerator, denominator)| numerator / denominator));
     spread.ok_or_else(|| BenchError::Unexpected("no round was measured; pass --rounds 1 or more".into()))
 }
 
@@ -110,6 +110,6 @@ pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> Result<f64, Bench
 }
 
 /// A ratio as the table shows it.
-pub(crate) fn show_ratio(spread: Spread) -> String {
+pub(crate) fn format_ratio(spread: Spread) -> String {
     format!("{:.2} ({:.2}-{:.2})", spread.median, spread.low, spread.high)
 }

@@ -13,8 +13,8 @@ use chronik_wire::messages::AlterClientQuotasRequest;
 use chronik_wire::messages::alter_client_quotas::{EntityData, EntryData, OpData};
 
 use super::latency::produce;
-use super::{Settings, median, ratios, show_ratio};
-use crate::child::Server;
+use super::{Settings, format_ratio, median, ratios};
+use crate::child::ChildServer;
 use crate::client::{CLIENT_ID, Client};
 use crate::error::BenchError;
 use crate::machine::CpuClock;
@@ -26,9 +26,9 @@ const TOPIC: &str = "read-by-many";
 const NODES: usize = 3;
 const READERS_PER_RACK: usize = 2;
 /// What each node may send, in bytes per second: as much as a gigabit link carries.
-const LIMIT: f64 = 125e6;
+const QUOTA_BYTES_PER_S: f64 = 125e6;
 /// How far a node may be off its limit, as a share of it, before something else was measured.
-const OFF_MAX: f64 = 0.05;
+const QUOTA_TOLERANCE: f64 = 0.05;
 /// The log, which readers begin again at its end. Each answer brings one batch, so that a node's count of answers tells
 /// its bytes.
 const BATCHES: i64 = 128;
@@ -37,9 +37,9 @@ const VALUE_BYTES: usize = 1_000;
 /// How long each part of a round is measured.
 const WINDOW: Duration = Duration::from_secs(3);
 /// Longest time until the nodes have sent what a quota lets through at once, and how often to look.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
-const DRAIN_PAUSE: Duration = Duration::from_millis(10);
-const TIMES_MIN: f64 = 2.8;
+const THROTTLE_TIMEOUT: Duration = Duration::from_secs(60);
+const THROTTLE_POLL_INTERVAL: Duration = Duration::from_millis(10);
+const RATIO_MIN: f64 = 2.8;
 
 /// What the readers share.
 struct Readers {
@@ -49,7 +49,7 @@ struct Readers {
     /// Bytes of records received by all.
     received: AtomicU64,
     /// Readers whose latest answer told them to wait: their node has nothing saved up.
-    limited: AtomicU64,
+    throttled: AtomicU64,
     stop: AtomicBool,
 }
 
@@ -63,36 +63,43 @@ struct Rates {
 
 /// The row.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let mut server = settings.serve(&["cluster"])?;
+    let mut server = settings.start_server(&["cluster"])?;
     let mut readers = prepare(server.address()?)?;
     let racks: Vec<String> = readers.brokers.iter().map(|broker| broker.rack.clone()).collect();
     let clock = CpuClock::read(Some(server.pid()));
     let mut rounds = Vec::new();
     for _ in 0..settings.rounds {
-        let one = measure(&mut server, &mut readers, &vec![String::new(); NODES])?;
-        let three = measure(&mut server, &mut readers, &racks)?;
-        check(&one, &three)?;
-        rounds.push((three, one));
+        let leader_only = measure(&mut server, &mut readers, &vec![String::new(); NODES])?;
+        let rack_aware = measure(&mut server, &mut readers, &racks)?;
+        validate_rates(&leader_only, &rack_aware)?;
+        rounds.push((rack_aware, leader_only));
     }
-    let cpu = clock.used();
-    let ratio = ratios(rounds.iter().map(|(three, one)| (three.received, one.received)))?;
+    let cpu = clock.usage();
+    let ratio =
+        ratios(rounds.iter().map(|(rack_aware, leader_only)| (rack_aware.received, leader_only.received)))?;
     let by_node = (0..NODES).map(|node| {
-        median(rounds.iter().filter_map(|(three, _)| three.sent.get(node).copied()))
+        median(rounds.iter().filter_map(|(rack_aware, _)| rack_aware.sent.get(node).copied()))
             .map(|rate| format!("{rate:.1}"))
     });
     let by_node = by_node.collect::<Result<Vec<_>, _>>()?.join(" + ");
     Ok(vec![Row {
-        what: format!(
+        title: format!(
             "{} readers in {NODES} racks, each node limited to {:.0} MB/s",
             NODES * READERS_PER_RACK,
-            LIMIT / 1e6
+            QUOTA_BYTES_PER_S / 1e6
         ),
-        reached: format!("{:.1} MB/s ({by_node})", median(rounds.iter().map(|(three, _)| three.received))?),
-        limit: format!("all at the leader {:.1} MB/s", median(rounds.iter().map(|(_, one)| one.received))?),
-        ratio: show_ratio(ratio),
-        target: format!("≥ {TIMES_MIN}"),
-        status: TargetStatus::of(ratio.median >= TIMES_MIN),
-        cpu: cpu.shares(),
+        measured: format!(
+            "{:.1} MB/s ({by_node})",
+            median(rounds.iter().map(|(rack_aware, _)| rack_aware.received))?
+        ),
+        limit: format!(
+            "all at the leader {:.1} MB/s",
+            median(rounds.iter().map(|(_, leader_only)| leader_only.received))?
+        ),
+        ratio: format_ratio(ratio),
+        target: format!("≥ {RATIO_MIN}"),
+        status: TargetStatus::from_met(ratio.median >= RATIO_MIN),
+        cpu: cpu.format_cores(),
         marks: cpu.marks(),
     }])
 }
@@ -100,7 +107,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
 /// Sets the limit and writes the log.
 fn prepare(address: &str) -> Result<Readers, BenchError> {
     let mut admin = Client::connect(address)?;
-    limit_nodes(&mut admin)?;
+    set_quota(&mut admin)?;
     let leader = topics::create(&mut admin, TOPIC, 1, 3, &[])?.leader(0)?.to_owned();
     let mut producer = Client::connect(&leader)?;
     let records = batch(RECORDS_PER_BATCH as usize, VALUE_BYTES)?;
@@ -113,16 +120,16 @@ fn prepare(address: &str) -> Result<Readers, BenchError> {
         leader,
         batch_bytes: records.len(),
         received: AtomicU64::new(0),
-        limited: AtomicU64::new(0),
+        throttled: AtomicU64::new(0),
         stop: AtomicBool::new(false),
     })
 }
 
-fn limit_nodes(admin: &mut Client) -> Result<(), BenchError> {
+fn set_quota(admin: &mut Client) -> Result<(), BenchError> {
     let entity = vec![EntityData { entity_type: "client-id".into(), entity_name: Some(CLIENT_ID.into()) }];
-    let ops = vec![OpData { key: "consumer_byte_rate".into(), value: LIMIT, remove: false }];
+    let ops = vec![OpData { key: "consumer_byte_rate".into(), value: QUOTA_BYTES_PER_S, remove: false }];
     let request = AlterClientQuotasRequest { entries: vec![EntryData { entity, ops }], validate_only: false };
-    let response = admin.call(admin.version::<AlterClientQuotasRequest>(0)?, &request)?;
+    let response = admin.call(admin.negotiate_version::<AlterClientQuotasRequest>(0)?, &request)?;
     match response.entries.first().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |entry| entry.error_code) {
         ErrorCode::NONE => Ok(()),
         code => Err(BenchError::ErrorResponse { what: "AlterClientQuotas".into(), code }),
@@ -130,14 +137,14 @@ fn limit_nodes(admin: &mut Client) -> Result<(), BenchError> {
 }
 
 /// Has readers read, some in each of these racks, and measures once every node they read from is at its limit.
-fn measure(server: &mut Server, readers: &mut Readers, racks: &[String]) -> Result<Rates, BenchError> {
-    readers.limited = AtomicU64::new(0);
+fn measure(server: &mut ChildServer, readers: &mut Readers, racks: &[String]) -> Result<Rates, BenchError> {
+    readers.throttled = AtomicU64::new(0);
     readers.stop = AtomicBool::new(false);
     let readers = &*readers;
     thread::scope(|scope| {
         let racks = racks.iter().flat_map(|rack| [rack; READERS_PER_RACK]);
         let running: Vec<_> = racks.map(|rack| scope.spawn(|| readers.read(rack))).collect();
-        let rates = drained(readers, &running).and_then(|()| window(server, readers));
+        let rates = wait_until_throttled(readers, &running).and_then(|()| measure_window(server, readers));
         readers.stop.store(true, Ordering::Relaxed);
         // A reader's own error says more than what it led to.
         for reader in running {
@@ -148,23 +155,23 @@ fn measure(server: &mut Server, readers: &mut Readers, racks: &[String]) -> Resu
 }
 
 /// Waits until the nodes have sent what a quota lets through at once after a rest, and all readers are held up.
-fn drained(
+fn wait_until_throttled(
     readers: &Readers,
     running: &[ScopedJoinHandle<'_, Result<(), BenchError>>],
 ) -> Result<(), BenchError> {
-    let deadline = Instant::now() + DRAIN_TIMEOUT;
-    while readers.limited.load(Ordering::Relaxed) < running.len() as u64 {
+    let deadline = Instant::now() + THROTTLE_TIMEOUT;
+    while readers.throttled.load(Ordering::Relaxed) < running.len() as u64 {
         if Instant::now() > deadline || running.iter().any(ScopedJoinHandle::is_finished) {
             return Err(BenchError::Unexpected(format!(
-                "the nodes did not reach their limit within {DRAIN_TIMEOUT:?}: too slow a machine, or too busy"
+                "the nodes did not reach their limit within {THROTTLE_TIMEOUT:?}: too slow a machine, or too busy"
             )));
         }
-        thread::sleep(DRAIN_PAUSE);
+        thread::sleep(THROTTLE_POLL_INTERVAL);
     }
     Ok(())
 }
 
-fn window(server: &mut Server, readers: &Readers) -> Result<Rates, BenchError> {
+fn measure_window(server: &mut ChildServer, readers: &Readers) -> Result<Rates, BenchError> {
     let begin = Instant::now();
     let (received, served) = (readers.received.load(Ordering::Relaxed), served_fetches(server, readers)?);
     thread::sleep(WINDOW);
@@ -177,7 +184,7 @@ fn window(server: &mut Server, readers: &Readers) -> Result<Rates, BenchError> {
 }
 
 /// Answers with records so far, by each node's own count.
-fn served_fetches(server: &mut Server, readers: &Readers) -> Result<Vec<u64>, BenchError> {
+fn served_fetches(server: &mut ChildServer, readers: &Readers) -> Result<Vec<u64>, BenchError> {
     let count = |broker: &Broker| {
         let stats = server.query(&format!("stats {}", broker.id))?;
         let count = |name| stats.get(name).and_then(|count: &String| count.parse::<u64>().ok()).unwrap_or(0);
@@ -187,15 +194,18 @@ fn served_fetches(server: &mut Server, readers: &Readers) -> Result<Vec<u64>, Be
 }
 
 /// A ratio says something only if the limit was what held one node back, and if it held back each of the three.
-fn check(one: &Rates, three: &Rates) -> Result<(), BenchError> {
-    let limit = LIMIT / 1e6;
-    let (least, most) = (limit * (1.0 - OFF_MAX), limit * (1.0 + OFF_MAX));
-    let alone = one.sent.iter().filter(|rate| **rate > 0.0).count() == 1;
-    if !alone || one.received < least || one.sent.iter().chain(&three.sent).any(|rate| *rate > most) {
+fn validate_rates(leader_only: &Rates, rack_aware: &Rates) -> Result<(), BenchError> {
+    let limit = QUOTA_BYTES_PER_S / 1e6;
+    let (least, most) = (limit * (1.0 - QUOTA_TOLERANCE), limit * (1.0 + QUOTA_TOLERANCE));
+    let is_single_node = leader_only.sent.iter().filter(|rate| **rate > 0.0).count() == 1;
+    if !is_single_node
+        || leader_only.received < least
+        || leader_only.sent.iter().chain(&rack_aware.sent).any(|rate| *rate > most)
+    {
         return Err(BenchError::Unexpected(format!(
             "with a limit of {limit} MB/s the nodes sent {:.1?} to readers at the leader and {:.1?} to readers in \
              racks: the comparison does not compare what it says",
-            one.sent, three.sent
+            leader_only.sent, rack_aware.sent
         )));
     }
     Ok(())
@@ -208,31 +218,32 @@ impl Readers {
         let mut fetch = FetchFrame::new(&client, TOPIC, 0, 0)?;
         fetch.request.rack_id = rack.to_owned();
         fetch.request.max_bytes = i32::try_from(self.batch_bytes).unwrap_or(i32::MAX);
-        let (mut offset, mut limited) = (0, false);
+        let (mut offset, mut throttled) = (0, false);
         while !self.stop.load(Ordering::Relaxed) {
             fetch.set_offset(offset);
             let response = client.call(fetch.version, &fetch.request)?;
-            let part = response.responses.first().and_then(|topic| topic.partitions.first());
-            let part = part.ok_or_else(|| BenchError::Unexpected("an answer without a partition".into()))?;
-            if part.error_code != ErrorCode::NONE {
-                return Err(BenchError::ErrorResponse { what: "Fetch".into(), code: part.error_code });
+            let partition = response.responses.first().and_then(|topic| topic.partitions.first());
+            let partition =
+                partition.ok_or_else(|| BenchError::Unexpected("an answer without a partition".into()))?;
+            if partition.error_code != ErrorCode::NONE {
+                return Err(BenchError::ErrorResponse { what: "Fetch".into(), code: partition.error_code });
             }
-            if part.preferred_read_replica >= 0 {
-                client = Client::connect(self.address(part.preferred_read_replica)?)?;
+            if partition.preferred_read_replica >= 0 {
+                client = Client::connect(self.address(partition.preferred_read_replica)?)?;
                 continue;
             }
-            if part.records.len() != self.batch_bytes {
-                let text = format!("{} bytes came instead of one batch", part.records.len());
+            if partition.records.len() != self.batch_bytes {
+                let text = format!("{} bytes came instead of one batch", partition.records.len());
                 return Err(BenchError::Unexpected(text));
             }
             self.received.fetch_add(self.batch_bytes as u64, Ordering::Relaxed);
             offset = (offset + RECORDS_PER_BATCH) % (BATCHES * RECORDS_PER_BATCH);
-            match (limited, response.throttle_time_ms > 0) {
-                (false, true) => self.limited.fetch_add(1, Ordering::Relaxed),
-                (true, false) => self.limited.fetch_sub(1, Ordering::Relaxed),
+            match (throttled, response.throttle_time_ms > 0) {
+                (false, true) => self.throttled.fetch_add(1, Ordering::Relaxed),
+                (true, false) => self.throttled.fetch_sub(1, Ordering::Relaxed),
                 _ => 0,
             };
-            limited = response.throttle_time_ms > 0;
+            throttled = response.throttle_time_ms > 0;
             thread::sleep(Duration::from_millis(response.throttle_time_ms.unsigned_abs().into()));
         }
         Ok(())

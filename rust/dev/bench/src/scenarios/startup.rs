@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use super::Settings;
 use crate::client::Client;
-use crate::cluster::{ClusterArgs, Peers, Storage, failed};
+use crate::cluster::{ClusterArgs, PeerTransport, Storage, with_context};
 use crate::error::BenchError;
 use crate::latencies::Latencies;
 use crate::machine::CpuClock;
@@ -25,7 +25,7 @@ const CLUSTER: ClusterArgs = ClusterArgs {
     nodes: NODES,
     storage: Storage::Memory,
     data_dir: None,
-    transport: Peers::Inproc,
+    transport: PeerTransport::Inproc,
     shards: 1,
 };
 
@@ -37,19 +37,20 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         let begin = Instant::now();
         let cluster = CLUSTER.start()?;
         starts.record(begin.elapsed());
-        every_node_shows_all(&cluster.bootstrap_servers())?;
+        check_all_nodes_in_metadata(&cluster.bootstrap_servers())?;
         let begin = Instant::now();
-        cluster.stop().map_err(failed("stopping a cluster"))?;
+        cluster.stop().map_err(with_context("stopping a cluster"))?;
         stops.record(begin.elapsed());
     }
-    let creates = creations(TOPICS_PER_ROUND * settings.rounds)?;
+    let creates = measure_topic_creation(TOPICS_PER_ROUND * settings.rounds)?;
     // Cluster and generator share the process here, so only foreign load marks the rows.
-    let marks: Vec<&'static str> = clock.used().marks().into_iter().filter(|mark| *mark == "busy").collect();
-    let row = |what: &str, value_us: f64, target_ms: Option<f64>| Row {
+    let marks: Vec<&'static str> = clock.usage().marks().into_iter().filter(|mark| *mark == "busy").collect();
+    let row = |title: &str, value_us: f64, target_ms: Option<f64>| Row {
         target: target_ms.map_or_else(String::new, |target| format!("≤ {target} ms")),
-        status: target_ms.map_or(TargetStatus::None, |target| TargetStatus::of(value_us <= target * 1e3)),
+        status: target_ms
+            .map_or(TargetStatus::None, |target| TargetStatus::from_met(value_us <= target * 1e3)),
         marks: marks.clone(),
-        ..Row::plain(what, format!("{:.2} ms", value_us / 1e3))
+        ..Row::new(title, format!("{:.2} ms", value_us / 1e3))
     };
     Ok(vec![
         row("Cluster(3) start, all nodes in every Metadata, p50", starts.p50_us(), Some(START_P50_MS)),
@@ -61,12 +62,12 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
 }
 
 /// A start that returned too early is not fast but wrong.
-fn every_node_shows_all(bootstrap: &str) -> Result<(), BenchError> {
+fn check_all_nodes_in_metadata(bootstrap: &str) -> Result<(), BenchError> {
     for address in bootstrap.split(',') {
-        let shown = topics::brokers(&mut Client::connect(address)?)?.len();
-        if shown != NODES {
+        let listed = topics::brokers(&mut Client::connect(address)?)?.len();
+        if listed != NODES {
             return Err(BenchError::Unexpected(format!(
-                "{address} shows {shown} of {NODES} nodes after start"
+                "{address} shows {listed} of {NODES} nodes after start"
             )));
         }
     }
@@ -74,7 +75,7 @@ fn every_node_shows_all(bootstrap: &str) -> Result<(), BenchError> {
 }
 
 /// Times topic creation, and checks at every node that the topic can be used when the call returns.
-fn creations(count: usize) -> Result<Latencies, BenchError> {
+fn measure_topic_creation(count: usize) -> Result<Latencies, BenchError> {
     let cluster = CLUSTER.start()?;
     let bootstrap = cluster.bootstrap_servers();
     let connected: Result<Vec<Client>, BenchError> = bootstrap.split(',').map(Client::connect).collect();
@@ -85,7 +86,7 @@ fn creations(count: usize) -> Result<Latencies, BenchError> {
         let begin = Instant::now();
         cluster
             .create_topic(&name, Some(1), Some(NODES as i16), &BTreeMap::new())
-            .map_err(failed("creating a topic"))?;
+            .map_err(with_context("creating a topic"))?;
         latencies.record(begin.elapsed());
         for client in &mut clients {
             if !topics::has_leaders(client, &name)? {
@@ -95,6 +96,6 @@ fn creations(count: usize) -> Result<Latencies, BenchError> {
             }
         }
     }
-    cluster.stop().map_err(failed("stopping a cluster"))?;
+    cluster.stop().map_err(with_context("stopping a cluster"))?;
     Ok(latencies)
 }

@@ -7,7 +7,7 @@ use chronik_wire::messages::ListOffsetsRequest;
 use chronik_wire::messages::list_offsets::{EARLIEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsTopic};
 
 use super::latency::produce;
-use super::{Settings, median, ratios, show_ratio};
+use super::{Settings, format_ratio, median, ratios};
 use crate::client::Client;
 use crate::error::BenchError;
 use crate::machine::CpuClock;
@@ -26,19 +26,20 @@ const RECORDS_PER_BATCH: i64 = 50;
 const VALUE_BYTES: usize = 1_000;
 const LOOKUPS_PER_ROUND: u64 = 400;
 const VERSION_MAX: i16 = 5;
-const TIMES_MAX: f64 = 2.0;
+const RATIO_MAX: f64 = 2.0;
 /// The first record's time, in milliseconds: long ago, but no special value.
-const BEGAN_MS: i64 = 1_000_000;
+const FIRST_TIMESTAMP_MS: i64 = 1_000_000;
 
 /// The rows.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let server = settings.serve(&["cluster"])?;
+    let server = settings.start_server(&["cluster"])?;
     let mut admin = Client::connect(server.address()?)?;
     let configs = [("segment.bytes", SEGMENT_BYTES), ("retention.ms", "-1")];
-    let placement = topics::create(&mut admin, TOPIC, 1, 3, &configs)?;
-    let mut client = Client::connect(placement.leader(0)?)?;
+    let replicas = topics::create(&mut admin, TOPIC, 1, 3, &configs)?;
+    let mut client = Client::connect(replicas.leader(0)?)?;
     for number in 0..BATCHES {
-        let frame = ProduceFrame::new(&client, TOPIC, 0, -1, &timed_batch(number * RECORDS_PER_BATCH)?)?;
+        let frame =
+            ProduceFrame::new(&client, TOPIC, 0, -1, &timestamped_batch(number * RECORDS_PER_BATCH)?)?;
         produce(&mut client, &frame)?;
     }
     let clock = CpuClock::read(Some(server.pid()));
@@ -51,20 +52,20 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         let searched = paced::closed_loop(&mut client, LOOKUPS_PER_ROUND, |client| {
             // A prime step walks through the whole log, in no order that a cache would like.
             number = (number + 104_729) % (BATCHES * RECORDS_PER_BATCH);
-            check_offset_lookup(client, BEGAN_MS + number, number)
+            check_offset_lookup(client, FIRST_TIMESTAMP_MS + number, number)
         })?;
         rounds.push((searched.p50_us(), direct.p50_us()));
     }
-    let cpu = clock.used();
+    let cpu = clock.usage();
     let ratio = ratios(rounds.iter().copied())?;
     Ok(vec![Row {
-        what: format!("offset by timestamp, {SEGMENTS} segments, p50"),
-        reached: format!("{:.1} µs", median(rounds.iter().map(|(searched, _)| *searched))?),
+        title: format!("offset by timestamp, {SEGMENTS} segments, p50"),
+        measured: format!("{:.1} µs", median(rounds.iter().map(|(searched, _)| *searched))?),
         limit: format!("earliest offset {:.1} µs", median(rounds.iter().map(|(_, direct)| *direct))?),
-        ratio: show_ratio(ratio),
-        target: format!("≤ {TIMES_MAX}"),
-        status: TargetStatus::of(ratio.median <= TIMES_MAX),
-        cpu: cpu.shares(),
+        ratio: format_ratio(ratio),
+        target: format!("≤ {RATIO_MAX}"),
+        status: TargetStatus::from_met(ratio.median <= RATIO_MAX),
+        cpu: cpu.format_cores(),
         marks: cpu.marks(),
     }])
 }
@@ -74,7 +75,7 @@ fn check_offset_lookup(client: &mut Client, timestamp: i64, expected: i64) -> Re
     let partition = ListOffsetsPartition { timestamp, ..ListOffsetsPartition::default() };
     let topic = ListOffsetsTopic { name: TOPIC.into(), partitions: vec![partition] };
     let request = ListOffsetsRequest { topics: vec![topic], ..ListOffsetsRequest::default() };
-    let response = client.call(client.version::<ListOffsetsRequest>(VERSION_MAX)?, &request)?;
+    let response = client.call(client.negotiate_version::<ListOffsetsRequest>(VERSION_MAX)?, &request)?;
     let found = response.topics.iter().flat_map(|topic| &topic.partitions).next();
     let found = found.ok_or_else(|| BenchError::Unexpected("an answer without a partition".into()))?;
     match found.error_code {
@@ -88,11 +89,11 @@ fn check_offset_lookup(client: &mut Client, timestamp: i64, expected: i64) -> Re
 }
 
 /// A batch whose records are a millisecond apart: the record at offset n has the time of n.
-fn timed_batch(first: i64) -> Result<Bytes, BenchError> {
+fn timestamped_batch(first: i64) -> Result<Bytes, BenchError> {
     let value = [b'v'; VALUE_BYTES];
     let mut builder = BatchBuilder::new();
     for number in first..first + RECORDS_PER_BATCH {
-        builder.push(BEGAN_MS + number, None, Some(&value), &[]);
+        builder.push(FIRST_TIMESTAMP_MS + number, None, Some(&value), &[]);
     }
     Ok(builder.build()?)
 }

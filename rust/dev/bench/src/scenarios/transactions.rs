@@ -12,7 +12,7 @@ use chronik_wire::messages::{
 };
 
 use super::{Settings, median};
-use crate::child::Server;
+use crate::child::ChildServer;
 use crate::client::Client;
 use crate::coordinators::{self, TRANSACTION, response_error};
 use crate::error::BenchError;
@@ -22,7 +22,7 @@ use crate::report::{Row, TargetStatus};
 use crate::topics;
 
 const TRANSACTIONS_PER_ROUND: u64 = 1_000;
-const WARM_UP: u64 = 200;
+const WARM_UP_TRANSACTIONS: u64 = 200;
 const PER_SECOND_MIN: f64 = 1_000.0;
 const VALUE_BYTES: usize = 100;
 const TRANSACTION_TIMEOUT_MS: i32 = 60_000;
@@ -34,49 +34,57 @@ const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy)]
 struct TransactionProtocol {
     name: &'static str,
-    names_partitions: bool,
-    produce: i16,
-    end: i16,
+    adds_partitions: bool,
+    produce_version: i16,
+    end_txn_version: i16,
 }
 
 const CLASSIC: TransactionProtocol = TransactionProtocol {
     name: "AddPartitions, Produce, EndTxn",
-    names_partitions: true,
-    produce: 8,
-    end: 2,
+    adds_partitions: true,
+    produce_version: 8,
+    end_txn_version: 2,
 };
-const IMPLICIT: TransactionProtocol =
-    TransactionProtocol { name: "Produce, EndTxn (KIP-890)", names_partitions: false, produce: 12, end: 5 };
-const ADD_VERSION: i16 = 2;
-const INIT_VERSION: i16 = 1;
+const IMPLICIT: TransactionProtocol = TransactionProtocol {
+    name: "Produce, EndTxn (KIP-890)",
+    adds_partitions: false,
+    produce_version: 12,
+    end_txn_version: 5,
+};
+const ADD_PARTITIONS_VERSION: i16 = 2;
+const INIT_PRODUCER_ID_VERSION: i16 = 1;
 
 /// The rows.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let server = settings.serve(&["cluster"])?;
-    [CLASSIC, IMPLICIT].into_iter().map(|protocol| row(settings, &server, protocol)).collect()
+    let server = settings.start_server(&["cluster"])?;
+    [CLASSIC, IMPLICIT].into_iter().map(|protocol| measure_protocol(settings, &server, protocol)).collect()
 }
 
-fn row(settings: &Settings, server: &Server, protocol: TransactionProtocol) -> Result<Row, BenchError> {
+fn measure_protocol(
+    settings: &Settings,
+    server: &ChildServer,
+    protocol: TransactionProtocol,
+) -> Result<Row, BenchError> {
     let mut producer = Producer::new(server, protocol)?;
-    producer.round(WARM_UP)?;
+    producer.run_round(WARM_UP_TRANSACTIONS)?;
     let clock = CpuClock::read(Some(server.pid()));
     let mut rounds = Vec::new();
     let mut latencies = Latencies::new();
     for _ in 0..settings.rounds {
         let begin = Instant::now();
-        latencies.add(&producer.round(TRANSACTIONS_PER_ROUND)?);
+        latencies.merge(&producer.run_round(TRANSACTIONS_PER_ROUND)?);
         rounds.push(TRANSACTIONS_PER_ROUND as f64 / begin.elapsed().as_secs_f64());
     }
-    let cpu = clock.used();
+    let cpu = clock.usage();
     let spread = Spread::of(rounds.iter().copied());
     let spread = spread.ok_or_else(|| BenchError::Unexpected("no round was measured".into()))?;
     Ok(Row {
         limit: format!("p50 {:.0} p99 {:.0} µs", latencies.p50_us(), latencies.p99_us()),
         target: format!("≥ {PER_SECOND_MIN}/s"),
-        status: TargetStatus::of(spread.median >= PER_SECOND_MIN),
-        cpu: cpu.shares(),
+        status: TargetStatus::from_met(spread.median >= PER_SECOND_MIN),
+        cpu: cpu.format_cores(),
         marks: cpu.marks(),
-        ..Row::plain(
+        ..Row::new(
             &format!("transactions of 1 record, 1 producer, RF 3, {}", protocol.name),
             format!("{:.0}/s ({:.0}-{:.0})", median(rounds)?, spread.low, spread.high),
         )
@@ -97,18 +105,18 @@ struct Producer {
 }
 
 impl Producer {
-    fn new(server: &Server, protocol: TransactionProtocol) -> Result<Producer, BenchError> {
+    fn new(server: &ChildServer, protocol: TransactionProtocol) -> Result<Producer, BenchError> {
         let mut admin = Client::connect(server.address()?)?;
-        let topic = format!("transactions-{}", protocol.end);
-        let id = format!("producer-{}", protocol.end);
-        let placement = topics::create(&mut admin, &topic, 1, 3, &[])?;
+        let topic = format!("transactions-{}", protocol.end_txn_version);
+        let id = format!("producer-{}", protocol.end_txn_version);
+        let replicas = topics::create(&mut admin, &topic, 1, 3, &[])?;
         let coordinator = coordinators::find(&mut admin, &id, TRANSACTION)?;
         let mut producer = Producer {
             protocol,
             id,
             topic,
             coordinator: Client::connect(&coordinator)?,
-            leader: Client::connect(placement.leader(0)?)?,
+            leader: Client::connect(replicas.leader(0)?)?,
             producer_id: -1,
             epoch: -1,
             sequence: 0,
@@ -126,13 +134,13 @@ impl Producer {
         };
         let deadline = Instant::now() + COORDINATOR_TIMEOUT;
         loop {
-            let response = self.coordinator.call(INIT_VERSION, &request)?;
+            let response = self.coordinator.call(INIT_PRODUCER_ID_VERSION, &request)?;
             match response.error_code {
                 ErrorCode::NONE => {
                     (self.producer_id, self.epoch) = (response.producer_id, response.producer_epoch);
                     return Ok(());
                 }
-                code if coordinators::opens_soon(code) && Instant::now() < deadline => {
+                code if coordinators::is_retriable(code) && Instant::now() < deadline => {
                     std::thread::sleep(Duration::from_millis(1));
                 }
                 code => return Err(response_error("InitProducerId", code)),
@@ -140,11 +148,11 @@ impl Producer {
         }
     }
 
-    fn round(&mut self, count: u64) -> Result<Latencies, BenchError> {
+    fn run_round(&mut self, count: u64) -> Result<Latencies, BenchError> {
         let mut latencies = Latencies::new();
         for _ in 0..count {
             let begin = Instant::now();
-            if self.protocol.names_partitions {
+            if self.protocol.adds_partitions {
                 self.add_partition()?;
             }
             self.produce()?;
@@ -163,10 +171,10 @@ impl Producer {
             v3_and_below_topics: vec![topic],
             ..AddPartitionsToTxnRequest::default()
         };
-        let response = self.coordinator.call(ADD_VERSION, &request)?;
+        let response = self.coordinator.call(ADD_PARTITIONS_VERSION, &request)?;
         let results =
             response.results_by_topic_v3_and_below.iter().flat_map(|topic| &topic.results_by_partition);
-        one("AddPartitionsToTxn", results.map(|partition| partition.partition_error_code))
+        check_first_result("AddPartitionsToTxn", results.map(|partition| partition.partition_error_code))
     }
 
     fn produce(&mut self) -> Result<(), BenchError> {
@@ -187,9 +195,9 @@ impl Producer {
                 ..TopicProduceData::default()
             }],
         };
-        let response = self.leader.call(self.protocol.produce, &request)?;
+        let response = self.leader.call(self.protocol.produce_version, &request)?;
         let results = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-        one("Produce", results.map(|partition| partition.error_code))
+        check_first_result("Produce", results.map(|partition| partition.error_code))
     }
 
     fn commit(&mut self) -> Result<(), BenchError> {
@@ -199,8 +207,8 @@ impl Producer {
             producer_epoch: self.epoch,
             committed: true,
         };
-        let response = self.coordinator.call(self.protocol.end, &request)?;
-        one("EndTxn", std::iter::once(response.error_code))?;
+        let response = self.coordinator.call(self.protocol.end_txn_version, &request)?;
+        check_first_result("EndTxn", std::iter::once(response.error_code))?;
         if response.producer_id >= 0 && response.producer_epoch != self.epoch {
             // The next transaction has its own epoch, and its sequence begins anew.
             (self.producer_id, self.epoch, self.sequence) =
@@ -211,7 +219,7 @@ impl Producer {
 }
 
 /// That there is one result, and no error.
-fn one(what: &str, mut codes: impl Iterator<Item = ErrorCode>) -> Result<(), BenchError> {
+fn check_first_result(what: &str, mut codes: impl Iterator<Item = ErrorCode>) -> Result<(), BenchError> {
     match codes.next() {
         Some(ErrorCode::NONE) => Ok(()),
         Some(code) => Err(response_error(what, code)),

@@ -17,25 +17,26 @@ pub(super) fn serve(mut stream: TcpStream, response_bytes: usize) -> io::Result<
         *prefix = length.to_be_bytes();
     }
     let mut buffer = vec![0; ECHO_BUFFER_BYTES];
-    let mut have = 0;
+    let mut filled = 0;
     loop {
-        let free_space = buffer.get_mut(have..).unwrap_or_default();
+        let free_space = buffer.get_mut(filled..).unwrap_or_default();
         match stream.read(free_space)? {
             0 => return Ok(()),
-            read => have += read,
+            read => filled += read,
         }
-        let mut taken = 0;
-        while let Some(frame) = frame_end(buffer.get(taken..have).unwrap_or_default()) {
-            taken += frame;
+        let mut consumed = 0;
+        while let Some(frame_bytes) = complete_frame_length(buffer.get(consumed..filled).unwrap_or_default())
+        {
+            consumed += frame_bytes;
             stream.write_all(&response)?;
         }
-        buffer.copy_within(taken..have, 0);
-        have -= taken;
+        buffer.copy_within(consumed..filled, 0);
+        filled -= consumed;
     }
 }
 
 /// Length of the frame at the front, its prefix included, if all of it is there.
-fn frame_end(bytes: &[u8]) -> Option<usize> {
+fn complete_frame_length(bytes: &[u8]) -> Option<usize> {
     let length = u32::from_be_bytes(*bytes.first_chunk::<4>()?) as usize;
     (bytes.len() >= 4 + length).then_some(4 + length)
 }

@@ -16,7 +16,7 @@ use crate::machine;
 
 /// The kinds of servers.
 #[derive(Debug, Subcommand)]
-pub enum Kind {
+pub enum ServerKind {
     /// Answers every frame with a frame of a fixed size: the floor of any acknowledgement
     Echo {
         /// Bytes of the answer
@@ -40,7 +40,7 @@ pub enum Kind {
 pub struct ServeArgs {
     /// What to serve
     #[command(subcommand)]
-    pub kind: Kind,
+    pub kind: ServerKind,
     /// Bind the process to this core
     #[arg(long, global = true)]
     pub core: Option<usize>,
@@ -52,21 +52,23 @@ pub fn run(args: ServeArgs) -> Result<(), BenchError> {
         machine::pin(core)?;
     }
     match args.kind {
-        Kind::Echo { answer_bytes } => serve_connections(move |stream| echo::serve(stream, answer_bytes)),
-        Kind::Sink => serve_connections(echo::sink),
-        Kind::Null => null_broker::run(),
-        Kind::Idle => {
-            ready("");
+        ServerKind::Echo { answer_bytes } => {
+            serve_connections(move |stream| echo::serve(stream, answer_bytes))
+        }
+        ServerKind::Sink => serve_connections(echo::sink),
+        ServerKind::Null => null_broker::run(),
+        ServerKind::Idle => {
+            announce_ready("");
             serve_commands(|_| String::new());
             Ok(())
         }
-        Kind::Cluster(args) => cluster::run(&args),
-        Kind::Servers => servers::run(),
+        ServerKind::Cluster(args) => cluster::run(&args),
+        ServerKind::Servers => servers::run(),
     }
 }
 
 /// Says that the server listens.
-fn ready(values: &str) {
+fn announce_ready(values: &str) {
     println!("{READY} {values}");
     let _ = std::io::stdout().flush();
 }
@@ -91,7 +93,7 @@ fn serve_connections(
             std::thread::spawn(move || serve(stream));
         }
     });
-    ready(&format!("address={address}"));
+    announce_ready(&format!("address={address}"));
     serve_commands(|_| String::new());
     Ok(())
 }

@@ -22,7 +22,7 @@ use chronik_wire::types::{LeaderEpoch, Offset};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{ready, serve_commands};
+use super::{announce_ready, serve_commands};
 use crate::error::BenchError;
 use crate::requests;
 
@@ -54,7 +54,7 @@ pub(super) fn run() -> Result<(), BenchError> {
             let batch = requests::large_batch().unwrap_or_default();
             loop {
                 let (stream, _) = listener.accept().await?;
-                tokio::spawn(connection(stream, address.port(), batch.clone()));
+                tokio::spawn(serve_connection(stream, address.port(), batch.clone()));
             }
             #[allow(unreachable_code)]
             Ok::<(), std::io::Error>(())
@@ -63,23 +63,23 @@ pub(super) fn run() -> Result<(), BenchError> {
     let address = address_receiver
         .recv()
         .map_err(|_| BenchError::Unexpected("the null broker could not bind a port".into()))?;
-    ready(&format!("address={address}"));
+    announce_ready(&format!("address={address}"));
     serve_commands(|_| String::new());
     Ok(())
 }
 
-async fn connection(mut stream: TcpStream, port: u16, batch: Bytes) -> Result<(), BenchError> {
+async fn serve_connection(mut stream: TcpStream, port: u16, batch: Bytes) -> Result<(), BenchError> {
     stream.set_nodelay(true).map_err(BenchError::io("setting no delay"))?;
     let mut input = BytesMut::with_capacity(READ_BYTES);
     let mut discard = 0;
     loop {
-        let gone = discard.min(input.len());
-        input.advance(gone);
-        discard -= gone;
+        let discarded = discard.min(input.len());
+        input.advance(discarded);
+        discard -= discarded;
         if discard == 0
-            && let Some((response, rest)) = next(&mut input, port, &batch)?
+            && let Some((response, unread_bytes)) = next_response(&mut input, port, &batch)?
         {
-            discard = rest;
+            discard = unread_bytes;
             for chunk in response {
                 stream.write_all(&chunk).await.map_err(BenchError::io("answering"))?;
             }
@@ -94,7 +94,11 @@ async fn connection(mut stream: TcpStream, port: u16, batch: Bytes) -> Result<()
 }
 
 /// The next answer, and how many bytes of its request are still to be thrown away.
-fn next(input: &mut BytesMut, port: u16, batch: &Bytes) -> Result<Option<(Vec<Bytes>, usize)>, BenchError> {
+fn next_response(
+    input: &mut BytesMut,
+    port: u16,
+    batch: &Bytes,
+) -> Result<Option<(Vec<Bytes>, usize)>, BenchError> {
     let Some(length) = input.first_chunk::<4>() else { return Ok(None) };
     let length = u32::from_be_bytes(*length) as usize;
     if input.len() < 4 + length.min(HEAD_BYTES) {
@@ -105,11 +109,11 @@ fn next(input: &mut BytesMut, port: u16, batch: &Bytes) -> Result<Option<(Vec<By
     let header = RequestHeader::read(&mut reader)
         .map_err(|error| BenchError::Unexpected(format!("null broker: {error}")))?;
     if header.api == ApiKey::Produce {
-        let response = produce(&header, &mut reader)?;
+        let response = handle_produce(&header, &mut reader)?;
         input.advance(4);
-        let there = length.min(input.len());
-        input.advance(there);
-        return Ok(Some((response, length - there)));
+        let buffered = length.min(input.len());
+        input.advance(buffered);
+        return Ok(Some((response, length - buffered)));
     }
     if input.len() < 4 + length {
         return Ok(None);
@@ -123,7 +127,7 @@ fn next(input: &mut BytesMut, port: u16, batch: &Bytes) -> Result<Option<(Vec<By
 }
 
 /// Reads topic and partition by hand: the frame's records are not here yet, so it cannot be decoded.
-fn produce(header: &RequestHeader, reader: &mut Reader) -> Result<Vec<Bytes>, BenchError> {
+fn handle_produce(header: &RequestHeader, reader: &mut Reader) -> Result<Vec<Bytes>, BenchError> {
     let _transactional_id = read_string(reader)?;
     let _acks = reader.read_i16()?;
     let _timeout_ms = reader.read_i32()?;
@@ -134,7 +138,7 @@ fn produce(header: &RequestHeader, reader: &mut Reader) -> Result<Vec<Bytes>, Be
     let partition_responses = vec![PartitionProduceResponse { index, ..PartitionProduceResponse::default() }];
     let responses =
         vec![TopicProduceResponse { name, partition_responses, ..TopicProduceResponse::default() }];
-    respond(header, &ProduceResponse { responses, ..ProduceResponse::default() })
+    encode_response(header, &ProduceResponse { responses, ..ProduceResponse::default() })
 }
 
 fn read_string(reader: &mut Reader) -> Result<String, BenchError> {
@@ -143,7 +147,7 @@ fn read_string(reader: &mut Reader) -> Result<String, BenchError> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-fn respond<M: Message>(header: &RequestHeader, body: &M) -> Result<Vec<Bytes>, BenchError> {
+fn encode_response<M: Message>(header: &RequestHeader, body: &M) -> Result<Vec<Bytes>, BenchError> {
     Ok(response_frame(header.api, header.version, header.correlation_id, body)?)
 }
 
@@ -161,16 +165,21 @@ fn handle_request(
                 min_version: *from,
                 max_version: *to,
             });
-            respond(header, &ApiVersionsResponse { api_keys: api_keys.collect(), ..Default::default() })
+            encode_response(
+                header,
+                &ApiVersionsResponse { api_keys: api_keys.collect(), ..Default::default() },
+            )
         }
-        ApiKey::Metadata => respond(header, &metadata(&decode_request(reader, version)?, port)),
+        ApiKey::Metadata => {
+            encode_response(header, &metadata_response(&decode_request(reader, version)?, port))
+        }
         ApiKey::CreateTopics => {
             let request: CreateTopicsRequest = decode_request(reader, version)?;
             let topics = request
                 .topics
                 .into_iter()
                 .map(|topic| CreatableTopicResult { name: topic.name, ..CreatableTopicResult::default() });
-            respond(header, &CreateTopicsResponse { topics: topics.collect(), ..Default::default() })
+            encode_response(header, &CreateTopicsResponse { topics: topics.collect(), ..Default::default() })
         }
         ApiKey::DeleteTopics => {
             let request: DeleteTopicsRequest = decode_request(reader, version)?;
@@ -178,14 +187,17 @@ fn handle_request(
                 name: Some(name),
                 ..delete_topics::DeletableTopicResult::default()
             });
-            respond(header, &DeleteTopicsResponse { responses: responses.collect(), ..Default::default() })
+            encode_response(
+                header,
+                &DeleteTopicsResponse { responses: responses.collect(), ..Default::default() },
+            )
         }
-        ApiKey::Fetch => respond(header, &fetch(decode_request(reader, version)?, batch)),
+        ApiKey::Fetch => encode_response(header, &fetch_response(decode_request(reader, version)?, batch)),
         other => Err(BenchError::Unexpected(format!("null broker: no {other} here"))),
     }
 }
 
-fn metadata(request: &MetadataRequest, port: u16) -> MetadataResponse {
+fn metadata_response(request: &MetadataRequest, port: u16) -> MetadataResponse {
     let partitions: Vec<_> = (0..PARTITIONS)
         .map(|partition_index| MetadataResponsePartition {
             partition_index,
@@ -215,7 +227,7 @@ fn metadata(request: &MetadataRequest, port: u16) -> MetadataResponse {
 }
 
 /// One large batch per partition, whatever the offset.
-fn fetch(request: FetchRequest, batch: &Bytes) -> FetchResponse {
+fn fetch_response(request: FetchRequest, batch: &Bytes) -> FetchResponse {
     let responses = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {
             let mut stamped = into_unique(batch.clone());

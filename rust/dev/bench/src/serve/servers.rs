@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use chronik_node::{HostPort, NodeId, NodeOptions, NodeServer};
 
-use super::{ready, serve_commands};
-use crate::cluster::failed;
+use super::{announce_ready, serve_commands};
+use crate::cluster::with_context;
 use crate::error::BenchError;
 
 const NODES: i32 = 3;
@@ -24,13 +24,13 @@ pub(super) fn run() -> Result<(), BenchError> {
         })
     };
     let servers =
-        peers.iter().map(start).collect::<Result<Vec<_>, _>>().map_err(failed("starting a node"))?;
+        peers.iter().map(start).collect::<Result<Vec<_>, _>>().map_err(with_context("starting a node"))?;
     for server in &servers {
-        if !server.wait_ready(READY_TIMEOUT).map_err(failed("waiting for a node"))? {
+        if !server.wait_ready(READY_TIMEOUT).map_err(with_context("waiting for a node"))? {
             return Err(BenchError::Unexpected("the nodes did not find each other".into()));
         }
     }
-    ready(&format!("address={}", servers[0].kafka_address()));
+    announce_ready(&format!("address={}", servers[0].kafka_address()));
     serve_commands(|_| String::new());
     Ok(())
 }
@@ -38,9 +38,9 @@ pub(super) fn run() -> Result<(), BenchError> {
 /// The nodes must know each other's before they start.
 fn free_addresses() -> std::io::Result<Vec<(NodeId, HostPort)>> {
     let host = "127.0.0.1";
-    let held = (1..=NODES).map(|_| TcpListener::bind((host, 0))).collect::<Result<Vec<_>, _>>()?;
-    let address = |(node, held): (i32, &TcpListener)| {
-        Ok((NodeId(node), HostPort { host: host.to_owned(), port: held.local_addr()?.port() }))
+    let listeners = (1..=NODES).map(|_| TcpListener::bind((host, 0))).collect::<Result<Vec<_>, _>>()?;
+    let address = |(node, listeners): (i32, &TcpListener)| {
+        Ok((NodeId(node), HostPort { host: host.to_owned(), port: listeners.local_addr()?.port() }))
     };
-    (1..).zip(&held).map(address).collect()
+    (1..).zip(&listeners).map(address).collect()
 }

@@ -16,43 +16,43 @@ const STARTS_PER_ROUND: usize = 6;
 const GROUPS_PER_ROUND: usize = 4;
 const FIRST_MESSAGE_MS_MAX: f64 = 50.0;
 /// What else the start-up script times: its name in the output, the row's title, and the target in milliseconds.
-const REACTIONS: [(&str, &str, f64); 2] = [
+const REACTION_TIMES: [(&str, &str, f64); 2] = [
     ("failover", "kill of a leader to the next acknowledged write, in Python, p50", 500.0),
     ("interrupt", "Ctrl-C to KeyboardInterrupt in a blocked call, p50", 100.0),
 ];
 const WHEEL_MB_MAX: f64 = 20.0;
 
-/// Cluster start in Python beside the mock's, each as its own user sees it, and the `REACTIONS`.
+/// Cluster start in Python beside the mock's, each as its own user sees it, and the `REACTION_TIMES`.
 pub fn startup(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let what = "Cluster(3).start() in Python beside confluent-kafka's mock, p50";
+    let title = "Cluster(3).start() in Python beside confluent-kafka's mock, p50";
     let target = "≤ 1";
-    let Some(python) = python() else {
-        return Ok(vec![Row::skipped(what, target, "no .venv/bin/python and no python3")]);
+    let Some(python) = find_python() else {
+        return Ok(vec![Row::skipped(title, target, "no .venv/bin/python and no python3")]);
     };
     let text = run_script(&python, STARTUP_SCRIPT, STARTS_PER_ROUND * settings.rounds)?;
-    let median = |name: &str| numbers_of::<1>(&text, name).map(|[median]| median);
+    let median = |name: &str| parse_numbers::<1>(&text, name).map(|[median]| median);
     let start = match (median("chronik"), median("mock")) {
         (Ok(chronik), Ok(mock)) => Row {
-            what: what.into(),
-            reached: format!("{chronik:.2} ms"),
+            title: title.into(),
+            measured: format!("{chronik:.2} ms"),
             limit: format!("mock {mock:.2} ms"),
             ratio: format!("{:.2}", chronik / mock),
             target: target.into(),
-            status: TargetStatus::of(chronik <= mock),
+            status: TargetStatus::from_met(chronik <= mock),
             cpu: String::new(),
             marks: Vec::new(),
         },
-        (Err(why), _) | (_, Err(why)) => Row::skipped(what, target, &why),
+        (Err(reason), _) | (_, Err(reason)) => Row::skipped(title, target, &reason),
     };
-    let reactions = REACTIONS.map(|(name, what, ms_max)| {
+    let reactions = REACTION_TIMES.map(|(name, title, ms_max)| {
         let target = format!("≤ {ms_max} ms");
         match median(name) {
             Ok(ms) => Row {
                 target,
-                status: TargetStatus::of(ms <= ms_max),
-                ..Row::plain(what, format!("{ms:.1} ms"))
+                status: TargetStatus::from_met(ms <= ms_max),
+                ..Row::new(title, format!("{ms:.1} ms"))
             },
-            Err(why) => Row::skipped(what, &target, &why),
+            Err(reason) => Row::skipped(title, &target, &reason),
         }
     });
     Ok(std::iter::once(start).chain(reactions).collect())
@@ -61,32 +61,32 @@ pub fn startup(settings: &Settings) -> Result<Vec<Row>, BenchError> {
 /// From `subscribe` to the first message of a new group, with the clients that Python has.
 pub fn first_message(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let target = format!("≤ {FIRST_MESSAGE_MS_MAX} ms");
-    let what = |client: &str, case: &str| format!("subscribe to first message, {client}, {case}");
+    let title = |client: &str, case: &str| format!("subscribe to first message, {client}, {case}");
     let clients = ["confluent-kafka", "kafka-python"];
-    let Some(python) = python() else {
-        let why = "no .venv/bin/python and no python3";
-        return Ok(clients.map(|client| Row::skipped(&what(client, "new group"), &target, why)).into());
+    let Some(python) = find_python() else {
+        let reason = "no .venv/bin/python and no python3";
+        return Ok(clients.map(|client| Row::skipped(&title(client, "new group"), &target, reason)).into());
     };
     let clock = CpuClock::read(None);
     let text = run_script(&python, FIRST_MESSAGE_SCRIPT, GROUPS_PER_ROUND * settings.rounds)?;
     // The clients' own work is not foreign here, but cannot be told apart once they have ended: they use one core at
     // most.
-    let marks = if clock.used().foreign_cores > 1.1 { vec!["busy"] } else { Vec::new() };
+    let marks = if clock.usage().other_cores > 1.1 { vec!["busy"] } else { Vec::new() };
     let mut rows = Vec::new();
     for client in clients {
-        match numbers_of::<5>(&text, client) {
-            Err(why) => rows.push(Row::skipped(&what(client, "new group"), &target, &why)),
-            Ok([whole_ms, pauses_ms, rest_ms, worst_ms, first_ms]) => {
-                let row = |case: &str, rest_ms: f64, reached: String, limit: String| Row {
+        match parse_numbers::<5>(&text, client) {
+            Err(reason) => rows.push(Row::skipped(&title(client, "new group"), &target, &reason)),
+            Ok([total_ms, pauses_ms, net_ms, worst_ms, first_ms]) => {
+                let row = |case: &str, net_ms: f64, measured: String, limit: String| Row {
                     limit,
                     target: target.clone(),
-                    status: TargetStatus::of(rest_ms <= FIRST_MESSAGE_MS_MAX),
+                    status: TargetStatus::from_met(net_ms <= FIRST_MESSAGE_MS_MAX),
                     marks: marks.clone(),
-                    ..Row::plain(&what(client, case), reached)
+                    ..Row::new(&title(client, case), measured)
                 };
-                let limit = format!("of {whole_ms:.1} ms; the client pauses {pauses_ms:.1} ms");
-                let reached = format!("{rest_ms:.1} ms (worst {worst_ms:.1})");
-                rows.push(row("new group", rest_ms, reached, limit));
+                let limit = format!("of {total_ms:.1} ms; the client pauses {pauses_ms:.1} ms");
+                let measured = format!("{net_ms:.1} ms (worst {worst_ms:.1})");
+                rows.push(row("new group", net_ms, measured, limit));
                 rows.push(row(
                     "a cluster's first group",
                     first_ms,
@@ -114,7 +114,7 @@ pub(super) fn run_script(python: &Path, script: &str, number: usize) -> Result<S
 }
 
 /// The numbers of the line that begins with `name` and a count; or what the line says instead.
-pub(super) fn numbers_of<const N: usize>(text: &str, name: &str) -> Result<[f64; N], String> {
+pub(super) fn parse_numbers<const N: usize>(text: &str, name: &str) -> Result<[f64; N], String> {
     let line = text.lines().find(|line| line.split_whitespace().next() == Some(name)).unwrap_or_default();
     let numbers = line.split_whitespace().skip(2).map_while(|number| number.parse().ok());
     let numbers: Vec<f64> = numbers.take(N).collect();
@@ -122,19 +122,19 @@ pub(super) fn numbers_of<const N: usize>(text: &str, name: &str) -> Result<[f64;
 }
 
 /// The size of the newest wheel that was built here.
-pub fn wheel() -> Row {
-    let (what, target) = ("wheel", format!("≤ {WHEEL_MB_MAX} MB"));
+pub fn wheel_size_row() -> Row {
+    let (title, target) = ("wheel", format!("≤ {WHEEL_MB_MAX} MB"));
     let newest =
         ["target/wheels", "dist"].iter().filter_map(|directory| newest_wheel(Path::new(directory))).max();
     let Some((_, bytes, path)) = newest else {
-        return Row::skipped(what, &target, "no wheel in target/wheels or dist");
+        return Row::skipped(title, &target, "no wheel in target/wheels or dist");
     };
     let megabytes = bytes as f64 / 1e6;
     Row {
         target,
-        status: TargetStatus::of(megabytes <= WHEEL_MB_MAX),
-        ..Row::plain(
-            &format!("{what} {}", path.file_name().unwrap_or_default().to_string_lossy()),
+        status: TargetStatus::from_met(megabytes <= WHEEL_MB_MAX),
+        ..Row::new(
+            &format!("{title} {}", path.file_name().unwrap_or_default().to_string_lossy()),
             format!("{megabytes:.1} MB"),
         )
     }
@@ -150,10 +150,10 @@ fn newest_wheel(directory: &Path) -> Option<(std::time::SystemTime, u64, PathBuf
     dated.max()
 }
 
-pub(super) fn python() -> Option<PathBuf> {
-    let own = PathBuf::from(".venv/bin/python");
-    if own.exists() {
-        return Some(own);
+pub(super) fn find_python() -> Option<PathBuf> {
+    let venv_python = PathBuf::from(".venv/bin/python");
+    if venv_python.exists() {
+        return Some(venv_python);
     }
     let found = Command::new("python3").arg("--version").output().is_ok_and(|output| output.status.success());
     found.then(|| PathBuf::from("python3"))

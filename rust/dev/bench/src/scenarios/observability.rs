@@ -8,12 +8,12 @@ use chronik_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 
-use super::{Settings, median, ratios, show_ratio};
-use crate::child::Server;
+use super::{Settings, format_ratio, median, ratios};
+use crate::child::ChildServer;
 use crate::client::Client;
+use crate::concurrent_load::{ConnectionSpec, closed_loop};
 use crate::error::BenchError;
 use crate::machine::CpuClock;
-use crate::pump::{Lane, closed_loop};
 use crate::report::{Row, TargetStatus};
 use crate::requests::{ProduceFrame, batch};
 use crate::{coordinators, topics};
@@ -21,9 +21,9 @@ use crate::{coordinators, topics};
 /// Connections, records of 100 bytes in a batch, and requests of a turn.
 const LOADS: [(usize, usize, u64); 3] = [(1, 1, 500), (64, 1, 2_000), (8, 150, 400)];
 /// Many short turns: the difference is smaller than what the machine's speed drifts in a second.
-const TURNS_PER_ROUND: usize = 20;
+const SAMPLES_PER_ROUND: usize = 20;
 /// Turns that do not count: in them the timeline's buffer fills.
-const WARM_UP_TURNS: usize = 11;
+const WARM_UP_SAMPLES: usize = 11;
 const THROUGHPUT_RATIO_MIN: f64 = 0.97;
 
 const PARTITIONS: i32 = 10_000;
@@ -31,13 +31,13 @@ const SCRAPES_PER_ROUND: usize = 10;
 const SCRAPE_INTERVAL_S: f64 = 15.0;
 const SCRAPE_CORES_MAX: f64 = 0.01;
 /// Time for groups to fall asleep after their elections, and for the coordinator to begin.
-const SETTLE: Duration = Duration::from_secs(3);
+const SETTLE_TIME: Duration = Duration::from_secs(3);
 const GROUP: &str = "readers";
-const GROUP_KEY: i8 = 0;
+const GROUP_KEY_TYPE: i8 = 0;
 const COMMIT_VERSION: i16 = 8;
 
 /// Produces with a timeline beside those without one.
-pub fn timeline(settings: &Settings) -> Result<Vec<Row>, BenchError> {
+pub fn measure_timeline(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     LOADS.into_iter().map(|load| timeline_row(settings, load)).collect()
 }
 
@@ -45,42 +45,44 @@ fn timeline_row(
     settings: &Settings,
     (connections, records, requests): (usize, usize, u64),
 ) -> Result<Row, BenchError> {
-    let lanes = |server: &Server| {
-        let placement = topics::create(&mut Client::connect(server.address()?)?, "watched", 1, 3, &[])?;
-        let leader = placement.leader(0)?;
+    let specs = |server: &ChildServer| {
+        let replicas = topics::create(&mut Client::connect(server.address()?)?, "watched", 1, 3, &[])?;
+        let leader = replicas.leader(0)?;
         let frame = ProduceFrame::new(&Client::connect(leader)?, "watched", 0, -1, &batch(records, 100)?)?;
-        Ok::<_, BenchError>(vec![Lane { address: leader.to_owned(), frame }; connections])
+        Ok::<_, BenchError>(vec![ConnectionSpec { address: leader.to_owned(), frame }; connections])
     };
     let mut rounds = Vec::new();
     for _ in 0..settings.rounds {
         // New ones in each round: two processes of one program differ by where their memory lies.
-        let servers = (settings.serve(&["cluster"])?, settings.serve(&["cluster", "--no-timeline"])?);
-        let (with, without) = (lanes(&servers.0)?, lanes(&servers.1)?);
-        let rate =
-            |lanes: &[Lane]| closed_loop(lanes.to_vec(), 1, requests).map(|outcome| outcome.acks_per_s());
-        let turns = (0..WARM_UP_TURNS + TURNS_PER_ROUND).map(|_| Ok((rate(&with)?, rate(&without)?)));
-        let turns = turns.collect::<Result<Vec<_>, BenchError>>()?.split_off(WARM_UP_TURNS);
-        let without = median(turns.iter().map(|(_, without)| *without))?;
-        rounds.push((without * ratios(turns)?.median, without));
+        let servers =
+            (settings.start_server(&["cluster"])?, settings.start_server(&["cluster", "--no-timeline"])?);
+        let (with, without) = (specs(&servers.0)?, specs(&servers.1)?);
+        let rate = |specs: &[ConnectionSpec]| {
+            closed_loop(specs.to_vec(), 1, requests).map(|result| result.acks_per_s())
+        };
+        let samples = (0..WARM_UP_SAMPLES + SAMPLES_PER_ROUND).map(|_| Ok((rate(&with)?, rate(&without)?)));
+        let samples = samples.collect::<Result<Vec<_>, BenchError>>()?.split_off(WARM_UP_SAMPLES);
+        let without = median(samples.iter().map(|(_, without)| *without))?;
+        rounds.push((without * ratios(samples)?.median, without));
     }
     let ratio = ratios(rounds.iter().copied())?;
-    let what = format!("with a timeline, RF 3, {connections} connections, {records} x 100 B");
+    let title = format!("with a timeline, RF 3, {connections} connections, {records} x 100 B");
     Ok(Row {
         limit: format!("without {:.0} acks/s", median(rounds.iter().map(|(_, without)| *without))?),
-        ratio: show_ratio(ratio),
+        ratio: format_ratio(ratio),
         target: format!("≥ {THROUGHPUT_RATIO_MIN}"),
-        status: TargetStatus::of(ratio.median >= THROUGHPUT_RATIO_MIN),
-        ..Row::plain(&what, format!("{:.0} acks/s", median(rounds.iter().map(|(with, _)| *with))?))
+        status: TargetStatus::from_met(ratio.median >= THROUGHPUT_RATIO_MIN),
+        ..Row::new(&title, format!("{:.0} acks/s", median(rounds.iter().map(|(with, _)| *with))?))
     })
 }
 
 /// Scrapes of one node with 10,000 partitions and a group that has an offset in each.
-pub fn metrics(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let mut server = settings.serve(&["cluster", "--nodes", "1", "--http"])?;
+pub fn measure_metrics(settings: &Settings) -> Result<Vec<Row>, BenchError> {
+    let mut server = settings.start_server(&["cluster", "--nodes", "1", "--http"])?;
     let mut client = Client::connect(server.address()?)?;
     topics::create(&mut client, "wide", PARTITIONS, 1, &[])?;
-    coordinators::find(&mut client, GROUP, GROUP_KEY)?;
-    std::thread::sleep(SETTLE);
+    coordinators::find(&mut client, GROUP, GROUP_KEY_TYPE)?;
+    std::thread::sleep(SETTLE_TIME);
     let partitions = (0..PARTITIONS)
         .map(|partition_index| OffsetCommitRequestPartition { partition_index, ..Default::default() });
     let topics = vec![OffsetCommitRequestTopic {
@@ -99,19 +101,19 @@ pub fn metrics(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     for _ in 0..scrapes {
         text = scrape(url.trim_start_matches("http://")).map_err(BenchError::io("scraping metrics"))?;
     }
-    let used = clock.used();
-    let cpu_s = used.server_cores * began.elapsed().as_secs_f64() / scrapes as f64;
+    let usage = clock.usage();
+    let cpu_s = usage.server_cores * began.elapsed().as_secs_f64() / scrapes as f64;
     if !text.contains("chronik_group_lag_records{") {
         return Err(BenchError::Unexpected("the metrics have no lag of the group".into()));
     }
     let cores = cpu_s / SCRAPE_INTERVAL_S;
-    let what = format!("a scrape every {SCRAPE_INTERVAL_S} s, {PARTITIONS} partitions with lag");
+    let title = format!("a scrape every {SCRAPE_INTERVAL_S} s, {PARTITIONS} partitions with lag");
     Ok(vec![Row {
         limit: format!("{:.0} ms of CPU, {} lines", cpu_s * 1e3, text.lines().count()),
         target: format!("≤ {} %", SCRAPE_CORES_MAX * 100.0),
-        status: TargetStatus::of(cores <= SCRAPE_CORES_MAX),
-        marks: used.marks(),
-        ..Row::plain(&what, format!("{:.2} % of a core", cores * 100.0))
+        status: TargetStatus::from_met(cores <= SCRAPE_CORES_MAX),
+        marks: usage.marks(),
+        ..Row::new(&title, format!("{:.2} % of a core", cores * 100.0))
     }])
 }
 

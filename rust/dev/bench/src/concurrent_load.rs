@@ -21,7 +21,7 @@ const ROUND_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// One connection's part of the load.
 #[derive(Debug, Clone)]
-pub struct Lane {
+pub struct ConnectionSpec {
     /// Whom it connects to.
     pub address: String,
     /// What it sends, again and again.
@@ -30,7 +30,7 @@ pub struct Lane {
 
 /// What a round came to.
 #[derive(Debug, Clone)]
-pub struct Outcome {
+pub struct LoadResult {
     /// Requests acknowledged without an error.
     pub acks: u64,
     /// Requests answered with an error.
@@ -43,7 +43,7 @@ pub struct Outcome {
     pub latencies: Latencies,
 }
 
-impl Outcome {
+impl LoadResult {
     /// Acknowledged requests per second.
     pub fn acks_per_s(&self) -> f64 {
         self.acks as f64 / self.elapsed.as_secs_f64()
@@ -57,101 +57,109 @@ impl Outcome {
 
 /// Sends `requests` requests over all lanes, `depth` at a time on each. Any error answer fails the round: a fast peer
 /// may be answering errors.
-pub fn closed_loop(lanes: Vec<Lane>, depth: usize, requests: u64) -> Result<Outcome, BenchError> {
+pub fn closed_loop(
+    connections: Vec<ConnectionSpec>,
+    depth: usize,
+    requests: u64,
+) -> Result<LoadResult, BenchError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(BenchError::io("starting the generator's runtime"))?;
-    let outcome = runtime.block_on(async {
-        let run = run(lanes, depth, requests);
+    let result = runtime.block_on(async {
+        let run = run_connections(connections, depth, requests);
         tokio::time::timeout(ROUND_TIMEOUT, run).await
     });
-    let outcome = outcome
+    let result = result
         .map_err(|_| BenchError::Unexpected(format!("a round took longer than {ROUND_TIMEOUT:?}")))??;
-    if outcome.errors > 0 {
-        let text = format!("{} of {} requests were answered with an error", outcome.errors, requests);
+    if result.errors > 0 {
+        let text = format!("{} of {} requests were answered with an error", result.errors, requests);
         return Err(BenchError::Unexpected(text));
     }
-    Ok(outcome)
+    Ok(result)
 }
 
-async fn run(lanes: Vec<Lane>, depth: usize, requests: u64) -> Result<Outcome, BenchError> {
+async fn run_connections(
+    connections: Vec<ConnectionSpec>,
+    depth: usize,
+    requests: u64,
+) -> Result<LoadResult, BenchError> {
     let mut connected = Vec::new();
-    for lane in lanes {
-        let stream = TcpStream::connect(&lane.address)
+    for connection in connections {
+        let stream = TcpStream::connect(&connection.address)
             .await
-            .map_err(BenchError::io(format!("connecting to {}", lane.address)))?;
+            .map_err(BenchError::io(format!("connecting to {}", connection.address)))?;
         stream.set_nodelay(true).map_err(BenchError::io("setting no delay"))?;
-        connected.push((stream, lane.frame));
+        connected.push((stream, connection.frame));
     }
-    let left = Arc::new(AtomicU64::new(requests));
+    let remaining = Arc::new(AtomicU64::new(requests));
     let start = Instant::now();
     let mut tasks = JoinSet::new();
     for (stream, frame) in connected {
-        tasks.spawn(lane(stream, frame, depth, Arc::clone(&left)));
+        tasks.spawn(run_connection(stream, frame, depth, Arc::clone(&remaining)));
     }
     let mut total =
-        Outcome { acks: 0, errors: 0, bytes: 0, elapsed: Duration::ZERO, latencies: Latencies::new() };
+        LoadResult { acks: 0, errors: 0, bytes: 0, elapsed: Duration::ZERO, latencies: Latencies::new() };
     while let Some(joined) = tasks.join_next().await {
-        let part = joined
+        let result = joined
             .map_err(|error| BenchError::Unexpected(format!("a connection's task failed: {error}")))??;
-        total.acks += part.acks;
-        total.errors += part.errors;
-        total.bytes += part.bytes;
-        total.latencies.add(&part.latencies);
+        total.acks += result.acks;
+        total.errors += result.errors;
+        total.bytes += result.bytes;
+        total.latencies.merge(&result.latencies);
     }
     total.elapsed = start.elapsed();
     Ok(total)
 }
 
-struct Part {
+struct ConnectionResult {
     acks: u64,
     errors: u64,
     bytes: u64,
     latencies: Latencies,
 }
 
-async fn lane(
+async fn run_connection(
     mut stream: TcpStream,
     frame: ProduceFrame,
     depth: usize,
-    left: Arc<AtomicU64>,
-) -> Result<Part, BenchError> {
-    let mut part = Part { acks: 0, errors: 0, bytes: 0, latencies: Latencies::new() };
+    remaining: Arc<AtomicU64>,
+) -> Result<ConnectionResult, BenchError> {
+    let mut result = ConnectionResult { acks: 0, errors: 0, bytes: 0, latencies: Latencies::new() };
     let mut sent = VecDeque::with_capacity(depth);
     let mut input = Vec::with_capacity(RESPONSE_BYTES_MAX);
     loop {
-        while sent.len() < depth && take_one(&left) {
+        while sent.len() < depth && claim_request(&remaining) {
             sent.push_back(Instant::now());
             stream.write_all(&frame.bytes).await.map_err(BenchError::io("sending a batch"))?;
         }
         if sent.is_empty() {
-            return Ok(part);
+            return Ok(result);
         }
         let read = stream.read_buf(&mut input).await.map_err(BenchError::io("waiting for an answer"))?;
         if read == 0 {
             return Err(BenchError::Unexpected("the peer closed the connection".into()));
         }
-        let mut taken = 0;
-        while let Some(response) = next_response(input.get(taken..).unwrap_or_default())? {
-            taken += 4 + response.len();
+        let mut consumed = 0;
+        while let Some(response) = next_response(input.get(consumed..).unwrap_or_default())? {
+            consumed += 4 + response.len();
             let Some(at) = sent.pop_front() else {
                 return Err(BenchError::Unexpected("an answer came without a request".into()));
             };
-            part.latencies.record(at.elapsed());
-            if frame.succeeded(response) {
-                part.acks += 1;
-                part.bytes += frame.batch_bytes as u64;
+            result.latencies.record(at.elapsed());
+            if frame.is_success(response) {
+                result.acks += 1;
+                result.bytes += frame.batch_bytes as u64;
             } else {
-                part.errors += 1;
+                result.errors += 1;
             }
         }
-        input.drain(..taken);
+        input.drain(..consumed);
     }
 }
 
-fn take_one(left: &AtomicU64) -> bool {
-    left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
+fn claim_request(remaining: &AtomicU64) -> bool {
+    remaining.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |remaining| remaining.checked_sub(1)).is_ok()
 }
 
 fn next_response(input: &[u8]) -> Result<Option<&[u8]>, BenchError> {

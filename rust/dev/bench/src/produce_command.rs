@@ -5,11 +5,11 @@ use std::time::Instant;
 use clap::Args;
 
 use crate::client::Client;
+use crate::concurrent_load::{self, ConnectionSpec};
 use crate::error::BenchError;
 use crate::latencies::Latencies;
 use crate::machine::CpuClock;
 use crate::paced;
-use crate::pump::{self, Lane};
 use crate::requests::{ProduceFrame, batch};
 use crate::topics;
 
@@ -62,55 +62,61 @@ pub fn produce(args: &ProduceArgs) -> Result<String, BenchError> {
         return Err(BenchError::Unexpected(text.into()));
     }
     let mut admin = Client::connect(&args.bootstrap)?;
-    let placement = topics::create(&mut admin, &args.topic, args.partitions, args.replication_factor, &[])?;
+    let replicas = topics::create(&mut admin, &args.topic, args.partitions, args.replication_factor, &[])?;
     let batch = batch(args.records.max(1), args.value_bytes)?;
-    let mut lanes = Vec::new();
+    let mut connections = Vec::new();
     for number in 0..args.connections {
-        let partition = number % placement.replicas.len().max(1);
-        let address = placement.leader(partition)?.to_owned();
+        let partition = number % replicas.by_partition.len().max(1);
+        let address = replicas.leader(partition)?.to_owned();
         let frame =
             ProduceFrame::new(&Client::connect(&address)?, &args.topic, partition as i32, args.acks, &batch)?;
-        lanes.push(Lane { address, frame });
+        connections.push(ConnectionSpec { address, frame });
     }
     let clock = CpuClock::read(None);
     let text = match args.rate {
         None => {
-            let outcome = pump::closed_loop(lanes, args.depth, args.requests)?;
-            let (acks, megabytes) = (outcome.acks_per_s(), outcome.mb_per_s());
-            format!("closed loop: {acks:.0} acks/s, {megabytes:.1} MB/s; {}", outcome.latencies)
+            let result = concurrent_load::closed_loop(connections, args.depth, args.requests)?;
+            let (acks, megabytes) = (result.acks_per_s(), result.mb_per_s());
+            format!("closed loop: {acks:.0} acks/s, {megabytes:.1} MB/s; {}", result.latencies)
         }
-        Some(rate) => open(lanes, rate, args.requests)?,
+        Some(rate) => run_open_loop(connections, rate, args.requests)?,
     };
-    let used = clock.used();
-    let marks = used.marks().join(", ");
+    let usage = clock.usage();
+    let marks = usage.marks().join(", ");
     Ok(format!(
         "{text}\ngenerator {:.2} cores, others {:.2}; marks: {marks}",
-        used.client_cores, used.foreign_cores
+        usage.client_cores, usage.other_cores
     ))
 }
 
 /// One thread per connection, each with its share of the rate.
-fn open(lanes: Vec<Lane>, rate: f64, requests: u64) -> Result<String, BenchError> {
-    if lanes.len() > OPEN_CONNECTIONS_MAX {
+fn run_open_loop(connections: Vec<ConnectionSpec>, rate: f64, requests: u64) -> Result<String, BenchError> {
+    if connections.len() > OPEN_CONNECTIONS_MAX {
         return Err(BenchError::Unexpected(format!(
             "an open loop has at most {OPEN_CONNECTIONS_MAX} connections"
         )));
     }
-    let (own_rate, own_requests) = (rate / lanes.len() as f64, requests / lanes.len() as u64);
+    let (rate_per_connection, requests_per_connection) =
+        (rate / connections.len() as f64, requests / connections.len() as u64);
     let start = Instant::now();
-    let threads: Vec<_> = lanes
+    let threads: Vec<_> = connections
         .into_iter()
-        .map(|lane| {
+        .map(|connection| {
             std::thread::spawn(move || -> Result<Latencies, BenchError> {
-                let mut client = Client::connect(&lane.address)?;
-                let paced = paced::open_loop(&mut client, own_rate, own_requests, |client, _| {
-                    client.send(&lane.frame.bytes)?;
-                    if lane.frame.succeeded(client.receive()?) {
-                        return Ok(());
-                    }
-                    Err(BenchError::Unexpected("a produce was answered with an error".into()))
-                })?;
-                Ok(paced.latencies)
+                let mut client = Client::connect(&connection.address)?;
+                let result = paced::open_loop(
+                    &mut client,
+                    rate_per_connection,
+                    requests_per_connection,
+                    |client, _| {
+                        client.send_frame(&connection.frame.bytes)?;
+                        if connection.frame.is_success(client.receive_frame()?) {
+                            return Ok(());
+                        }
+                        Err(BenchError::Unexpected("a produce was answered with an error".into()))
+                    },
+                )?;
+                Ok(result.latencies)
             })
         })
         .collect();
@@ -118,7 +124,7 @@ fn open(lanes: Vec<Lane>, rate: f64, requests: u64) -> Result<String, BenchError
     for thread in threads {
         let joined =
             thread.join().map_err(|_| BenchError::Unexpected("a connection's thread panicked".into()))?;
-        total.add(&joined?);
+        total.merge(&joined?);
     }
     let achieved = total.count() as f64 / start.elapsed().as_secs_f64();
     Ok(format!("open loop: offered {rate:.0}/s, achieved {achieved:.0}/s; {total}"))
