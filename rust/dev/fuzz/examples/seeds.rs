@@ -4,11 +4,11 @@ use std::path::PathBuf;
 use std::{env, fs, io};
 
 fn main() -> io::Result<()> {
-    let Some(into) = env::args_os().nth(1).map(PathBuf::from) else {
+    let Some(output_dir) = env::args_os().nth(1).map(PathBuf::from) else {
         return Err(io::Error::other("usage: seeds FOLDER"));
     };
     for target in chronik_fuzz::TARGETS {
-        let folder = into.join(target.name);
+        let folder = output_dir.join(target.name);
         fs::create_dir_all(&folder)?;
         for (number, seed) in (target.seeds)().iter().enumerate() {
             fs::write(folder.join(format!("seed-{number:03}")), seed)?;

@@ -28,7 +28,7 @@ pub enum FuzzOutcome {
 
 impl FuzzOutcome {
     /// [`FuzzOutcome::Accepted`] if so.
-    fn accepted(accepted: bool) -> FuzzOutcome {
+    fn accepted_if(accepted: bool) -> FuzzOutcome {
         if accepted { FuzzOutcome::Accepted } else { FuzzOutcome::Rejected }
     }
 }

@@ -21,18 +21,18 @@ pub fn peak_bytes(work: impl FnOnce()) -> usize {
 ///
 /// # Panics
 /// If it takes more memory than 16 times the input and a constant.
-pub(crate) fn bounded<T>(what: &str, input_bytes: usize, work: impl FnOnce() -> T) -> T {
+pub(crate) fn with_decode_memory_limit<T>(label: &str, input_bytes: usize, work: impl FnOnce() -> T) -> T {
     let allowed = BYTES_PER_INPUT_BYTE * input_bytes + DECODE_BYTES_FLOOR + SLACK_BYTES;
-    within(what, allowed, work)
+    with_memory_limit(label, allowed, work)
 }
 
 /// Runs `work`.
 ///
 /// # Panics
 /// If it takes more than `allowed` bytes of memory.
-pub(crate) fn within<T>(what: &str, allowed: usize, work: impl FnOnce() -> T) -> T {
+pub(crate) fn with_memory_limit<T>(label: &str, allowed: usize, work: impl FnOnce() -> T) -> T {
     let mut result = None;
     let peak = peak_bytes(|| result = Some(work()));
-    assert!(peak <= allowed, "{what} took {peak} bytes of memory, {allowed} are allowed");
+    assert!(peak <= allowed, "{label} took {peak} bytes of memory, {allowed} are allowed");
     result.expect("the work has just run")
 }

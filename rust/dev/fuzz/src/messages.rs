@@ -14,66 +14,68 @@ use kafka_protocol::protocol::{Decodable, Encodable, Message as TheirMessage};
 use crate::input::Input;
 
 /// One message.
-pub(crate) struct Body {
+pub(crate) struct MessageType {
     /// Its name.
     pub(crate) name: &'static str,
     /// Its versions.
     pub(crate) versions: RangeInclusive<i16>,
     /// Decodes a body and encodes it again; `None` if it does not decode, or not to its end.
-    pub(crate) canonical: fn(Bytes, i16) -> Option<Bytes>,
+    pub(crate) canonicalize: fn(Bytes, i16) -> Option<Bytes>,
     /// The bytes of a value made from these bytes.
     pub(crate) sample: fn(Vec<u8>, i16) -> Bytes,
     /// What the `kafka-protocol` crate, generated from Kafka's own schema, reads and writes again; `None` if it has no
     /// such version. Only for valid bytes: it believes lengths.
-    pub(crate) through_theirs: fn(&Bytes, i16) -> Option<Bytes>,
+    pub(crate) reference_round_trip: fn(&Bytes, i16) -> Option<Bytes>,
 }
 
-impl Body {
+impl MessageType {
     /// The message and version that the next two bytes choose.
-    pub(crate) fn choose(input: &mut Input<'_>) -> (&'static Body, i16) {
-        let bodies = all();
-        let body = &bodies[input.below(bodies.len())];
-        let count = usize::from(body.versions.end().abs_diff(*body.versions.start())) + 1;
-        let version = body.versions.clone().nth(input.below(count));
-        (body, version.expect("the number is below the count of versions"))
+    pub(crate) fn choose(input: &mut Input<'_>) -> (&'static MessageType, i16) {
+        let message_types = all();
+        let selected = &message_types[input.below(message_types.len())];
+        let count = usize::from(selected.versions.end().abs_diff(*selected.versions.start())) + 1;
+        let version = selected.versions.clone().nth(input.below(count));
+        (selected, version.expect("the number is below the count of versions"))
     }
 
-    /// The two bytes by which [`Body::choose`] comes to this message and version.
-    pub(crate) fn choice(index: usize, version: i16) -> [u8; 2] {
+    /// The two bytes by which [`MessageType::choose`] comes to this message and version.
+    pub(crate) fn selector_bytes(index: usize, version: i16) -> [u8; 2] {
         let first = all().get(index).map_or(0, |body| *body.versions.start());
         [index as u8, version.abs_diff(first) as u8]
     }
 }
 
 /// All messages, requests and responses in turn.
-pub(crate) fn all() -> &'static [Body] {
-    static BODIES: OnceLock<Vec<Body>> = OnceLock::new();
-    BODIES.get_or_init(|| {
-        let mut bodies = Vec::new();
+pub(crate) fn all() -> &'static [MessageType] {
+    static MESSAGE_TYPES: OnceLock<Vec<MessageType>> = OnceLock::new();
+    MESSAGE_TYPES.get_or_init(|| {
+        let mut message_types = Vec::new();
         macro_rules! both {
             (StreamsGroupHeartbeatRequest, $response:ident) => {
-                bodies.push(body::<StreamsGroupHeartbeatRequest>(unknown_to_them));
-                bodies.push(body::<$response>(unknown_to_them));
+                message_types.push(message_type::<StreamsGroupHeartbeatRequest>(no_reference));
+                message_types.push(message_type::<$response>(no_reference));
             };
             (StreamsGroupDescribeRequest, $response:ident) => {
-                bodies.push(body::<StreamsGroupDescribeRequest>(unknown_to_them));
-                bodies.push(body::<$response>(unknown_to_them));
+                message_types.push(message_type::<StreamsGroupDescribeRequest>(no_reference));
+                message_types.push(message_type::<$response>(no_reference));
             };
             ($request:ident, $response:ident) => {
-                bodies.push(body::<$request>(through::<theirs::$request>));
-                bodies.push(body::<$response>(through::<theirs::$response>));
+                message_types.push(message_type::<$request>(round_trip_with::<theirs::$request>));
+                message_types.push(message_type::<$response>(round_trip_with::<theirs::$response>));
             };
         }
         for_each_api!(both);
-        bodies
+        message_types
     })
 }
 
-fn body<Ours: Message + Sample>(through_theirs: fn(&Bytes, i16) -> Option<Bytes>) -> Body {
-    Body {
+fn message_type<Ours: Message + Sample>(
+    reference_round_trip: fn(&Bytes, i16) -> Option<Bytes>,
+) -> MessageType {
+    MessageType {
         name: Ours::NAME,
         versions: Ours::VERSIONS,
-        canonical: |bytes, version| {
+        canonicalize: |bytes, version| {
             let mut reader = Reader::new(bytes);
             let message = Ours::decode(&mut reader, version).ok()?;
             reader.finish().ok()?;
@@ -84,11 +86,14 @@ fn body<Ours: Message + Sample>(through_theirs: fn(&Bytes, i16) -> Option<Bytes>
                 Ours::sample(&mut SampleSource::new(bytes), Layout::new(version, Ours::FLEXIBLE_FROM));
             encode_body(&message, version)
         },
-        through_theirs,
+        reference_round_trip,
     }
 }
 
-fn through<Theirs: TheirMessage + Encodable + Decodable>(bytes: &Bytes, version: i16) -> Option<Bytes> {
+fn round_trip_with<Theirs: TheirMessage + Encodable + Decodable>(
+    bytes: &Bytes,
+    version: i16,
+) -> Option<Bytes> {
     if version < Theirs::VERSIONS.min || version > Theirs::VERSIONS.max {
         return None;
     }
@@ -97,13 +102,15 @@ fn through<Theirs: TheirMessage + Encodable + Decodable>(bytes: &Bytes, version:
     let message = Theirs::decode(&mut rest, version)
         .unwrap_or_else(|error| panic!("{name} version {version}: {error:#}"));
     assert!(rest.is_empty(), "{name} version {version}: {} bytes left", rest.len());
-    let mut again = BytesMut::new();
-    message.encode(&mut again, version).unwrap_or_else(|error| panic!("{name} version {version}: {error:#}"));
-    Some(again.freeze())
+    let mut encoded_again = BytesMut::new();
+    message
+        .encode(&mut encoded_again, version)
+        .unwrap_or_else(|error| panic!("{name} version {version}: {error:#}"));
+    Some(encoded_again.freeze())
 }
 
 /// Their crate does not know streams groups yet.
-fn unknown_to_them(_: &Bytes, _: i16) -> Option<Bytes> {
+fn no_reference(_: &Bytes, _: i16) -> Option<Bytes> {
     None
 }
 

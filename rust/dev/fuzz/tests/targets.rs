@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
 /// Inputs kept for a target, by the names of their files.
-fn kept(target: &Target) -> Vec<(String, Vec<u8>)> {
+fn corpus_inputs(target: &Target) -> Vec<(String, Vec<u8>)> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target.name);
     let Ok(files) = fs::read_dir(dir) else { return Vec::new() };
     let mut paths: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
@@ -22,7 +22,7 @@ fn kept(target: &Target) -> Vec<(String, Vec<u8>)> {
 #[derive(Clone, Debug)]
 enum Mutation {
     Set { at: u16, byte: u8 },
-    Number { at: u16, number: u32 },
+    SetU32 { at: u16, number: u32 },
     Insert { at: u16, bytes: Vec<u8> },
     Remove { at: u16, count: u8 },
     Repeat { at: u16, count: u8 },
@@ -46,7 +46,7 @@ fn any_mutation() -> impl Strategy<Value = Mutation> {
     ];
     prop_oneof![
         4 => (any::<u16>(), any::<u8>()).prop_map(|(at, byte)| Mutation::Set { at, byte }),
-        2 => (any::<u16>(), number).prop_map(|(at, number)| Mutation::Number { at, number }),
+        2 => (any::<u16>(), number).prop_map(|(at, number)| Mutation::SetU32 { at, number }),
         2 => (any::<u16>(), prop::collection::vec(any::<u8>(), 1..20))
             .prop_map(|(at, bytes)| Mutation::Insert { at, bytes }),
         1 => (any::<u16>(), 1..32_u8).prop_map(|(at, count)| Mutation::Remove { at, count }),
@@ -55,7 +55,7 @@ fn any_mutation() -> impl Strategy<Value = Mutation> {
     ]
 }
 
-fn spoil(input: &mut Vec<u8>, mutation: &Mutation) {
+fn mutate(input: &mut Vec<u8>, mutation: &Mutation) {
     let position = |at: u16, length: usize| usize::from(at) % (length + 1);
     match mutation {
         Mutation::Set { at, byte } => {
@@ -64,7 +64,7 @@ fn spoil(input: &mut Vec<u8>, mutation: &Mutation) {
                 *target = *byte;
             }
         }
-        Mutation::Number { at, number } => {
+        Mutation::SetU32 { at, number } => {
             let at = position(*at, input.len());
             for (target, byte) in input[at..].iter_mut().zip(number.to_be_bytes()) {
                 *target = byte;
@@ -92,30 +92,30 @@ fn spoil(input: &mut Vec<u8>, mutation: &Mutation) {
 /// Runs a target on all it has been given, then on `cases` inputs made from that and on as many random ones.
 fn exercise(name: &str, cases: u32) {
     let target = chronik_fuzz::find(name).unwrap();
-    let mut known: Vec<Vec<u8>> = (target.seeds)();
+    let mut inputs: Vec<Vec<u8>> = (target.seeds)();
     let mut accepted = 0;
-    for seed in &known {
+    for seed in &inputs {
         accepted += u32::from((target.run)(seed) == FuzzOutcome::Accepted);
     }
     assert!(accepted > 0, "no seed of {name} gets past the first check");
-    for (file, input) in kept(target) {
+    for (file, input) in corpus_inputs(target) {
         println!("{file}");
         (target.run)(&input);
-        known.push(input);
+        inputs.push(input);
     }
     let defaults = Config::default();
     let cases = if std::env::var_os("PROPTEST_CASES").is_some() { defaults.cases } else { cases };
     let config = || Config { cases, failure_persistence: None, ..Config::default() };
-    let mutated_inputs = (prop::sample::select(known), prop::collection::vec(any_mutation(), 1..6));
+    let mutated_inputs = (prop::sample::select(inputs), prop::collection::vec(any_mutation(), 1..6));
     let run = |input: &[u8]| {
         (target.run)(input);
         Ok(())
     };
-    let spoiled = TestRunner::new(config()).run(&mutated_inputs, |(mut input, mutations)| {
-        mutations.iter().for_each(|mutation| spoil(&mut input, mutation));
+    let result = TestRunner::new(config()).run(&mutated_inputs, |(mut input, mutations)| {
+        mutations.iter().for_each(|mutation| mutate(&mut input, mutation));
         run(&input)
     });
-    spoiled.unwrap();
+    result.unwrap();
     let random = prop::collection::vec(any::<u8>(), 0..400);
     TestRunner::new(config()).run(&random, |input| run(&input)).unwrap();
 }
@@ -162,7 +162,7 @@ tests! {
 }
 
 #[test]
-fn every_target_is_tested_fuzzed_and_every_kept_input_has_a_target() {
+fn targets_match_tests_fuzz_binaries_and_corpus_directories() {
     let names: BTreeSet<String> = TARGETS.iter().map(|target| target.name.to_owned()).collect();
     assert_eq!(TESTED.iter().map(|name| (*name).to_owned()).collect::<BTreeSet<_>>(), names);
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));

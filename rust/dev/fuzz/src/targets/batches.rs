@@ -9,10 +9,10 @@ use chronik_wire::limits::MAX_REJECTED_RECORDS;
 use chronik_wire::types::{LeaderEpoch, Offset};
 use kafka_protocol::records::RecordBatchDecoder;
 
-use super::codecs::memory_allowed;
+use super::codecs::decompression_memory_limit;
 use crate::FuzzOutcome;
 use crate::input::Input;
-use crate::memory::within;
+use crate::memory::with_memory_limit;
 
 /// Where the format says what the magic number is.
 const MAGIC_AT: usize = 16;
@@ -23,25 +23,28 @@ const CHECKED_FROM: usize = 21;
 /// rest is the batch.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
-    let sealed = input.byte() & 1 == 1;
-    let bytes = if sealed { seal(input.rest()) } else { Bytes::copy_from_slice(input.rest()) };
-    let allowed = memory_allowed(bytes.len());
-    within("a records field", allowed, || {
+    let fix_up = input.byte() & 1 == 1;
+    let bytes =
+        if fix_up { fix_length_and_checksum(input.rest()) } else { Bytes::copy_from_slice(input.rest()) };
+    let allowed = decompression_memory_limit(bytes.len());
+    with_memory_limit("a records field", allowed, || {
         let batches = split_batches(bytes.clone()).filter_map(Result::ok);
         let split: usize = batches.map(|batch| batch.bytes().len()).sum();
         assert!(split <= bytes.len(), "more came out than there is");
     });
-    let Ok(batch) = within("a batch", allowed, || validate_produced(&bytes, &BatchLimits::default())) else {
+    let Ok(batch) =
+        with_memory_limit("a batch", allowed, || validate_produced(&bytes, &BatchLimits::default()))
+    else {
         return FuzzOutcome::Rejected;
     };
     assert_eq!(bytes.get(MAGIC_AT).copied(), Some(MAGIC as u8), "formats 0 and 1 are refused");
     assert_eq!(batch.bytes(), &bytes);
-    stamped(&batch);
-    within("records", allowed, || records(&batch))
+    check_stamping(&batch);
+    with_memory_limit("records", allowed, || check_records(&batch))
 }
 
 /// Broker fields are written in place and leave the checksum alone.
-fn stamped(batch: &BatchView) {
+fn check_stamping(batch: &BatchView) {
     let mut bytes = into_unique(batch.bytes().clone());
     stamp(&mut bytes, Offset(1 << 40), LeaderEpoch(9));
     let stamped = BatchView::parse(bytes.freeze()).expect("a stamped batch is a batch");
@@ -51,38 +54,38 @@ fn stamped(batch: &BatchView) {
 }
 
 /// Records that pass the check can be walked, and are as many as the header says.
-fn records(batch: &BatchView) -> FuzzOutcome {
-    let walked = batch.records().map(|records| records.collect::<Vec<_>>());
+fn check_records(batch: &BatchView) -> FuzzOutcome {
+    let decoded = batch.records().map(|records| records.collect::<Vec<_>>());
     let rules = RecordRules { requires_key: true, ..RecordRules::default() };
     let Ok(summary) = validate_records(batch, &rules) else { return FuzzOutcome::Rejected };
-    let walked = match walked {
+    let decoded = match decoded {
         // Who holds the plain bytes in memory has a lower bound than who reads them once.
         Err(BatchError::DecompressionBomb { .. }) => return FuzzOutcome::Accepted,
-        walked => walked.expect("records that pass the check decompress"),
+        decoded => decoded.expect("records that pass the check decompress"),
     };
-    assert_eq!(walked.len(), batch.header().record_count as usize);
+    assert_eq!(decoded.len(), batch.header().record_count as usize);
     let mut keyless = 0;
-    for (delta, record) in walked.iter().enumerate() {
+    for (delta, record) in decoded.iter().enumerate() {
         let record = record.as_ref().expect("records that pass the check can be read");
         assert_eq!(record.offset.0, batch.header().base_offset.0.saturating_add(delta as i64));
         assert_eq!(record.headers.iter().count(), record.headers.len());
         keyless += usize::from(record.key.is_none());
     }
     assert_eq!(
-        summary.rejected.iter().filter(|(_, why)| *why == RecordViolation::MissingKey).count(),
+        summary.rejected.iter().filter(|(_, violation)| *violation == RecordViolation::MissingKey).count(),
         keyless.min(MAX_REJECTED_RECORDS)
     );
     if batch.header().attributes.compression() == Ok(Compression::None) {
         // The other implementation wants header keys in UTF-8 and may refuse. If it reads, it reads as many.
         if let Ok(set) = RecordBatchDecoder::decode(&mut batch.bytes().clone()) {
-            assert_eq!(set.records.len(), walked.len());
+            assert_eq!(set.records.len(), decoded.len());
         }
     }
     FuzzOutcome::Accepted
 }
 
 /// Makes the length field and the checksum those of the bytes.
-pub(super) fn seal(bytes: &[u8]) -> Bytes {
+pub(super) fn fix_length_and_checksum(bytes: &[u8]) -> Bytes {
     let mut bytes = BytesMut::from(bytes);
     if bytes.len() >= HEADER_BYTES {
         let length = (bytes.len() - OVERHEAD_BYTES) as i32;

@@ -6,13 +6,13 @@ use chronik_wire::limits::MAX_DECOMPRESSED_BYTES;
 
 use crate::FuzzOutcome;
 use crate::input::Input;
-use crate::memory::within;
+use crate::memory::with_memory_limit;
 
 /// What a codec holds for itself: the window and the tables of zstd are the largest.
 const CODEC_BYTES: usize = 12 << 20;
 
 /// Memory that decompressing so many bytes may take: a buffer that has outgrown its bound is copied while it grows.
-pub(super) fn memory_allowed(input_bytes: usize) -> usize {
+pub(super) fn decompression_memory_limit(input_bytes: usize) -> usize {
     CODEC_BYTES + 3 * MAX_DECOMPRESSED_BYTES + 16 * input_bytes
 }
 
@@ -23,18 +23,20 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let codec = Compression::ALL[usize::from(choice >> 1) % Compression::ALL.len()];
     let bytes = input.rest();
     if choice & 1 == 1 {
-        there_and_back(codec, bytes);
+        check_round_trip(codec, bytes);
         return FuzzOutcome::Accepted;
     }
     let compressed = Bytes::copy_from_slice(bytes);
-    let plain = within(codec.name(), memory_allowed(bytes.len()), || codec.decompress(&compressed));
+    let plain = with_memory_limit(codec.name(), decompression_memory_limit(bytes.len()), || {
+        codec.decompress(&compressed)
+    });
     let Ok(plain) = plain else { return FuzzOutcome::Rejected };
     let allowed = MAX_DECOMPRESSED_BYTES.max(bytes.len());
     assert!(plain.len() <= allowed, "{codec} gave {} bytes for {}", plain.len(), bytes.len());
     FuzzOutcome::Accepted
 }
 
-fn there_and_back(codec: Compression, value: &[u8]) {
+fn check_round_trip(codec: Compression, value: &[u8]) {
     let batch = BatchBuilder::new().compression(codec).record(1, None, Some(value)).build();
     let batch =
         BatchView::parse(batch.expect("a small batch can be written")).expect("what we write we read");

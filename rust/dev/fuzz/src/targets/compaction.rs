@@ -24,7 +24,7 @@ const STEPS_MAX: usize = 10_000;
 
 /// What was written.
 #[derive(Default)]
-struct Written {
+struct WrittenLog {
     /// By offset; only batches whose records can be read.
     records: BTreeMap<i64, Record>,
     /// A batch whose records cannot be read: nothing is promised about keys then.
@@ -47,16 +47,16 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let disk = MemDisk::new();
     let mut log =
         PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(&config)).expect("an empty disk opens");
-    let written = write(&mut input, &mut log);
+    let written = write_log(&mut input, &mut log);
     if written.batch_ends.is_empty() {
         return FuzzOutcome::Rejected;
     }
-    let end = |share: u8| written.batch_ends[usize::from(share) % written.batch_ends.len()];
+    let end = |selector: u8| written.batch_ends[usize::from(selector) % written.batch_ends.len()];
     let early = CompactionPlan { up_to: end(first), tombstones_below: Offset(0), file_bytes: 400 };
     let late_end = end(second).max(early.up_to);
     let late = CompactionPlan { up_to: late_end, tombstones_below: early.up_to, file_bytes: 400 };
     compact(&mut log, early, &written).expect("an undamaged log can be compacted");
-    check(&log, early, &written);
+    check_compacted_log(&log, early, &written);
     let corrupted = maybe_corrupt_file(&mut input, &disk);
     match compact(&mut log, late, &written) {
         Ok(()) if corrupted => return FuzzOutcome::Accepted,
@@ -66,7 +66,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
             return FuzzOutcome::Rejected;
         }
     }
-    check(&log, late, &written);
+    check_compacted_log(&log, late, &written);
     let read =
         log.read(log.log_start(), log.log_end(), usize::MAX, true).expect("a compacted log can be read");
     drop(log);
@@ -77,12 +77,12 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     FuzzOutcome::Accepted
 }
 
-fn write(input: &mut Input<'_>, log: &mut PartitionLog) -> Written {
-    let mut written = Written::default();
+fn write_log(input: &mut Input<'_>, log: &mut PartitionLog) -> WrittenLog {
+    let mut written = WrittenLog::default();
     for position in 0..input.below(BATCHES_MAX) as u64 {
         let index = Index(position + 1);
         let base = log.log_end();
-        let batch = batch(input, base, &mut written);
+        let batch = build_batch(input, base, &mut written);
         let entry = Entry::new(index, Term(1 + index.0 / 8), EntryKind::Batch, batch.clone());
         log.append(&[entry]).expect("there is room");
         let hard = HardState { term: Term(9), vote: 1, commit: index };
@@ -100,7 +100,7 @@ fn write(input: &mut Input<'_>, log: &mut PartitionLog) -> Written {
             Err(_) => written.unreadable = true,
         }
         if let Some(boundary) = log.next_snapshot_boundary(index.prev()) {
-            log.save_snapshot(&snapshot(log, boundary)).expect("there is room");
+            log.save_snapshot(&snapshot_at(log, boundary)).expect("there is room");
             log.run_snapshot_jobs().expect("the disk works");
         }
     }
@@ -109,7 +109,7 @@ fn write(input: &mut Input<'_>, log: &mut PartitionLog) -> Written {
 }
 
 /// A batch of a few records over a few keys, or one whose records are any bytes.
-fn batch(input: &mut Input<'_>, base: Offset, written: &mut Written) -> Bytes {
+fn build_batch(input: &mut Input<'_>, base: Offset, written: &mut WrittenLog) -> Bytes {
     let shape = input.byte();
     let codec = Compression::ALL[usize::from(shape) % Compression::ALL.len()];
     let count = 1 + usize::from(shape / 8 % 4);
@@ -132,15 +132,15 @@ fn batch(input: &mut Input<'_>, base: Offset, written: &mut Written) -> Bytes {
     if shape & 0x40 != 0 {
         // Records of any bytes under a checksum that fits, as only a mad producer sends them.
         let from = batch.len().min(61);
-        let spoilt = input.take(batch.len() - from).to_vec();
-        batch[from..from + spoilt.len()].copy_from_slice(&spoilt);
+        let garbage = input.take(batch.len() - from).to_vec();
+        batch[from..from + garbage.len()].copy_from_slice(&garbage);
         let crc = crc32c::crc32c(&batch[21..]);
         batch[17..21].copy_from_slice(&crc.to_be_bytes());
     }
     batch.freeze()
 }
 
-fn snapshot(log: &PartitionLog, index: Index) -> Snapshot {
+fn snapshot_at(log: &PartitionLog, index: Index) -> Snapshot {
     Snapshot {
         index,
         term: log.term(index).expect("the boundary is in the log"),
@@ -162,7 +162,7 @@ fn maybe_corrupt_file(input: &mut Input<'_>, disk: &MemDisk) -> bool {
     disk.flip_bit(DIR, name, u64::from(input.u16()) % length, input.byte() % 8)
 }
 
-fn compact(log: &mut PartitionLog, plan: CompactionPlan, written: &Written) -> Result<(), LogError> {
+fn compact(log: &mut PartitionLog, plan: CompactionPlan, written: &WrittenLog) -> Result<(), LogError> {
     let Some(mut job) = log.begin_compaction(plan, written.aborted.iter().copied())? else { return Ok(()) };
     for _ in 0..STEPS_MAX {
         if let CompactionProgress::Done(done) = job.step(500)? {
@@ -175,9 +175,9 @@ fn compact(log: &mut PartitionLog, plan: CompactionPlan, written: &Written) -> R
 }
 
 /// A reader from the beginning gets to the end, meets nothing that was not written, and misses no key that lives.
-fn check(log: &PartitionLog, plan: CompactionPlan, written: &Written) {
+fn check_compacted_log(log: &PartitionLog, plan: CompactionPlan, written: &WrittenLog) {
     let mut from = log.log_start();
-    let mut left: BTreeMap<i64, Record> = BTreeMap::new();
+    let mut remaining: BTreeMap<i64, Record> = BTreeMap::new();
     while from < log.log_end() {
         let read = log.read(from, log.log_end(), 300, true).expect("an undamaged log can be read");
         assert!(read.next_offset > from, "a reader at {from} moves on");
@@ -186,13 +186,13 @@ fn check(log: &PartitionLog, plan: CompactionPlan, written: &Written) {
             let view = BatchView::parse(batch).expect("whole batches");
             view.verify_checksum().expect("with a checksum that fits");
             let records = view.records().into_iter().flatten().flatten();
-            left.extend(records.map(|record| (record.offset.0, record)));
+            remaining.extend(records.map(|record| (record.offset.0, record)));
         }
     }
     if written.unreadable {
         return;
     }
-    for (offset, record) in &left {
+    for (offset, record) in &remaining {
         assert_eq!(written.records.get(offset), Some(record), "nobody wrote that");
     }
     let aborted =
@@ -201,9 +201,9 @@ fn check(log: &PartitionLog, plan: CompactionPlan, written: &Written) {
     for (offset, record) in written.records.range(..plan.up_to.0).filter(|(offset, _)| !aborted(**offset)) {
         newest.insert(record.key.clone(), (*offset, record.value.is_some()));
     }
-    for (offset, lives) in newest.values().copied() {
-        let stays = lives || offset >= plan.tombstones_below.0;
-        assert_eq!(left.contains_key(&offset), stays, "the newest record of a key, at {offset}");
+    for (offset, has_value) in newest.values().copied() {
+        let retained = has_value || offset >= plan.tombstones_below.0;
+        assert_eq!(remaining.contains_key(&offset), retained, "the newest record of a key, at {offset}");
     }
 }
 

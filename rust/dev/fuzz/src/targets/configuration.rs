@@ -27,15 +27,15 @@ const FLAGS: &[&str] = &[
 ];
 
 /// What parts the file, the environment and the flags in an input.
-const PART: &str = "\n----\n";
+const SEPARATOR: &str = "\n----\n";
 
 /// The input is text: the file, then `NAME=value` lines of the environment, then `--flag=value` lines.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let text = String::from_utf8_lossy(data);
-    let mut parts = text.split(PART);
+    let mut parts = text.split(SEPARATOR);
     let file = parts.next().unwrap_or_default();
-    let environment: BTreeMap<String, String> = pairs(parts.next().unwrap_or_default()).collect();
-    let flags: BTreeMap<&'static str, String> = pairs(parts.next().unwrap_or_default())
+    let environment: BTreeMap<String, String> = parse_pairs(parts.next().unwrap_or_default()).collect();
+    let flags: BTreeMap<&'static str, String> = parse_pairs(parts.next().unwrap_or_default())
         .filter_map(|(name, value)| Some((*FLAGS.iter().find(|flag| **flag == name)?, value)))
         .collect();
     let inputs = ConfigInputs {
@@ -64,7 +64,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     FuzzOutcome::Accepted
 }
 
-fn pairs(lines: &str) -> impl Iterator<Item = (String, String)> {
+fn parse_pairs(lines: &str) -> impl Iterator<Item = (String, String)> {
     lines
         .lines()
         .filter_map(|line| line.split_once('='))
@@ -97,10 +97,10 @@ pub fn seeds() -> Vec<Vec<u8>> {
     [
         cluster.to_owned(),
         nested.to_owned(),
-        format!("{PART}{variables}"),
-        format!("{PART}{peers}"),
-        format!("{PART}{PART}{flags}"),
-        format!("{PART}{PART}{good_flags}"),
+        format!("{SEPARATOR}{variables}"),
+        format!("{SEPARATOR}{peers}"),
+        format!("{SEPARATOR}{SEPARATOR}{flags}"),
+        format!("{SEPARATOR}{SEPARATOR}{good_flags}"),
         format!("[config]\n{defaults}"),
     ]
     .into_iter()

@@ -27,33 +27,33 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         let length = usize::from(input.u16());
         accepted |= apply(&mut controller, &Bytes::copy_from_slice(input.take(length)), Offset(offset));
     }
-    restores_to_itself(&controller);
+    check_snapshot_round_trip(&controller);
     if let Ok(reply) = CommandReply::decode(&Bytes::copy_from_slice(data)) {
         assert_eq!(reply.encode().as_deref(), Ok(data), "a reply has one encoding");
     }
     if let Ok(restored) = Controller::restore(&Bytes::copy_from_slice(data)) {
         assert_eq!(restored.snapshot(), data, "a state has one encoding");
     }
-    FuzzOutcome::accepted(accepted)
+    FuzzOutcome::accepted_if(accepted)
 }
 
-fn apply(controller: &mut Controller, bytes: &Bytes, at: Offset) -> bool {
+fn apply(controller: &mut Controller, bytes: &Bytes, offset: Offset) -> bool {
     let Ok(command) = Command::decode(bytes) else {
         let before = controller.image();
-        assert!(controller.apply_bytes(bytes, at).is_err());
+        assert!(controller.apply_bytes(bytes, offset).is_err());
         assert_eq!(controller.image(), before);
         return false;
     };
     assert_eq!(command.encode().as_ref(), Ok(bytes), "a command has one encoding");
-    let known = controller.reply(command.id).cloned();
-    let foreseen = controller.dry_run(&command.action);
-    let mut twin = controller.clone();
-    let reply = controller.apply(&command, at);
-    assert_eq!(twin.apply_bytes(bytes, at), Ok(reply.clone()), "two replicas differ");
-    assert_eq!(&twin, controller, "two replicas differ");
-    match known {
-        Some(known) => assert_eq!(reply, known, "a command is applied once"),
-        None => assert_eq!(reply.body, foreseen.body, "what is checked is what happens"),
+    let cached_reply = controller.reply(command.id).cloned();
+    let dry_run_reply = controller.dry_run(&command.action);
+    let mut replica = controller.clone();
+    let reply = controller.apply(&command, offset);
+    assert_eq!(replica.apply_bytes(bytes, offset), Ok(reply.clone()), "two replicas differ");
+    assert_eq!(&replica, controller, "two replicas differ");
+    match cached_reply {
+        Some(cached_reply) => assert_eq!(reply, cached_reply, "a command is applied once"),
+        None => assert_eq!(reply.body, dry_run_reply.body, "what is checked is what happens"),
     }
     let bytes = reply.encode().expect("a reply to a bounded command is bounded");
     assert_eq!(CommandReply::decode(&bytes), Ok(reply));
@@ -61,7 +61,7 @@ fn apply(controller: &mut Controller, bytes: &Bytes, at: Offset) -> bool {
 }
 
 /// Snapshots are compared byte by byte, and a restored replica must go on as the others do.
-fn restores_to_itself(controller: &Controller) {
+fn check_snapshot_round_trip(controller: &Controller) {
     let snapshot = controller.snapshot();
     let restored = Controller::restore(&snapshot).expect("an own snapshot restores");
     assert_eq!(&restored, controller);
@@ -70,11 +70,11 @@ fn restores_to_itself(controller: &Controller) {
 
 /// One command of every kind, alone and all in a row, and a snapshot.
 pub fn seeds() -> Vec<Vec<u8>> {
-    let commands: Vec<Vec<u8>> = actions().into_iter().enumerate().map(framed).collect();
+    let commands: Vec<Vec<u8>> = sample_actions().into_iter().enumerate().map(encode_with_length).collect();
     let mut seeds = vec![commands.concat()];
     let mut controller = Controller::new();
-    for (at, action) in actions().into_iter().enumerate() {
-        let reply = controller.apply(&command(at, action), Offset(at as i64));
+    for (sequence, action) in sample_actions().into_iter().enumerate() {
+        let reply = controller.apply(&command(sequence, action), Offset(sequence as i64));
         seeds.push(reply.encode().expect("the reply is small").to_vec());
     }
     seeds.push(controller.snapshot().to_vec());
@@ -82,16 +82,16 @@ pub fn seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
-fn command(at: usize, action: Action) -> Command {
-    Command { id: CommandId { node: NodeId(1), incarnation: 7, sequence: at as u64 }, action }
+fn command(sequence: usize, action: Action) -> Command {
+    Command { id: CommandId { node: NodeId(1), incarnation: 7, sequence: sequence as u64 }, action }
 }
 
-fn framed((at, action): (usize, Action)) -> Vec<u8> {
-    let bytes = command(at, action).encode().expect("the command is small");
+fn encode_with_length((sequence, action): (usize, Action)) -> Vec<u8> {
+    let bytes = command(sequence, action).encode().expect("the command is small");
     [&(bytes.len() as u16).to_be_bytes()[..], &bytes].concat()
 }
 
-fn actions() -> Vec<Action> {
+fn sample_actions() -> Vec<Action> {
     let broker = |id: i32| {
         let endpoint = Endpoint { host: "localhost".to_owned(), port: 9092 };
         Action::RegisterBroker(BrokerRegistration {

@@ -11,7 +11,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     DistinguishedName::from_certificate(data);
     if text.starts_with("RULE:") {
         let rules = PrincipalRules::parse(&text);
-        return FuzzOutcome::accepted(
+        return FuzzOutcome::accepted_if(
             rules.is_ok_and(|rules| rules.map("CN=Jürgen,OU=a\\=b,O=Acme").is_ok()),
         );
     }

@@ -11,7 +11,7 @@ use chronik_wire::messages::*;
 
 use crate::FuzzOutcome;
 use crate::input::Input;
-use crate::memory::bounded;
+use crate::memory::with_decode_memory_limit;
 use crate::messages::encode_body;
 
 /// Tags from here on are in no schema: Kafka's count from 0, and chronik's own from 10,000.
@@ -23,7 +23,7 @@ struct Additions<'a> {
     /// Claims one tagged field more than there may be, and brings them.
     too_many: bool,
     body_tags: Vec<&'a [u8]>,
-    surplus: &'a [u8],
+    trailing: &'a [u8],
 }
 
 /// The first byte chooses an API, the second a flexible version of it; the rest says what its sender adds.
@@ -35,15 +35,15 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let Some(version) = input.one_of(&flexible) else { return FuzzOutcome::Rejected };
     let too_many = input.byte() == 0xff;
     let additions = Additions {
-        header_tags: tags(&mut input),
+        header_tags: read_tags(&mut input),
         too_many,
-        body_tags: tags(&mut input),
-        surplus: input.rest(),
+        body_tags: read_tags(&mut input),
+        trailing: input.rest(),
     };
     macro_rules! of_api {
         ($request:ident, $response:ident) => {
             if api == $request::KEY {
-                return check::<$request>(version, &additions);
+                return check_request::<$request>(version, &additions);
             }
         };
     }
@@ -51,7 +51,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     panic!("{api} is in the table and has no message")
 }
 
-fn tags<'a>(input: &mut Input<'a>) -> Vec<&'a [u8]> {
+fn read_tags<'a>(input: &mut Input<'a>) -> Vec<&'a [u8]> {
     let count = input.below(8);
     let mut tag = || {
         let length = usize::from(input.byte());
@@ -60,7 +60,7 @@ fn tags<'a>(input: &mut Input<'a>) -> Vec<&'a [u8]> {
     (0..count).map(|_| tag()).collect()
 }
 
-fn check<R: Request>(version: i16, additions: &Additions<'_>) -> FuzzOutcome {
+fn check_request<R: Request>(version: i16, additions: &Additions<'_>) -> FuzzOutcome {
     let plain = encode_body(&R::default(), version);
     // A body of defaults ends with the number of its tagged fields, which is 0.
     let (count, fields) = plain.split_last().expect("a flexible body has tagged fields");
@@ -71,16 +71,16 @@ fn check<R: Request>(version: i16, additions: &Additions<'_>) -> FuzzOutcome {
     writer.put_i32(77);
     writer.put_i16(-1);
     if additions.too_many {
-        put_too_many(&mut writer);
+        put_too_many_tags(&mut writer);
     } else {
         put_tags(&mut writer, &additions.header_tags);
     }
     writer.put_bytes(&Bytes::copy_from_slice(fields));
     put_tags(&mut writer, &additions.body_tags);
-    writer.put_bytes(&Bytes::copy_from_slice(additions.surplus));
+    writer.put_bytes(&Bytes::copy_from_slice(additions.trailing));
     let frame = Bytes::from(writer.finish().concat());
 
-    bounded(R::NAME, frame.len(), || {
+    with_decode_memory_limit(R::NAME, frame.len(), || {
         let mut reader = Reader::new(frame.clone());
         let header = match RequestHeader::read(&mut reader) {
             Err(HeaderError::Malformed(error)) if additions.too_many => {
@@ -106,7 +106,7 @@ fn put_tags(writer: &mut Writer, tags: &[&[u8]]) {
     }
 }
 
-fn put_too_many(writer: &mut Writer) {
+fn put_too_many_tags(writer: &mut Writer) {
     writer.put_unsigned_varint(MAX_TAGGED_FIELDS + 1);
     for position in 0..=MAX_TAGGED_FIELDS {
         writer.put_unsigned_varint(UNKNOWN_TAG_FIRST + position);

@@ -49,16 +49,16 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         }
         accepted |= apply(&mut state, &mut input, Offset(offset));
     }
-    restores_to_itself(&state);
-    lead(&state);
+    check_snapshot_round_trip(&state);
+    run_coordinator(&state);
     if let Ok(restored) = GroupsState::restore(&Bytes::copy_from_slice(data)) {
         assert_eq!(restored.snapshot(), data, "a state has one encoding");
-        lead(&restored);
+        run_coordinator(&restored);
     }
-    FuzzOutcome::accepted(accepted)
+    FuzzOutcome::accepted_if(accepted)
 }
 
-fn apply(state: &mut GroupsState, input: &mut Input<'_>, at: Offset) -> bool {
+fn apply(state: &mut GroupsState, input: &mut Input<'_>, offset: Offset) -> bool {
     let flags = input.byte();
     let transaction =
         OpenTransaction { producer: input.below(PRODUCERS) as i64, epoch: i16::from(input.byte() % 4) };
@@ -66,18 +66,18 @@ fn apply(state: &mut GroupsState, input: &mut Input<'_>, at: Offset) -> bool {
         state.apply_marker(transaction, flags & HAS_VALUE != 0);
         return true;
     }
-    let mut part = || {
+    let mut read_field = || {
         let length = usize::from(input.u16());
         Bytes::copy_from_slice(input.take(length))
     };
-    let (key, value) = (part(), part());
+    let (key, value) = (read_field(), read_field());
     let record = CoordinatorRecord { key, value: (flags & HAS_VALUE != 0).then_some(value) };
     let transaction = (flags & IN_TRANSACTION != 0).then_some(transaction);
     let before = state.clone();
-    let mut twin = state.clone();
-    let result = state.apply(&record, at, 0, transaction);
-    assert_eq!(twin.apply(&record, at, 0, transaction), result, "two replicas differ");
-    assert_eq!(&twin, state, "two replicas differ");
+    let mut replica = state.clone();
+    let result = state.apply(&record, offset, 0, transaction);
+    assert_eq!(replica.apply(&record, offset, 0, transaction), result, "two replicas differ");
+    assert_eq!(&replica, state, "two replicas differ");
     if result.is_err() {
         assert_eq!(&before, state, "a record that cannot be read changes nothing");
     }
@@ -85,7 +85,7 @@ fn apply(state: &mut GroupsState, input: &mut Input<'_>, at: Offset) -> bool {
 }
 
 /// Snapshots are compared byte by byte, and a restored replica must go on as the others do.
-fn restores_to_itself(state: &GroupsState) {
+fn check_snapshot_round_trip(state: &GroupsState) {
     let snapshot = state.snapshot();
     let restored = GroupsState::restore(&snapshot).expect("an own snapshot restores");
     assert_eq!(&restored, state);
@@ -93,7 +93,7 @@ fn restores_to_itself(state: &GroupsState) {
 }
 
 /// A coordinator begins with whatever the log says, and lets all sessions end.
-fn lead(state: &GroupsState) {
+fn run_coordinator(state: &GroupsState) {
     let inputs = |now_ms: i64| Inputs { now_ms, wall_ms: now_ms, random: 1 };
     let mut machine = Groups::activate(state.clone(), config(), inputs(0));
     for round in 1..4 {
@@ -102,8 +102,8 @@ fn lead(state: &GroupsState) {
 }
 
 fn config() -> GroupsConfig {
-    let statics = BTreeMap::from([("group.initial.rebalance.delay.ms".to_owned(), "0".to_owned())]);
-    GroupsConfig::from_image(&Arc::new(MetaImage::default()), NodeId(1), &statics)
+    let static_configs = BTreeMap::from([("group.initial.rebalance.delay.ms".to_owned(), "0".to_owned())]);
+    GroupsConfig::from_image(&Arc::new(MetaImage::default()), NodeId(1), &static_configs)
 }
 
 /// What a machine writes for a classic group, for one of the newer protocol, for a share group, for a streams group,
@@ -118,10 +118,10 @@ pub fn seeds() -> Vec<Vec<u8>> {
         ..Caller::default()
     };
     let mut logs = Vec::new();
-    for (request_id, call) in calls().into_iter().enumerate() {
+    for (request_id, call) in sample_calls().into_iter().enumerate() {
         let request = GroupRequest { call, caller: caller.clone() };
         let output = machine.handle(RequestId(request_id as u64), request, inputs);
-        logs.push(output.batches.iter().map(framed).collect::<Vec<_>>().concat());
+        logs.push(output.batches.iter().map(encode_as_input).collect::<Vec<_>>().concat());
     }
     logs.push(vec![MARKER | HAS_VALUE, 1, 0]);
     let mut seeds = vec![logs.concat(), machine.state().snapshot().to_vec()];
@@ -129,21 +129,21 @@ pub fn seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
-fn framed(batch: &CoordinatorBatch) -> Vec<u8> {
+fn encode_as_input(batch: &CoordinatorBatch) -> Vec<u8> {
     let mut out = Vec::new();
     let (producer, epoch) = batch.transaction.map_or((0, 0), |open| (open.producer as u8, open.epoch as u8));
     for CoordinatorRecord { key, value } in &batch.records {
         let in_transaction = if batch.transaction.is_some() { IN_TRANSACTION } else { 0 };
         out.extend([in_transaction | (u8::from(value.is_some()) * HAS_VALUE), producer, epoch]);
-        for part in [key, &value.clone().unwrap_or_default()] {
-            out.extend((part.len() as u16).to_be_bytes());
-            out.extend_from_slice(part);
+        for field in [key, &value.clone().unwrap_or_default()] {
+            out.extend((field.len() as u16).to_be_bytes());
+            out.extend_from_slice(field);
         }
     }
     out
 }
 
-fn calls() -> Vec<GroupCall> {
+fn sample_calls() -> Vec<GroupCall> {
     let group_id = || "g".to_owned();
     let member_id = "c-00000000-0000-4000-8000-000000000001".to_owned();
     let join = JoinGroupRequest {
@@ -188,11 +188,11 @@ fn calls() -> Vec<GroupCall> {
         GroupCall::OffsetCommit(commit),
         GroupCall::TxnOffsetCommit(transactional),
         GroupCall::ConsumerHeartbeat(heartbeat),
-        GroupCall::ShareResetStates { group_id: "sharers".to_owned(), topics: shared() },
+        GroupCall::ShareResetStates { group_id: "sharers".to_owned(), topics: share_partitions() },
         GroupCall::ShareInitDone(ShareInitReport {
             group_id: "sharers".to_owned(),
             member_id: None,
-            initialized: shared(),
+            initialized: share_partitions(),
             failed: Vec::new(),
         }),
         GroupCall::ShareDeleteStates { group_id: "sharers".to_owned(), topics: Some(vec![TopicId(1)]) },
@@ -203,13 +203,13 @@ fn calls() -> Vec<GroupCall> {
             subscribed_topic_names: Some(vec!["t".to_owned()]),
             ..Default::default()
         }),
-        GroupCall::StreamsHeartbeat { request: application(), creation_errors: Some(String::new()) },
+        GroupCall::StreamsHeartbeat { request: streams_join_request(), creation_errors: Some(String::new()) },
     ]
 }
 
 /// A member that joins with a small topology.
-fn application() -> StreamsGroupHeartbeatRequest {
-    let part = Subtopology {
+fn streams_join_request() -> StreamsGroupHeartbeatRequest {
+    let subtopology = Subtopology {
         subtopology_id: "0".to_owned(),
         source_topics: vec!["t".to_owned()],
         state_changelog_topics: vec![TopicInfo { name: "c".to_owned(), ..Default::default() }],
@@ -220,7 +220,7 @@ fn application() -> StreamsGroupHeartbeatRequest {
         group_id: "application".to_owned(),
         member_id: "m".to_owned(),
         rebalance_timeout_ms: 10_000,
-        topology: Some(Topology { epoch: 0, subtopologies: vec![part] }),
+        topology: Some(Topology { epoch: 0, subtopologies: vec![subtopology] }),
         active_tasks: Some(Vec::new()),
         standby_tasks: Some(Vec::new()),
         warmup_tasks: Some(Vec::new()),
@@ -230,7 +230,7 @@ fn application() -> StreamsGroupHeartbeatRequest {
 }
 
 /// Partitions of two topics.
-fn shared() -> Vec<ShareTopicPartitions> {
+fn share_partitions() -> Vec<ShareTopicPartitions> {
     let topic = |id: u128, name: &str| ShareTopicPartitions {
         topic_id: TopicId(id),
         topic_name: name.to_owned(),

@@ -5,18 +5,18 @@ use chronik_history::{History, check};
 
 use crate::FuzzOutcome;
 use crate::input::Input;
-use crate::memory::within;
+use crate::memory::with_memory_limit;
 
 /// Events that repeat are cheap in bytes; what the checker keeps of each is not.
 const BYTES_PER_BYTE: usize = 256;
 const FLOOR_BYTES: usize = 1 << 20;
 /// First byte of an input that chooses events instead of spelling them.
-const CHOOSES: u8 = 0xff;
+const GENERATE: u8 = 0xff;
 /// Most events that an input chooses.
 const EVENTS_MAX: usize = 64;
 
 /// Numbers at the edges of 64 bits, where sums overflow.
-const EDGES: [&str; 6] = [
+const BOUNDARY_VALUES: [&str; 6] = [
     "-1",
     "9223372036854775807",
     "9223372036854775806",
@@ -62,40 +62,40 @@ const TEMPLATES: [(&str, &str, &str); 20] = [
 ];
 
 /// What happened to an event's call: its status and error code.
-const ENDS: [(&str, &str); 5] = [("ok", "0"), ("ok", "0"), ("ok", "78"), ("info", "7"), ("fail", "6")];
+const OUTCOMES: [(&str, &str); 5] = [("ok", "0"), ("ok", "0"), ("ok", "78"), ("info", "7"), ("fail", "6")];
 
 /// Reads `data`, or what it chooses, as JSON lines. What is read is written and read again, and the checker reaches a
 /// verdict about it.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     match data.split_first() {
-        Some((&CHOOSES, choices)) => read(chosen(Input::new(choices)).as_bytes()),
-        _ => read(data),
+        Some((&GENERATE, choices)) => check_history(generate_history(Input::new(choices)).as_bytes()),
+        _ => check_history(data),
     }
 }
 
-fn read(data: &[u8]) -> FuzzOutcome {
+fn check_history(data: &[u8]) -> FuzzOutcome {
     let allowed = FLOOR_BYTES + BYTES_PER_BYTE * data.len();
-    let Ok(history) = within("a history", allowed, || History::read(data)) else {
+    let Ok(history) = with_memory_limit("a history", allowed, || History::read(data)) else {
         return FuzzOutcome::Rejected;
     };
     let mut written = Vec::new();
     history.write(&mut written).expect("memory takes all");
     let again = History::read(written.as_slice()).expect("what we write we read");
     assert_eq!(again, history);
-    let verdict = within("a verdict", allowed, || check(&history));
+    let verdict = with_memory_limit("a verdict", allowed, || check(&history));
     assert_eq!(verdict.is_clean(), verdict.total() == 0);
     assert!(!verdict.to_string().is_empty());
     FuzzOutcome::Accepted
 }
 
 /// The events that an input chooses, as text. Numbers beyond their field's type make no event.
-fn chosen(mut input: Input<'_>) -> String {
+fn generate_history(mut input: Input<'_>) -> String {
     let mut text = String::new();
     for _ in 0..EVENTS_MAX {
         if input.is_empty() {
             break;
         }
-        let line = event(&mut input);
+        let line = generate_event(&mut input);
         if History::read(line.as_bytes()).is_ok() {
             text.push_str(&line);
         }
@@ -103,19 +103,19 @@ fn chosen(mut input: Input<'_>) -> String {
     text
 }
 
-fn event(input: &mut Input<'_>) -> String {
+fn generate_event(input: &mut Input<'_>) -> String {
     let (op, args, result) = input.one_of(&TEMPLATES).unwrap_or_default();
-    let (status, err) = input.one_of(&ENDS).unwrap_or_default();
-    let begins: u64 = number(input).parse().unwrap_or(0);
-    let ends = begins.saturating_add(u64::from(input.byte()));
-    let frame = format!(
-        "{{\"t_inv_ns\":{begins},\"t_ret_ns\":{ends},\"client\":\"c%\",\"node\":%,\"role\":\"leader\",\"key\":\"t/%\",\
+    let (status, err) = input.one_of(&OUTCOMES).unwrap_or_default();
+    let start_ns: u64 = generate_number(input).parse().unwrap_or(0);
+    let end_ns = start_ns.saturating_add(u64::from(input.byte()));
+    let template = format!(
+        "{{\"t_inv_ns\":{start_ns},\"t_ret_ns\":{end_ns},\"client\":\"c%\",\"node\":%,\"role\":\"leader\",\"key\":\"t/%\",\
          \"op\":\"{op}\",\"args\":{args},\"result\":{result},\"err\":{err},\"status\":\"{status}\"}}\n"
     );
     let mut line = String::new();
-    for letter in frame.chars() {
-        match letter {
-            '#' => line.push_str(&number(input)),
+    for character in template.chars() {
+        match character {
+            '#' => line.push_str(&generate_number(input)),
             '%' => line.push_str(&(input.byte() % 4).to_string()),
             other => line.push(other),
         }
@@ -124,10 +124,10 @@ fn event(input: &mut Input<'_>) -> String {
 }
 
 /// Small as a rule, so that events speak of the same things.
-fn number(input: &mut Input<'_>) -> String {
+fn generate_number(input: &mut Input<'_>) -> String {
     match input.byte() {
         small @ 0..0xf0 => (small % 12).to_string(),
-        edge => EDGES[usize::from(edge) % EDGES.len()].to_owned(),
+        edge => BOUNDARY_VALUES[usize::from(edge) % BOUNDARY_VALUES.len()].to_owned(),
     }
 }
 
@@ -135,15 +135,17 @@ fn number(input: &mut Input<'_>) -> String {
 pub fn seeds() -> Vec<Vec<u8>> {
     let templates = 0..TEMPLATES.len() as u8;
     let choices = |template: u8, first: u8| [template, 0].into_iter().chain(first..first + 20);
-    let spelt = templates.clone().map(|template| {
+    let literal = templates.clone().map(|template| {
         let choices: Vec<u8> = choices(template, 0).collect();
-        event(&mut Input::new(&choices)).into_bytes()
+        generate_event(&mut Input::new(&choices)).into_bytes()
     });
-    let choose = |first: u8| {
+    let generator_input = |first: u8| {
         let choices = templates.clone().flat_map(|template| choices(template, first));
-        std::iter::once(CHOOSES).chain(choices).collect()
+        std::iter::once(GENERATE).chain(choices).collect()
     };
-    spelt.chain([b"# nothing\n\n".to_vec(), choose(0), choose(100), choose(230)]).collect()
+    literal
+        .chain([b"# nothing\n\n".to_vec(), generator_input(0), generator_input(100), generator_input(230)])
+        .collect()
 }
 
 #[cfg(test)]
@@ -151,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_template_is_an_event() {
+    fn every_seed_is_accepted() {
         for seed in seeds() {
             assert_eq!(run(&seed), FuzzOutcome::Accepted, "{}", String::from_utf8_lossy(&seed));
         }

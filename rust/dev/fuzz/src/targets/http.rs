@@ -28,8 +28,9 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         reauthentication_ms: BTreeMap::new(),
         failure_delay_ms: 0,
     };
-    let nodes =
-        move || vec![Box::new(WithoutShard(Arc::clone(&state), Histogram::default())) as Box<dyn LocalNode>];
+    let nodes = move || {
+        vec![Box::new(NodeWithoutShard(Arc::clone(&state), Histogram::default())) as Box<dyn LocalNode>]
+    };
     let site = Site::new(Endpoints::All, Vec::new(), Some(Arc::new(sasl)), Arc::new(nodes));
     let mut response = Vec::new();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
@@ -49,7 +50,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         !is_served || is_public || request.contains(CREDENTIALS),
         "served without the password: {request}"
     );
-    FuzzOutcome::accepted(is_served)
+    FuzzOutcome::accepted_if(is_served)
 }
 
 /// Requests for the page, its data and the metrics.
@@ -63,9 +64,9 @@ pub fn seeds() -> Vec<Vec<u8>> {
 }
 
 /// A node that drops the work for its shard, so that Kafka requests fail immediately. Other targets cover those.
-struct WithoutShard(Arc<NodeState>, Histogram);
+struct NodeWithoutShard(Arc<NodeState>, Histogram);
 
-impl LocalNode for WithoutShard {
+impl LocalNode for NodeWithoutShard {
     fn state(&self) -> &Arc<NodeState> {
         &self.0
     }

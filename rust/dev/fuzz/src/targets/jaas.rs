@@ -15,7 +15,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let users = parse_plain_users(&entry).expect("a valid entry");
     assert_eq!(users.keys().collect::<Vec<_>>(), ["a"]);
     assert!(users["a"].matches(&format!("x{text}")));
-    FuzzOutcome::accepted(parse_plain_users(&text).is_ok())
+    FuzzOutcome::accepted_if(parse_plain_users(&text).is_ok())
 }
 
 /// Entries with every kind of token.

@@ -17,7 +17,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     for token in tokens() {
         assert!(rules.validate(token, 0).is_err(), "a key set without the issuer's key verified {token}");
     }
-    FuzzOutcome::accepted(keys.check_usable().is_ok())
+    FuzzOutcome::accepted_if(keys.check_usable().is_ok())
 }
 
 /// A token of an issuer that no input knows, with its own header and with those of other algorithms.

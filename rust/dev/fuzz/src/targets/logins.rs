@@ -11,7 +11,7 @@ use chronik_metadata::{DelegationToken, ScramCredential};
 use crate::FuzzOutcome;
 
 /// What parts the messages of an input; it is in no text.
-const PART: u8 = 0xff;
+const SEPARATOR: u8 = 0xff;
 const USER: &str = "alice";
 const PASSWORD: &str = "tiger";
 
@@ -21,7 +21,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let mechanism = Mechanism::ALL[usize::from(*choice) % Mechanism::ALL.len()];
     let users = users();
     let mut exchange = SaslExchange::new(mechanism, "nonce".to_owned());
-    for message in messages.split(|byte| *byte == PART) {
+    for message in messages.split(|byte| *byte == SEPARATOR) {
         match exchange.step(message, users) {
             Ok(SaslStep::Challenge(_) | SaslStep::ErrorChallenge(..)) => {}
             Ok(SaslStep::Done { user, .. }) => {
@@ -50,7 +50,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     ];
     let with_final_message = |(choice, message): (u8, String)| {
         let final_message = b"c=biws,r=clientnonce,p=AAAA";
-        [&[choice][..], message.as_bytes(), &[PART], final_message].concat()
+        [&[choice][..], message.as_bytes(), &[SEPARATOR], final_message].concat()
     };
     (0..).zip(messages).map(with_final_message).collect()
 }
@@ -59,7 +59,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
 struct Users {
     password: Secret,
     credentials: [ScramCredential; 2],
-    delegated: DelegationToken,
+    delegation_token: DelegationToken,
     issuer: TokenIssuer,
     settings: SaslSettings,
     password_cache: PasswordCache,
@@ -82,7 +82,7 @@ fn users() -> &'static Users {
         Users {
             password: Secret::new(PASSWORD),
             credentials: [Mechanism::ScramSha256, Mechanism::ScramSha512].map(credential),
-            delegated: DelegationToken {
+            delegation_token: DelegationToken {
                 owner: format!("User:{USER}"),
                 expires_at_ms: 1,
                 credentials: [(2, credential(Mechanism::ScramSha512))].into(),
@@ -106,7 +106,7 @@ impl Credentials for Users {
     }
 
     fn delegation_token(&self, id: &str) -> Option<&DelegationToken> {
-        (id == USER).then_some(&self.delegated)
+        (id == USER).then_some(&self.delegation_token)
     }
 
     fn password_cache(&self) -> &PasswordCache {

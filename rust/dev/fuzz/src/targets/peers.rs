@@ -9,7 +9,7 @@ use chronik_replica::{
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
 use crate::FuzzOutcome;
-use crate::memory::within;
+use crate::memory::with_memory_limit;
 
 /// Memory per byte received: an entry of no bytes takes three on the wire, and a raft entry in memory.
 const BYTES_PER_BYTE: usize = 96;
@@ -19,7 +19,7 @@ const FLOOR_BYTES: usize = 64 * 1024;
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let bytes = Bytes::copy_from_slice(data);
     let allowed = FLOOR_BYTES + BYTES_PER_BYTE * bytes.len();
-    let Ok(message) = within("a peer message", allowed, || PeerMessage::decode(bytes)) else {
+    let Ok(message) = with_memory_limit("a peer message", allowed, || PeerMessage::decode(bytes)) else {
         return FuzzOutcome::Rejected;
     };
     let written = Bytes::from(message.encode().concat());
@@ -91,11 +91,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
 /// Raft's own messages, written by hand: this crate does not know raft's types. Head, then numbers of one byte each.
 fn raft_messages(key: PartitionKey) -> Vec<Vec<u8>> {
     let hibernate = ReplicaMessage::Hibernate { term: Term(1), index: Index(1), checksum: None };
-    let whole = PeerMessage::Replica(key, hibernate.clone()).encode().concat();
-    let envelope = &whole[..whole.len() - hibernate.encode().concat().len()];
-    let to_priority = [1, 2, 3, 2, 4, 4, 0, 0, 0, 0];
-    let append = [&[1, 1, 0][..], &to_priority, &[0, 2, 0, 3, 5, 1, 3, 0], b"batch"].concat();
-    let heartbeat = [&[1, 6, 0][..], &to_priority, &[3, b'c', b't', b'x', 0]].concat();
-    let snapshot = [&[1, 5, 2][..], &to_priority, &[0, 0, 9, 3, 3, 1, 2, 3, 5], b"state"].concat();
+    let encoded = PeerMessage::Replica(key, hibernate.clone()).encode().concat();
+    let envelope = &encoded[..encoded.len() - hibernate.encode().concat().len()];
+    let common_fields = [1, 2, 3, 2, 4, 4, 0, 0, 0, 0];
+    let append = [&[1, 1, 0][..], &common_fields, &[0, 2, 0, 3, 5, 1, 3, 0], b"batch"].concat();
+    let heartbeat = [&[1, 6, 0][..], &common_fields, &[3, b'c', b't', b'x', 0]].concat();
+    let snapshot = [&[1, 5, 2][..], &common_fields, &[0, 0, 9, 3, 3, 1, 2, 3, 5], b"state"].concat();
     [append, heartbeat, snapshot].iter().map(|message| [envelope, message].concat()).collect()
 }

@@ -10,26 +10,26 @@ use chronik_wire::header::{
 use chronik_wire::messages::*;
 
 use crate::FuzzOutcome;
-use crate::memory::bounded;
+use crate::memory::with_decode_memory_limit;
 use crate::messages::{self, encode_body};
 
 /// Reads `data` as a request frame without its length. A request that decodes must encode to bytes that mean the same.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let frame = Bytes::copy_from_slice(data);
-    let read = bounded("a request", data.len(), || {
+    let read = with_decode_memory_limit("a request", data.len(), || {
         let mut reader = Reader::new(frame.clone());
         RequestHeader::read(&mut reader).map(|header| (header, reader))
     });
     match read {
         Ok((header, reader)) => {
-            let accepted = body(&header, reader, data.len());
+            let accepted = check_body(&header, reader, data.len());
             assert!(
                 header.api.decodable_versions().contains(&header.version),
                 "{} version {}",
                 header.api,
                 header.version
             );
-            FuzzOutcome::accepted(accepted)
+            FuzzOutcome::accepted_if(accepted)
         }
         Err(error) => {
             check_header_error(error);
@@ -38,11 +38,11 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     }
 }
 
-fn body(header: &RequestHeader, reader: Reader, frame_bytes: usize) -> bool {
+fn check_body(header: &RequestHeader, reader: Reader, frame_bytes: usize) -> bool {
     macro_rules! of_api {
         ($request:ident, $response:ident) => {
             if header.api == $request::KEY {
-                return typed_body::<$request>(header, reader, frame_bytes);
+                return check_typed_body::<$request>(header, reader, frame_bytes);
             }
         };
     }
@@ -50,9 +50,9 @@ fn body(header: &RequestHeader, reader: Reader, frame_bytes: usize) -> bool {
     panic!("{} is in the table and has no message", header.api)
 }
 
-fn typed_body<R: Request>(header: &RequestHeader, reader: Reader, frame_bytes: usize) -> bool {
+fn check_typed_body<R: Request>(header: &RequestHeader, reader: Reader, frame_bytes: usize) -> bool {
     let version = header.version;
-    let decoded = bounded(R::NAME, frame_bytes, || decode_request::<R>(reader, version));
+    let decoded = with_decode_memory_limit(R::NAME, frame_bytes, || decode_request::<R>(reader, version));
     let Ok(request) = decoded else { return false };
     let client_id = header.client_id.as_deref();
     let chunks = request_frame(version, header.correlation_id, client_id, &request).expect("it was decoded");
@@ -91,7 +91,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     macro_rules! each {
         ($request:ident, $response:ident) => {
             for version in [*$request::VERSIONS.start(), *$request::VERSIONS.end()] {
-                seeds.push(frame::<$request>(version));
+                seeds.push(sample_frame::<$request>(version));
             }
         };
     }
@@ -101,7 +101,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
-fn frame<R: Request>(version: i16) -> Vec<u8> {
+fn sample_frame<R: Request>(version: i16) -> Vec<u8> {
     let at = messages::all().iter().position(|body| body.name == R::NAME);
     let sample = at.and_then(|at| messages::all().get(at)).map(|body| (body.sample)(vec![1; 64], version));
     let sample = sample.expect("every request is among the messages");

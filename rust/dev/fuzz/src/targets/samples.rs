@@ -2,22 +2,22 @@
 
 use crate::FuzzOutcome;
 use crate::input::Input;
-use crate::messages::{self, Body};
+use crate::messages::{self, MessageType};
 
 /// The first two bytes choose message and version, the rest fills its fields.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
-    let (body, version) = Body::choose(&mut input);
-    let bytes = (body.sample)(input.rest().to_vec(), version);
-    let again = (body.canonical)(bytes.clone(), version);
-    assert_eq!(again.as_ref(), Some(&bytes), "{} version {version}", body.name);
-    if let Some(theirs) = (body.through_theirs)(&bytes, version) {
-        assert_eq!(theirs, bytes, "{} version {version}", body.name);
+    let (message_type, version) = MessageType::choose(&mut input);
+    let bytes = (message_type.sample)(input.rest().to_vec(), version);
+    let again = (message_type.canonicalize)(bytes.clone(), version);
+    assert_eq!(again.as_ref(), Some(&bytes), "{} version {version}", message_type.name);
+    if let Some(reference) = (message_type.reference_round_trip)(&bytes, version) {
+        assert_eq!(reference, bytes, "{} version {version}", message_type.name);
     }
     for cut in [bytes.len() / 2, bytes.len().saturating_sub(1)] {
         if cut < bytes.len() {
-            let prefix = (body.canonical)(bytes.slice(..cut), version);
-            assert_eq!(prefix, None, "{} version {version} is complete after {cut} bytes", body.name);
+            let prefix = (message_type.canonicalize)(bytes.slice(..cut), version);
+            assert_eq!(prefix, None, "{} version {version} is complete after {cut} bytes", message_type.name);
         }
     }
     FuzzOutcome::Accepted
@@ -25,10 +25,10 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
 
 /// Every message in every version.
 pub fn seeds() -> Vec<Vec<u8>> {
-    let each = |(index, body): (usize, &'static Body)| {
-        body.versions.clone().map(move |version| {
+    let each = |(index, message_type): (usize, &'static MessageType)| {
+        message_type.versions.clone().map(move |version| {
             let fill = (0..120_u8).map(|byte| byte.wrapping_mul(37));
-            Body::choice(index, version).into_iter().chain(fill).collect()
+            MessageType::selector_bytes(index, version).into_iter().chain(fill).collect()
         })
     };
     messages::all().iter().enumerate().flat_map(each).collect()

@@ -43,19 +43,19 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         assert_eq!(restored.snapshot(), data, "a state has one encoding");
         run_requests(restored, data);
     }
-    FuzzOutcome::accepted(accepted)
+    FuzzOutcome::accepted_if(accepted)
 }
 
-fn apply(state: &mut ShareStates, input: &mut Input<'_>, at: Offset) -> bool {
+fn apply(state: &mut ShareStates, input: &mut Input<'_>, offset: Offset) -> bool {
     let flags = input.byte();
-    let mut part = || {
+    let mut read_field = || {
         let length = usize::from(input.u16());
         Bytes::copy_from_slice(input.take(length))
     };
-    let (key, value) = (part(), part());
+    let (key, value) = (read_field(), read_field());
     let record = CoordinatorRecord { key, value: (flags & HAS_VALUE != 0).then_some(value) };
     let before = state.clone();
-    let result = state.apply(&record, at, 0, None);
+    let result = state.apply(&record, offset, 0, None);
     if result.is_err() {
         assert_eq!(&before, state, "a record that cannot be read changes nothing");
     }
@@ -79,7 +79,7 @@ fn activate_coordinator(state: ShareStates) -> ShareCoordinator {
     ShareCoordinator::activate(state, config, inputs())
 }
 
-fn put(machine: &mut ShareCoordinator, call: ShareCall) -> Output<ShareReply> {
+fn send(machine: &mut ShareCoordinator, call: ShareCall) -> Output<ShareReply> {
     machine.handle(RequestId(1), ShareRequest { key: key(), call }, inputs())
 }
 
@@ -92,21 +92,21 @@ fn run_requests(state: ShareStates, data: &[u8]) {
         if input.is_empty() {
             break;
         }
-        let call = call(&mut input);
-        let output = put(&mut machine, call);
+        let call = generate_call(&mut input);
+        let output = send(&mut machine, call);
         for record in output.batches.iter().flat_map(|batch| &batch.records) {
             log.apply(record, Offset(0), 0, None).expect("what a coordinator writes can be read");
         }
         assert_eq!(&log, machine.state());
         for (_, reply) in output.replies {
             if let Ok(ShareResponse::State(persisted)) = reply {
-                go_on(SharePartition::load(persisted.start, &persisted.batches));
+                exercise_partition(SharePartition::load(persisted.start, &persisted.batches));
             }
         }
     }
 }
 
-fn number(input: &mut Input<'_>) -> i64 {
+fn generate_offset(input: &mut Input<'_>) -> i64 {
     match input.byte() {
         0 => i64::MAX,
         1 => i64::MIN,
@@ -115,10 +115,10 @@ fn number(input: &mut Input<'_>) -> i64 {
     }
 }
 
-fn call(input: &mut Input<'_>) -> ShareCall {
+fn generate_call(input: &mut Input<'_>) -> ShareCall {
     let epoch = i32::from(input.byte() % 4) - 1;
     match input.byte() % 5 {
-        0 => ShareCall::Initialize { state_epoch: epoch, start: Offset(number(input)) },
+        0 => ShareCall::Initialize { state_epoch: epoch, start: Offset(generate_offset(input)) },
         1 => ShareCall::Read { leader_epoch: LeaderEpoch(epoch) },
         2 => ShareCall::Summarize,
         3 if input.byte() == 0 => ShareCall::Delete,
@@ -126,10 +126,10 @@ fn call(input: &mut Input<'_>) -> ShareCall {
             let batch = |input: &mut Input<'_>| {
                 let states = [DeliveryState::Available, DeliveryState::Acknowledged, DeliveryState::Archived];
                 let state = states[input.below(states.len())];
-                let (first, last) = (Offset(number(input)), Offset(number(input)));
+                let (first, last) = (Offset(generate_offset(input)), Offset(generate_offset(input)));
                 StateBatch { first, last, state, delivery_count: i16::from(input.byte()) - 1 }
             };
-            let start = Offset(number(input));
+            let start = Offset(generate_offset(input));
             let batches = (0..input.below(4)).map(|_| batch(input)).collect();
             ShareCall::Write { state_epoch: epoch, leader_epoch: LeaderEpoch(epoch), start, batches }
         }
@@ -137,7 +137,7 @@ fn call(input: &mut Input<'_>) -> ShareCall {
 }
 
 /// Hands out, takes what is said, and writes down.
-fn go_on(mut share: SharePartition) {
+fn exercise_partition(mut share: SharePartition) {
     let request = AcquireRequest {
         member: Arc::from("m"),
         records_max: 10,
@@ -166,7 +166,7 @@ fn go_on(mut share: SharePartition) {
 /// What a coordinator writes for a state that is begun, read, written, written whole and deleted; and a snapshot of it.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut machine = activate_coordinator(ShareStates::default());
-    let done = |first: i64, last: i64| StateBatch {
+    let acknowledged = |first: i64, last: i64| StateBatch {
         first: Offset(first),
         last: Offset(last),
         state: DeliveryState::Acknowledged,
@@ -178,26 +178,27 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let calls = vec![
         ShareCall::Initialize { state_epoch, start: Offset(0) },
         ShareCall::Read { leader_epoch },
-        write(0, vec![done(2, 3)]),
-        write(4, vec![done(6, 6), done(8, 9)]),
-        write(4, vec![done(11, 11)]),
+        write(0, vec![acknowledged(2, 3)]),
+        write(4, vec![acknowledged(6, 6), acknowledged(8, 9)]),
+        write(4, vec![acknowledged(11, 11)]),
         write(10, Vec::new()),
     ];
-    let mut logs: Vec<Vec<u8>> = calls.into_iter().map(|call| framed(&put(&mut machine, call))).collect();
+    let mut logs: Vec<Vec<u8>> =
+        calls.into_iter().map(|call| encode_as_input(&send(&mut machine, call))).collect();
     let snapshot = machine.state().snapshot().to_vec();
-    logs.push(framed(&put(&mut machine, ShareCall::Delete)));
+    logs.push(encode_as_input(&send(&mut machine, ShareCall::Delete)));
     let mut seeds = vec![logs.concat(), snapshot];
     seeds.extend(logs.into_iter().filter(|log| !log.is_empty()));
     seeds
 }
 
-fn framed(output: &Output<ShareReply>) -> Vec<u8> {
+fn encode_as_input(output: &Output<ShareReply>) -> Vec<u8> {
     let mut out = Vec::new();
     for CoordinatorRecord { key, value } in output.batches.iter().flat_map(|batch| &batch.records) {
         out.push(u8::from(value.is_some()) * HAS_VALUE);
-        for part in [key, &value.clone().unwrap_or_default()] {
-            out.extend((part.len() as u16).to_be_bytes());
-            out.extend_from_slice(part);
+        for field in [key, &value.clone().unwrap_or_default()] {
+            out.extend((field.len() as u16).to_be_bytes());
+            out.extend_from_slice(field);
         }
     }
     out

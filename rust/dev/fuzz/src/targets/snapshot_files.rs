@@ -7,7 +7,7 @@ use chronik_node::Snapshot;
 
 use crate::FuzzOutcome;
 use crate::input::Input;
-use crate::memory::within;
+use crate::memory::with_memory_limit;
 
 const RELEASED: &[u8] = include_bytes!("../../../../../tests/data/format-1/snapshot.chronik");
 /// The magic bytes and the version.
@@ -34,9 +34,11 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     } else {
         let packed = zstd::encode_all(rest, 1).expect("compression in memory");
         fs::write(&path, [&RELEASED[..HEADER_BYTES], &packed].concat()).expect("the file is written");
-        within("reading a snapshot file", BYTES_PER_CONTENT_BYTE * rest.len() + SLACK_BYTES, || {
-            Snapshot::read(&path)
-        })
+        with_memory_limit(
+            "reading a snapshot file",
+            BYTES_PER_CONTENT_BYTE * rest.len() + SLACK_BYTES,
+            || Snapshot::read(&path),
+        )
     };
     match read {
         Ok(snapshot) => {

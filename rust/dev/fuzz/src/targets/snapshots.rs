@@ -16,7 +16,7 @@ use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId}
 
 use crate::FuzzOutcome;
 use crate::input::Input;
-use crate::memory::within;
+use crate::memory::with_memory_limit;
 
 const DIR: &str = "topic-0";
 const KEY: PartitionKey = PartitionKey::new(TopicId(7), PartitionIndex(0));
@@ -28,20 +28,20 @@ const HOST_BYTES: usize = 1 << 20;
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     match input.byte() % 2 {
-        0 => blob(input.rest()),
-        _ => start(input),
+        0 => decode_snapshot(input.rest()),
+        _ => start_replica(input),
     }
 }
 
 /// A blob with a checksum that fits decodes to what encodes to it again, or is refused.
-fn blob(bytes: &[u8]) -> FuzzOutcome {
+fn decode_snapshot(bytes: &[u8]) -> FuzzOutcome {
     let mut bytes = BytesMut::from(bytes);
     if bytes.len() >= CHECKSUM_AT + 4 {
         let checksum = crc32c::crc32c(&bytes[CHECKSUM_AT + 4..]);
         bytes[CHECKSUM_AT..CHECKSUM_AT + 4].copy_from_slice(&checksum.to_be_bytes());
     }
     let bytes = bytes.freeze();
-    match within("a snapshot", 4096, || Snapshot::decode(&bytes)) {
+    match with_memory_limit("a snapshot", 4096, || Snapshot::decode(&bytes)) {
         Ok(snapshot) => {
             assert_eq!(snapshot.encode(), bytes);
             FuzzOutcome::Accepted
@@ -51,15 +51,15 @@ fn blob(bytes: &[u8]) -> FuzzOutcome {
 }
 
 /// A replica starts on a log with a snapshot whose state and voters are the input's, with a controller seated.
-fn start(mut input: Input<'_>) -> FuzzOutcome {
+fn start_replica(mut input: Input<'_>) -> FuzzOutcome {
     let voters = usize::from(input.byte());
     let conf_state = Bytes::copy_from_slice(input.take(voters));
     let machine = Bytes::copy_from_slice(input.rest());
     let allowed = HOST_BYTES + 64 * machine.len();
     let disk = MemDisk::new();
-    write(&disk, conf_state, machine.clone());
+    write_log(&disk, conf_state, machine.clone());
     let restored = Rc::new(RefCell::new(None));
-    let started = within("a start on a snapshot", allowed, || {
+    let started = with_memory_limit("a start on a snapshot", allowed, || {
         let mut host = Host::new(
             HostConfig::for_test(NodeId(1)),
             Arc::new(disk.clone()),
@@ -92,7 +92,7 @@ fn start(mut input: Input<'_>) -> FuzzOutcome {
 }
 
 /// A log of two entries with a snapshot at the first.
-fn write(disk: &MemDisk, conf_state: Bytes, state_machine: Bytes) {
+fn write_log(disk: &MemDisk, conf_state: Bytes, state_machine: Bytes) {
     let config = Arc::new(LogConfig::default());
     let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, config).expect("an empty disk opens");
     let noop = |index| Entry::new(Index(index), Term(1), EntryKind::Noop, Bytes::new());
@@ -124,16 +124,16 @@ fn spec(restored: &Rc<RefCell<Option<Bytes>>>) -> ReplicaSpec {
         dir: DIR.to_owned(),
         log: Arc::new(LogConfig::default()),
         settings: TopicSettings::default(),
-        state_machine: Some(Box::new(Seated { restored: Rc::clone(restored) })),
+        state_machine: Some(Box::new(RecordingController { restored: Rc::clone(restored) })),
     }
 }
 
 /// A controller, of which only the restoring matters, and which bytes it took.
-struct Seated {
+struct RecordingController {
     restored: Rc<RefCell<Option<Bytes>>>,
 }
 
-impl StateMachine for Seated {
+impl StateMachine for RecordingController {
     fn apply(
         &mut self,
         _batch: &Bytes,
@@ -169,12 +169,12 @@ pub fn seeds() -> Vec<Vec<u8>> {
     // Version, clock, "forgot some", number of producers, and per producer: id, epoch, index, stamp, time, batches.
     let empty = [1, 0, 0, 0, 0];
     let producers = [1, 8, 1, 2, 2, 0, 5, 1, 9, 1, 0, 4, 6, 4, 2, 6, 0, 0, 0, 0];
-    let seated = [&[1, 0, 0, 0, 1, controller.len() as u8][..], &controller].concat();
+    let with_controller = [&[1, 0, 0, 0, 1, controller.len() as u8][..], &controller].concat();
     vec![
         [&[0][..], &snapshot.encode()].concat(),
         [&[1, 0][..], &empty].concat(),
         [&[1, 0][..], &producers].concat(),
-        [&[1, 0][..], &seated].concat(),
+        [&[1, 0][..], &with_controller].concat(),
         [&[1, 2, 1, 1][..], &empty].concat(),
     ]
 }

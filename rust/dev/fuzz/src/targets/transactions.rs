@@ -36,27 +36,27 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         }
         accepted |= apply(&mut state, &mut input, Offset(offset));
     }
-    restores_to_itself(&state);
-    lead(&state);
+    check_snapshot_round_trip(&state);
+    run_coordinator(&state);
     if let Ok(restored) = TransactionsState::restore(&Bytes::copy_from_slice(data)) {
         assert_eq!(restored.snapshot(), data, "a state has one encoding");
-        lead(&restored);
+        run_coordinator(&restored);
         accepted = true;
     }
-    FuzzOutcome::accepted(accepted)
+    FuzzOutcome::accepted_if(accepted)
 }
 
-fn apply(state: &mut TransactionsState, input: &mut Input<'_>, at: Offset) -> bool {
+fn apply(state: &mut TransactionsState, input: &mut Input<'_>, offset: Offset) -> bool {
     let flags = input.byte();
-    let mut part = || {
+    let mut read_field = || {
         let length = usize::from(input.u16());
         Bytes::copy_from_slice(input.take(length))
     };
-    let (key, value) = (part(), part());
+    let (key, value) = (read_field(), read_field());
     let record = CoordinatorRecord { key, value: (flags & HAS_VALUE != 0).then_some(value) };
     let transaction = (flags & IN_TRANSACTION != 0).then_some(OpenTransaction { producer: 1, epoch: 0 });
     let before = state.clone();
-    let result = state.apply(&record, at, 0, transaction);
+    let result = state.apply(&record, offset, 0, transaction);
     if result.is_err() {
         assert_eq!(&before, state, "a record that cannot be read changes nothing");
     }
@@ -64,7 +64,7 @@ fn apply(state: &mut TransactionsState, input: &mut Input<'_>, at: Offset) -> bo
 }
 
 /// Snapshots are compared byte by byte, and a restored replica must go on as the others do.
-fn restores_to_itself(state: &TransactionsState) {
+fn check_snapshot_round_trip(state: &TransactionsState) {
     let snapshot = state.snapshot();
     let restored = TransactionsState::restore(&snapshot).expect("an own snapshot restores");
     assert_eq!(&restored, state);
@@ -72,7 +72,7 @@ fn restores_to_itself(state: &TransactionsState) {
 
 /// A coordinator begins with whatever the log says. All markers it orders are written, time passes, and in the end no
 /// transaction is open or only decided.
-fn lead(state: &TransactionsState) {
+fn run_coordinator(state: &TransactionsState) {
     let inputs = |now_ms: i64| Inputs { now_ms, wall_ms: now_ms, random: 1 };
     let mut follower = state.clone();
     let mut machine =
@@ -80,12 +80,12 @@ fn lead(state: &TransactionsState) {
     let mut request_id = 0;
     for day in 0..DAYS {
         let now = inputs(day * DAY_MS);
-        follow(&mut follower, &machine.on_time(now).batches);
-        for order in machine.take_markers() {
-            assert!(!order.partitions.is_empty(), "an order names partitions");
+        apply_batches(&mut follower, &machine.on_time(now).batches);
+        for markers in machine.take_markers() {
+            assert!(!markers.partitions.is_empty(), "an order names partitions");
             request_id += 1;
-            let output = machine.handle(RequestId(request_id), written(order), now);
-            follow(&mut follower, &output.batches);
+            let output = machine.handle(RequestId(request_id), markers_written(markers), now);
+            apply_batches(&mut follower, &output.batches);
         }
     }
     let is_open = |status: TransactionStatus| status == TransactionStatus::Ongoing || status.is_prepared();
@@ -93,16 +93,16 @@ fn lead(state: &TransactionsState) {
     assert_eq!(open, 0, "what is over its time is decided, and what is decided is complete");
 }
 
-fn written(order: MarkerRequest) -> TransactionRequest {
+fn markers_written(markers: MarkerRequest) -> TransactionRequest {
     TransactionRequest::MarkersWritten {
-        transactional_id: order.transactional_id.to_string(),
-        producer_id: order.producer_id,
-        producer_epoch: order.producer_epoch,
-        partitions: order.partitions.iter().map(|(topic, index)| (topic.to_string(), *index)).collect(),
+        transactional_id: markers.transactional_id.to_string(),
+        producer_id: markers.producer_id,
+        producer_epoch: markers.producer_epoch,
+        partitions: markers.partitions.iter().map(|(topic, index)| (topic.to_string(), *index)).collect(),
     }
 }
 
-fn follow(follower: &mut TransactionsState, batches: &[CoordinatorBatch]) {
+fn apply_batches(follower: &mut TransactionsState, batches: &[CoordinatorBatch]) {
     for record in batches.iter().flat_map(|batch| &batch.records) {
         follower.apply(record, Offset(0), 0, None).expect("what a machine writes can be read");
     }
@@ -115,32 +115,33 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let config = TransactionsConfig::default();
     let mut machine = TransactionCoordinator::activate(TransactionsState::default(), config, inputs);
     let (mut log, mut state, mut seeds) = (Vec::new(), TransactionsState::default(), Vec::new());
-    for (request_id, request) in requests().into_iter().enumerate() {
+    for (request_id, request) in sample_requests().into_iter().enumerate() {
         let mut batches = machine.handle(RequestId(request_id as u64), request, inputs).batches;
-        for order in machine.take_markers() {
-            batches
-                .extend(machine.handle(RequestId(100 + request_id as u64), written(order), inputs).batches);
+        for markers in machine.take_markers() {
+            batches.extend(
+                machine.handle(RequestId(100 + request_id as u64), markers_written(markers), inputs).batches,
+            );
         }
-        follow(&mut state, &batches);
-        log.extend(batches.iter().flat_map(framed));
+        apply_batches(&mut state, &batches);
+        log.extend(batches.iter().flat_map(encode_as_input));
         seeds.extend([log.clone(), state.snapshot().to_vec()]);
     }
     seeds
 }
 
-fn framed(batch: &CoordinatorBatch) -> Vec<u8> {
+fn encode_as_input(batch: &CoordinatorBatch) -> Vec<u8> {
     let mut out = Vec::new();
     for CoordinatorRecord { key, value } in &batch.records {
         out.push(u8::from(value.is_some()) * HAS_VALUE);
-        for part in [key, &value.clone().unwrap_or_default()] {
-            out.extend((part.len() as u16).to_be_bytes());
-            out.extend_from_slice(part);
+        for field in [key, &value.clone().unwrap_or_default()] {
+            out.extend((field.len() as u16).to_be_bytes());
+            out.extend_from_slice(field);
         }
     }
     out
 }
 
-fn requests() -> Vec<TransactionRequest> {
+fn sample_requests() -> Vec<TransactionRequest> {
     let init = TransactionRequest::InitProducerId {
         request: InitProducerIdRequest {
             transactional_id: Some("pay".to_owned()),

@@ -43,19 +43,19 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         }
         let length = input.u16();
         let bytes = input.take(usize::from(length & 0x7fff));
-        let frame = if length & 0x8000 == 0 { Some(bytes.to_vec()) } else { made_up(bytes) };
-        if let Some(frame) = frame.filter(|frame| is_affordable(frame)) {
+        let frame = if length & 0x8000 == 0 { Some(bytes.to_vec()) } else { generate_frame(bytes) };
+        if let Some(frame) = frame.filter(|frame| is_within_partition_limit(frame)) {
             accepted |= send_and_check(&mut node, Bytes::from(frame));
         }
     }
-    serves_on(&mut node);
-    FuzzOutcome::accepted(accepted)
+    assert_still_serving(&mut node);
+    FuzzOutcome::accepted_if(accepted)
 }
 
 /// A request frame with fields of the input's choice.
-fn made_up(bytes: &[u8]) -> Option<Vec<u8>> {
+fn generate_frame(bytes: &[u8]) -> Option<Vec<u8>> {
     let mut input = Input::new(bytes);
-    let (body, version) = messages::Body::choose(&mut input);
+    let (body, version) = messages::MessageType::choose(&mut input);
     let sample = (body.sample)(input.rest().to_vec(), version);
     let mut frame = None;
     macro_rules! of_api {
@@ -78,7 +78,7 @@ fn made_up(bytes: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Whether a request creates only as many partitions as an input has time for.
-fn is_affordable(frame: &[u8]) -> bool {
+fn is_within_partition_limit(frame: &[u8]) -> bool {
     let mut reader = Reader::new(Bytes::copy_from_slice(frame));
     let Ok(header) = RequestHeader::read(&mut reader) else { return true };
     if header.api != ApiKey::CreateTopics {
@@ -96,7 +96,7 @@ fn send_and_check(node: &mut Node, frame: Bytes) -> bool {
         Ok(Some(chunks)) => {
             let response = Bytes::from(chunks.concat());
             match header {
-                Ok(header) => is_readable(&header, response),
+                Ok(header) => assert_response_decodes(&header, response),
                 // ApiVersions of an unknown version.
                 Err(_) => {
                     let response = decode_response::<ApiVersionsRequest>(response, 0);
@@ -118,7 +118,7 @@ fn send_and_check(node: &mut Node, frame: Bytes) -> bool {
 }
 
 /// The answer decodes as the client that asked decodes it.
-fn is_readable(header: &RequestHeader, response: Bytes) {
+fn assert_response_decodes(header: &RequestHeader, response: Bytes) {
     macro_rules! of_api {
         ($request:ident, $response:ident) => {
             if header.api == $request::KEY {
@@ -134,11 +134,11 @@ fn is_readable(header: &RequestHeader, response: Bytes) {
 }
 
 /// Whatever came before, a new topic can be written to and read from, and no replica has stopped.
-fn serves_on(node: &mut Node) {
+fn assert_still_serving(node: &mut Node) {
     node.create_topic("afterwards");
     let produced = node.call(9, &produce_request("afterwards"));
-    let error = &produced.responses[0].partition_responses[0];
-    assert_eq!(error.error_code, ErrorCode::NONE, "{error:?}");
+    let partition = &produced.responses[0].partition_responses[0];
+    assert_eq!(partition.error_code, ErrorCode::NONE, "{partition:?}");
     let fetched = node.call(12, &fetch_request("afterwards", 0));
     let data = &fetched.responses[0].partitions[0];
     assert_eq!((data.error_code, data.high_watermark), (ErrorCode::NONE, 1), "{data:?}");
@@ -202,28 +202,28 @@ pub fn seeds() -> Vec<Vec<u8>> {
         ..DeleteTopicsRequest::default()
     };
     let all = [
-        framed(4, &ApiVersionsRequest::default()),
-        framed(9, &metadata),
-        framed(9, &produce_request(TOPIC)),
-        framed(12, &fetch_request(TOPIC, 0)),
-        framed(12, &fetch_request(TOPIC, 1)),
-        framed(7, &list),
-        framed(
+        encode_with_length(4, &ApiVersionsRequest::default()),
+        encode_with_length(9, &metadata),
+        encode_with_length(9, &produce_request(TOPIC)),
+        encode_with_length(12, &fetch_request(TOPIC, 0)),
+        encode_with_length(12, &fetch_request(TOPIC, 1)),
+        encode_with_length(7, &list),
+        encode_with_length(
             4,
             &InitProducerIdRequest { transaction_timeout_ms: 1_000, ..InitProducerIdRequest::default() },
         ),
-        framed(5, &create),
-        framed(2, &DescribeClusterRequest::default()),
-        framed(5, &delete),
+        encode_with_length(5, &create),
+        encode_with_length(2, &DescribeClusterRequest::default()),
+        encode_with_length(5, &delete),
     ];
-    let made_up = (0..messages::all().len()).map(|index| {
+    let generated = (0..messages::all().len()).map(|index| {
         let fill = (0..60_u8).map(|byte| byte.wrapping_mul(29));
-        [0x80, 62].into_iter().chain(messages::Body::choice(index, 99)).chain(fill).collect()
+        [0x80, 62].into_iter().chain(messages::MessageType::selector_bytes(index, 99)).chain(fill).collect()
     });
-    all.iter().cloned().chain([all.concat()]).chain(made_up).collect()
+    all.iter().cloned().chain([all.concat()]).chain(generated).collect()
 }
 
-fn framed<R: Request>(version: i16, request: &R) -> Vec<u8> {
+fn encode_with_length<R: Request>(version: i16, request: &R) -> Vec<u8> {
     let frame = request_frame(version, 7, Some("fuzz"), request).expect("a small request encodes").concat();
     [&((frame.len() - 4) as u16).to_be_bytes()[..], &frame[4..]].concat()
 }

@@ -52,7 +52,7 @@ impl Node {
         broker.start();
         let mut node = Node { broker, host, time, tasks: Vec::new() };
         let state = Arc::clone(node.broker.node());
-        node.run(std::future::poll_fn(move |_| {
+        node.block_on(std::future::poll_fn(move |_| {
             if state.image().brokers.is_empty() { Poll::Pending } else { Poll::Ready(()) }
         }));
         node
@@ -75,7 +75,8 @@ impl Node {
         };
         let broker = Rc::clone(&self.broker);
         let deadline_ms = self.time.now_ms.get() + 10_000;
-        let created = self.run(async move { broker.create_topics(vec![topic], false, deadline_ms).await });
+        let created =
+            self.block_on(async move { broker.create_topics(vec![topic], false, deadline_ms).await });
         assert!(created.iter().all(|(_, result)| result.is_ok()), "{created:?}");
     }
 
@@ -83,7 +84,7 @@ impl Node {
     pub(super) fn send_frame(&mut self, frame: Bytes) -> Result<Option<Vec<Bytes>>, CloseReason> {
         let broker = Rc::clone(&self.broker);
         let connection = Connection::new(1, SocketAddr::from(([127, 0, 0, 1], 1)), false);
-        self.run(async move { broker.handle(&connection, frame).await })
+        self.block_on(async move { broker.handle(&connection, frame).await })
     }
 
     /// Sends a request and reads the answer.
@@ -105,25 +106,25 @@ impl Node {
     }
 
     /// Runs everything until `future` is ready.
-    fn run<T>(&mut self, future: impl Future<Output = T>) -> T {
+    fn block_on<T>(&mut self, future: impl Future<Output = T>) -> T {
         let mut future = pin!(future);
-        let give_up_ms = self.time.now_ms.get() + REQUEST_TIMEOUT_MS;
+        let deadline_ms = self.time.now_ms.get() + REQUEST_TIMEOUT_MS;
         let mut steps = 0;
         loop {
-            self.settle();
+            self.run_until_idle();
             if let Poll::Ready(value) = future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
                 return value;
             }
-            let moved = self.settle();
-            if !moved {
-                assert!(self.time.now_ms.get() < give_up_ms, "a request was not answered in bounded time");
-                self.pass_time(if steps < FINE_STEPS { FINE_STEP_MS } else { COARSE_STEP_MS });
+            let progressed = self.run_until_idle();
+            if !progressed {
+                assert!(self.time.now_ms.get() < deadline_ms, "a request was not answered in bounded time");
+                self.advance_time(if steps < FINE_STEPS { FINE_STEP_MS } else { COARSE_STEP_MS });
                 steps += 1;
             }
         }
     }
 
-    fn pass_time(&mut self, ms: u64) {
+    fn advance_time(&mut self, ms: u64) {
         let now_ms = self.time.now_ms.get() + ms;
         self.time.now_ms.set(now_ms);
         self.host.borrow_mut().on_tick(now_ms);
@@ -131,32 +132,32 @@ impl Node {
     }
 
     /// Polls every task and turns the host until nothing moves. True if anything did.
-    fn settle(&mut self) -> bool {
-        let mut moved = false;
+    fn run_until_idle(&mut self) -> bool {
+        let mut progressed = false;
         for _ in 0..PASSES_MAX {
-            if !self.pass() {
-                return moved;
+            if !self.run_once() {
+                return progressed;
             }
-            moved = true;
+            progressed = true;
         }
         panic!("the node does not come to rest");
     }
 
-    fn pass(&mut self) -> bool {
-        let mut moved = false;
+    fn run_once(&mut self) -> bool {
+        let mut progressed = false;
         let mut context = Context::from_waker(Waker::noop());
         self.tasks.extend(self.time.take_tasks().into_iter().map(|(_, task)| task));
         self.tasks.retain_mut(|task| {
             let done = task.as_mut().poll(&mut context).is_ready();
-            moved |= done;
+            progressed |= done;
             !done
         });
         if self.host.borrow().is_dirty() {
-            moved = true;
+            progressed = true;
             let output = self.host.borrow_mut().turn(self.time.now_ms.get());
             assert!(output.messages.is_empty(), "a cluster of one has nobody to talk to");
             self.broker.announce_leader_changes();
         }
-        moved || self.time.has_tasks()
+        progressed || self.time.has_tasks()
     }
 }

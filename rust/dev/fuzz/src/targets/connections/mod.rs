@@ -16,10 +16,10 @@ use chronik_broker::{CloseReason, RequestClass};
 use chronik_node::testing::{Execution, read_peer_handshake, serve_client};
 use chronik_wire::frame::{self, FrameError, FrameLimits};
 
-use self::stream::{Pace, Script};
+use self::stream::{Pace, ScriptedStream};
 use crate::FuzzOutcome;
 use crate::input::Input;
-use crate::memory::within;
+use crate::memory::with_memory_limit;
 
 /// What a connection, its buffers and its runtime take by themselves.
 const CONNECTION_BYTES: usize = 1 << 20;
@@ -31,7 +31,7 @@ const STREAM_BYTES_MAX: usize = 1 << 18;
 /// First bytes of frames with a meaning for the service.
 const PRODUCE: u8 = b'p';
 const NO_RESPONSE: u8 = b's';
-const CLOSES: u8 = b'x';
+const CLOSE: u8 = b'x';
 
 /// The first byte chooses the listener, the next ones the pace of both directions, and the rest is the script.
 pub fn run(data: &[u8]) -> FuzzOutcome {
@@ -40,25 +40,26 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let runtime = runtime.expect("a runtime without sockets needs no more than memory");
     if input.byte() & 1 == 1 {
         let bytes = input.rest();
-        let handshake = within("a hello", CONNECTION_BYTES, || runtime.block_on(read_peer_handshake(bytes)));
-        return FuzzOutcome::accepted(handshake.is_ok());
+        let handshake =
+            with_memory_limit("a hello", CONNECTION_BYTES, || runtime.block_on(read_peer_handshake(bytes)));
+        return FuzzOutcome::accepted_if(handshake.is_ok());
     }
     let (reading, writing) = (Pace::from_input(&mut input), Pace::from_input(&mut input));
-    let bytes = made_up(&mut input);
-    let expected = Expected::of(&bytes);
+    let bytes = generate_stream(&mut input);
+    let expected = ExpectedOutcome::from_stream(&bytes);
     let allowed = CONNECTION_BYTES + BYTES_PER_BYTE * bytes.len();
-    within("a connection", allowed, || {
-        let served = Served::default();
-        let script = Script::new(&bytes, expected.disconnect_after_bytes(), reading, writing);
+    with_memory_limit("a connection", allowed, || {
+        let service = EchoService::default();
+        let script = ScriptedStream::new(&bytes, expected.disconnect_after_bytes(), reading, writing);
         let written = script.written();
-        let end = runtime.block_on(serve_client(script, request_class, |frame| served.execute(frame)));
-        expected.check(&end, &served.started.borrow(), &written.borrow());
+        let end = runtime.block_on(serve_client(script, request_class, |frame| service.execute(frame)));
+        expected.check(&end, &service.started.borrow(), &written.borrow());
     });
-    FuzzOutcome::accepted(expected.frame_error.is_none() && !expected.responses.is_empty())
+    FuzzOutcome::accepted_if(expected.frame_error.is_none() && !expected.responses.is_empty())
 }
 
 /// The bytes of a client: small and large frames, raw bytes, and lengths that promise more than comes.
-fn made_up(input: &mut Input<'_>) -> Vec<u8> {
+fn generate_stream(input: &mut Input<'_>) -> Vec<u8> {
     let mut bytes = Vec::new();
     while !input.is_empty() && bytes.len() < STREAM_BYTES_MAX {
         match input.byte() % 8 {
@@ -85,7 +86,7 @@ fn made_up(input: &mut Input<'_>) -> Vec<u8> {
 }
 
 /// What the connection must come to.
-struct Expected {
+struct ExpectedOutcome {
     frames: Vec<Bytes>,
     /// The answers, framed, up to the first frame that closes.
     responses: Vec<u8>,
@@ -95,10 +96,10 @@ struct Expected {
     partial: bool,
 }
 
-impl Expected {
-    fn of(bytes: &[u8]) -> Expected {
+impl ExpectedOutcome {
+    fn from_stream(bytes: &[u8]) -> ExpectedOutcome {
         let mut rest = BytesMut::from(bytes);
-        let mut expected = Expected {
+        let mut expected = ExpectedOutcome {
             frames: Vec::new(),
             responses: Vec::new(),
             closes: false,
@@ -107,7 +108,7 @@ impl Expected {
         };
         loop {
             match frame::next_frame(&mut rest, &FrameLimits::DEFAULT) {
-                Ok(Some(frame)) => expected.take(frame),
+                Ok(Some(frame)) => expected.push_frame(frame),
                 Ok(None) => break,
                 Err(error) => {
                     expected.frame_error = Some(error);
@@ -119,8 +120,8 @@ impl Expected {
         expected
     }
 
-    fn take(&mut self, frame: Bytes) {
-        self.closes |= frame.first() == Some(&CLOSES);
+    fn push_frame(&mut self, frame: Bytes) {
+        self.closes |= frame.first() == Some(&CLOSE);
         if !self.closes && frame.first() != Some(&NO_RESPONSE) {
             self.responses.extend((frame.len() as u32).to_be_bytes());
             self.responses.extend(&frame);
@@ -130,8 +131,8 @@ impl Expected {
 
     /// Bytes of answers after which the client hangs up; `None` if it waits for the other side to do so.
     fn disconnect_after_bytes(&self) -> Option<usize> {
-        let hangs_up = !self.closes && !self.partial && self.frame_error.is_none();
-        hangs_up.then_some(self.responses.len())
+        let disconnects = !self.closes && !self.partial && self.frame_error.is_none();
+        disconnects.then_some(self.responses.len())
     }
 
     fn check(&self, end: &str, started: &[Bytes], written: &[u8]) {
@@ -160,12 +161,12 @@ fn request_class(frame: &Bytes) -> RequestClass {
 
 /// A service that answers with the frame, after as many polls as its second byte says.
 #[derive(Default)]
-struct Served {
+struct EchoService {
     started: RefCell<Vec<Bytes>>,
     running: Rc<RefCell<Vec<RequestClass>>>,
 }
 
-impl Served {
+impl EchoService {
     fn execute(&self, frame: Bytes) -> Execution {
         let class = request_class(&frame);
         let others_are_produces = self.running.borrow().iter().all(|other| *other == RequestClass::Produce);
@@ -188,7 +189,7 @@ impl Served {
             let position = running.borrow().iter().position(|other| *other == class);
             running.borrow_mut().remove(position.expect("it runs"));
             match frame.first() {
-                Some(&CLOSES) => Err(CloseReason::CannotRespond("told to")),
+                Some(&CLOSE) => Err(CloseReason::CannotRespond("told to")),
                 Some(&NO_RESPONSE) => Ok(None),
                 _ => Ok(Some(vec![frame])),
             }

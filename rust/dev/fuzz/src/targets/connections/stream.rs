@@ -12,7 +12,7 @@ use crate::input::Input;
 
 /// Most turns that a direction takes for what a client sends: a large stream goes no slower, or one input takes
 /// seconds.
-const TURNS_MAX: usize = 1 << 15;
+const CALLS_MAX: usize = 1 << 15;
 
 /// How one direction moves.
 #[derive(Clone, Copy, Debug)]
@@ -20,8 +20,8 @@ pub(super) struct Pace {
     /// Most bytes at a time.
     bytes: usize,
     /// Not ready once after every so many times; 0 is always ready.
-    rest_every: u32,
-    turn: u32,
+    pending_every: u32,
+    calls: u32,
 }
 
 impl Pace {
@@ -33,46 +33,53 @@ impl Pace {
             few @ 1..=127 => usize::from(few),
             many => usize::from(many - 127) * 41,
         };
-        Pace { bytes, rest_every: u32::from(input.byte() % 8), turn: 0 }
+        Pace { bytes, pending_every: u32::from(input.byte() % 8), calls: 0 }
     }
 
     /// This pace, but fast enough for so many bytes.
     fn at_least_for(self, stream_bytes: usize) -> Pace {
-        Pace { bytes: self.bytes.max(stream_bytes.div_ceil(TURNS_MAX)), ..self }
+        Pace { bytes: self.bytes.max(stream_bytes.div_ceil(CALLS_MAX)), ..self }
     }
 
     /// Whether it rests now; it is woken at once.
-    fn rests(&mut self, context: &Context<'_>) -> bool {
-        self.turn += 1;
-        let rests = self.rest_every > 0 && self.turn.is_multiple_of(self.rest_every + 1);
-        if rests {
+    fn should_yield(&mut self, context: &Context<'_>) -> bool {
+        self.calls += 1;
+        let is_pending = self.pending_every > 0 && self.calls.is_multiple_of(self.pending_every + 1);
+        if is_pending {
             context.waker().wake_by_ref();
         }
-        rests
+        is_pending
     }
 }
 
 /// The client's side: sends its bytes, then waits for answers, then hangs up.
-pub(super) struct Script<'a> {
+pub(super) struct ScriptedStream<'a> {
     unsent: &'a [u8],
     /// Bytes of answers after which it hangs up; `None`: it never does.
-    hangs_up_after: Option<usize>,
+    disconnect_after: Option<usize>,
     written: Rc<RefCell<Vec<u8>>>,
     reading: Pace,
     writing: Pace,
     reader: Option<Waker>,
 }
 
-impl<'a> Script<'a> {
+impl<'a> ScriptedStream<'a> {
     /// A client that sends `bytes`.
     pub(super) fn new(
         bytes: &'a [u8],
-        hangs_up_after: Option<usize>,
+        disconnect_after: Option<usize>,
         reading: Pace,
         writing: Pace,
-    ) -> Script<'a> {
+    ) -> ScriptedStream<'a> {
         let [reading, writing] = [reading, writing].map(|pace| pace.at_least_for(bytes.len()));
-        Script { unsent: bytes, hangs_up_after, written: Rc::default(), reading, writing, reader: None }
+        ScriptedStream {
+            unsent: bytes,
+            disconnect_after,
+            written: Rc::default(),
+            reading,
+            writing,
+            reader: None,
+        }
     }
 
     /// What the other side has written; stays when the stream is gone.
@@ -81,17 +88,17 @@ impl<'a> Script<'a> {
     }
 }
 
-impl AsyncRead for Script<'_> {
+impl AsyncRead for ScriptedStream<'_> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.reading.rests(context) {
+        if self.reading.should_yield(context) {
             return Poll::Pending;
         }
         if self.unsent.is_empty() {
-            if self.hangs_up_after.is_some_and(|bytes| self.written.borrow().len() >= bytes) {
+            if self.disconnect_after.is_some_and(|bytes| self.written.borrow().len() >= bytes) {
                 return Poll::Ready(Ok(()));
             }
             self.reader = Some(context.waker().clone());
@@ -105,13 +112,13 @@ impl AsyncRead for Script<'_> {
     }
 }
 
-impl AsyncWrite for Script<'_> {
+impl AsyncWrite for ScriptedStream<'_> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        if self.writing.rests(context) {
+        if self.writing.should_yield(context) {
             return Poll::Pending;
         }
         let count = self.writing.bytes.min(bytes.len());

@@ -35,12 +35,12 @@ impl Corruption {
 }
 
 /// Damages one file in one way, as the input says.
-pub(super) fn apply(input: &mut Input<'_>, disk: &MemDisk, dir: &str, corruption: &mut Corruption) {
+pub(super) fn corrupt_file(input: &mut Input<'_>, disk: &MemDisk, dir: &str, corruption: &mut Corruption) {
     let kind = input.below(KINDS);
     let names = disk.list(dir).unwrap_or_default();
     let victim = input.below(names.len());
     let Some(name) = names.get(victim) else { return };
-    let mut bytes = content(disk, dir, name);
+    let mut bytes = read_file(disk, dir, name);
     let at = usize::from(input.u16()) % (bytes.len() + 1);
     match kind {
         0 => {
@@ -58,16 +58,16 @@ pub(super) fn apply(input: &mut Input<'_>, disk: &MemDisk, dir: &str, corruption
             bytes.splice(at..at, input.take(count).iter().copied());
         }
         4 => {
-            mark(corruption, name);
+            record_corruption(corruption, name);
             // A file that is listed can be removed.
             let _ = disk.remove(dir, name);
             return;
         }
         5 => {
             let other = &names[(victim + 1) % names.len()];
-            let other_bytes = content(disk, dir, other);
-            mark(corruption, other);
-            replace(disk, dir, other, bytes);
+            let other_bytes = read_file(disk, dir, other);
+            record_corruption(corruption, other);
+            overwrite_file(disk, dir, other, bytes);
             bytes = other_bytes;
         }
         _ => {
@@ -75,24 +75,24 @@ pub(super) fn apply(input: &mut Input<'_>, disk: &MemDisk, dir: &str, corruption
                 *target = *byte;
             }
             corruption.forged = true;
-            seal(name, &mut bytes);
+            fix_checksums(name, &mut bytes);
         }
     }
-    mark(corruption, name);
-    replace(disk, dir, name, bytes);
+    record_corruption(corruption, name);
+    overwrite_file(disk, dir, name, bytes);
 }
 
-fn mark(corruption: &mut Corruption, name: &str) {
+fn record_corruption(corruption: &mut Corruption, name: &str) {
     if name.ends_with(".log") { corruption.segment = true } else { corruption.state = true }
 }
 
-fn content(disk: &MemDisk, dir: &str, name: &str) -> Vec<u8> {
+fn read_file(disk: &MemDisk, dir: &str, name: &str) -> Vec<u8> {
     let file = disk.open(dir, name).expect("a file that is listed can be opened");
     let length = file.len() as usize;
     file.read_at(0, length, length).expect("its bytes can be read").to_vec()
 }
 
-fn replace(disk: &MemDisk, dir: &str, name: &str, bytes: Vec<u8>) {
+fn overwrite_file(disk: &MemDisk, dir: &str, name: &str, bytes: Vec<u8>) {
     let file = disk.open(dir, name).expect("a file that is listed can be opened");
     file.truncate(0).expect("the disk works");
     file.append(&[Bytes::from(bytes)]).expect("the disk works");
@@ -100,8 +100,8 @@ fn replace(disk: &MemDisk, dir: &str, name: &str, bytes: Vec<u8>) {
 }
 
 /// Makes every checksum that covers a header fit again.
-fn seal(name: &str, bytes: &mut [u8]) {
-    if let Some((generation, first_index)) = segment_name(name) {
+fn fix_checksums(name: &str, bytes: &mut [u8]) {
+    if let Some((generation, first_index)) = parse_segment_name(name) {
         if let Some(header) = bytes.get_mut(..SEGMENT_HEADER_BYTES) {
             put_checksum(header, 8, &[]);
         }
@@ -124,7 +124,7 @@ fn seal(name: &str, bytes: &mut [u8]) {
 }
 
 /// Generation and first index, from the name of a segment.
-fn segment_name(name: &str) -> Option<(u64, u64)> {
+fn parse_segment_name(name: &str) -> Option<(u64, u64)> {
     let (generation, first_index) = name.strip_suffix(".log")?.split_once('-')?;
     Some((u64::from_str_radix(generation, 16).ok()?, first_index.parse().ok()?))
 }

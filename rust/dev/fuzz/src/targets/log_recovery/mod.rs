@@ -24,16 +24,16 @@ const ENTRIES_MAX: usize = 24;
 const CORRUPTIONS_MAX: usize = 4;
 
 /// What was written before the damage.
-struct Written {
+struct WrittenLog {
     entries: Vec<Entry>,
     /// The last entry that was synced: no power cut takes it.
     synced: Index,
     /// The last entry that the state file, itself synced, calls synced: no damage to a segment hides its loss.
-    known: Index,
+    recorded_synced: Index,
     log_start: Offset,
 }
 
-impl Written {
+impl WrittenLog {
     fn last(&self) -> Index {
         Index(self.entries.len() as u64)
     }
@@ -49,7 +49,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         ..LogConfig::default()
     });
     let disk = MemDisk::new();
-    let written = write(&mut input, &disk, &config);
+    let written = write_log(&mut input, &disk, &config);
     match input.below(4) {
         0 => disk.kill(),
         1 => disk.crash(UnsyncedPolicy::Drop),
@@ -58,11 +58,11 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     }
     let mut corrupted = Corruption::default();
     for _ in 0..input.below(CORRUPTIONS_MAX + 1) {
-        corruption::apply(&mut input, &disk, DIR, &mut corrupted);
+        corruption::corrupt_file(&mut input, &disk, DIR, &mut corrupted);
     }
     check_inspection(&disk);
     match PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(&config)) {
-        Ok(log) => opened(log, &disk, &config, &written, &corrupted),
+        Ok(log) => check_recovered_log(log, &disk, &config, &written, &corrupted),
         Err(error) => {
             let expected = matches!(error, LogError::Corrupt { .. });
             assert!(expected, "a damaged log says that it is corrupt, not: {error}");
@@ -87,14 +87,18 @@ fn check_inspection(disk: &MemDisk) {
 }
 
 /// Writes entries, syncs and drops old segments, as the input says.
-fn write(input: &mut Input<'_>, disk: &MemDisk, config: &Arc<LogConfig>) -> Written {
-    let mut log = open(disk, config);
-    let mut written =
-        Written { entries: Vec::new(), synced: Index::ZERO, known: Index::ZERO, log_start: Offset(0) };
-    let mut noted = Index::ZERO;
+fn write_log(input: &mut Input<'_>, disk: &MemDisk, config: &Arc<LogConfig>) -> WrittenLog {
+    let mut log = open_log(disk, config);
+    let mut written = WrittenLog {
+        entries: Vec::new(),
+        synced: Index::ZERO,
+        recorded_synced: Index::ZERO,
+        log_start: Offset(0),
+    };
+    let mut pending_recorded = Index::ZERO;
     for position in 0..input.below(ENTRIES_MAX) as u64 {
         let index = Index(position + 1);
-        let entry = entry(input, index, &log);
+        let entry = build_entry(input, index, &log);
         log.append(std::slice::from_ref(&entry)).expect("there is room");
         written.entries.push(Entry { base_offset: entry_offset(&log, index), ..entry });
         let action = input.byte();
@@ -102,26 +106,26 @@ fn write(input: &mut Input<'_>, disk: &MemDisk, config: &Arc<LogConfig>) -> Writ
             let commit = Index(index.0.min(1 + u64::from(action)));
             let hard = HardState { term: Term(2), vote: 1, commit };
             log.set_hard_state(hard, true).expect("there is room");
-            noted = written.synced;
+            pending_recorded = written.synced;
         }
         if action & 0b110 == 0b110 {
             log.sync_now().expect("the disk works");
             written.synced = index;
-            written.known = noted;
+            written.recorded_synced = pending_recorded;
         }
         if action & 0b111_1000 == 0b111_1000 {
-            drop_old(&mut log, written.synced);
+            apply_retention(&mut log, written.synced);
         }
     }
     written.log_start = log.log_start();
     written
 }
 
-fn open(disk: &MemDisk, config: &Arc<LogConfig>) -> PartitionLog {
+fn open_log(disk: &MemDisk, config: &Arc<LogConfig>) -> PartitionLog {
     PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(config)).expect("an undamaged log opens")
 }
 
-fn entry(input: &mut Input<'_>, index: Index, log: &PartitionLog) -> Entry {
+fn build_entry(input: &mut Input<'_>, index: Index, log: &PartitionLog) -> Entry {
     let (kind, size) = (input.byte(), usize::from(input.byte()));
     let payload = vec![index.0 as u8; size];
     let (kind, data) = match kind % 8 {
@@ -142,7 +146,7 @@ fn entry_offset(log: &PartitionLog, index: Index) -> Offset {
 }
 
 /// What a replica does about old records: log start to the middle, a snapshot at a boundary, old segments away.
-fn drop_old(log: &mut PartitionLog, synced: Index) {
+fn apply_retention(log: &mut PartitionLog, synced: Index) {
     let middle = Offset((log.log_start().0 + log.log_end().0) / 2);
     log.set_log_start(middle).expect("there is room");
     if let Some(index) = log.next_snapshot_boundary(log.first_index().prev()).filter(|index| *index <= synced)
@@ -163,11 +167,11 @@ fn drop_old(log: &mut PartitionLog, synced: Index) {
 }
 
 /// The log has opened: what it says must be what was written.
-fn opened(
+fn check_recovered_log(
     mut log: PartitionLog,
     disk: &MemDisk,
     config: &Arc<LogConfig>,
-    written: &Written,
+    written: &WrittenLog,
     corrupted: &Corruption,
 ) -> FuzzOutcome {
     let (first, last) = (log.first_index(), log.last_index());
@@ -184,7 +188,11 @@ fn opened(
         assert_eq!(Some(entry), written.entries.get(entry.index.0 as usize - 1));
     }
     if !corrupted.state {
-        assert!(last >= written.known, "entries up to {} were synced, {last} are left", written.known);
+        assert!(
+            last >= written.recorded_synced,
+            "entries up to {} were synced, {last} are left",
+            written.recorded_synced
+        );
     }
     if !corrupted.any() {
         assert!(last >= written.synced, "entries up to {} were synced, {last} are left", written.synced);
@@ -196,8 +204,8 @@ fn opened(
     log.sync_now().expect("the disk works");
     drop(log);
     disk.crash(UnsyncedPolicy::Drop);
-    let again = open(disk, config);
-    assert_eq!((again.first_index(), again.last_index()), (first, last.next()));
+    let reopened = open_log(disk, config);
+    assert_eq!((reopened.first_index(), reopened.last_index()), (first, last.next()));
     FuzzOutcome::Accepted
 }
 

@@ -15,7 +15,7 @@ use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId}
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
-use super::model::{Batch, Content, Knowledge, MARKER, Outcome, Read};
+use super::model::{AppendOutcome, Batch, LogContent, MARKER, ObservedOffsets, ReadResult};
 use super::transactions::TransactionEnd;
 
 const KEY: PartitionKey = PartitionKey::new(TopicId(7), PartitionIndex(0));
@@ -30,20 +30,20 @@ struct Node {
     host: Option<Host>,
     disk: MemDisk,
     job: Option<SyncJob>,
-    holds_syncs: bool,
-    lives: u64,
+    syncs_stalled: bool,
+    start_count: u64,
 }
 
-struct Flight {
+struct InFlightMessage {
     from: usize,
     to: usize,
     message: ReplicaMessage,
 }
 
 /// A read that waits at the gate of a node.
-struct Waiting {
+struct PendingRead {
     node: usize,
-    began: Knowledge,
+    lower_bounds: ObservedOffsets,
     gate: oneshot::Receiver<Result<GatePass, GateError>>,
 }
 
@@ -51,31 +51,32 @@ struct Waiting {
 pub(super) struct Cluster {
     now_ms: u64,
     nodes: Vec<Node>,
-    in_flight: VecDeque<Flight>,
-    cut_off: BTreeSet<usize>,
+    in_flight: VecDeque<InFlightMessage>,
+    isolated: BTreeSet<usize>,
     log: Arc<LogConfig>,
     faults: Faults,
     produces: Vec<(u32, AppendReceiver)>,
-    ends: Vec<(TransactionEnd, AppendReceiver)>,
-    reads: Vec<Waiting>,
-    done_reads: Vec<Read>,
+    marker_writes: Vec<(TransactionEnd, AppendReceiver)>,
+    reads: Vec<PendingRead>,
+    completed_reads: Vec<ReadResult>,
 }
 
 impl Cluster {
     /// `count` nodes that have just started.
     pub(super) fn new(count: usize, segment_bytes: u64, faults: Faults) -> Cluster {
-        let node = |_| Node { host: None, disk: MemDisk::new(), job: None, holds_syncs: false, lives: 0 };
+        let node =
+            |_| Node { host: None, disk: MemDisk::new(), job: None, syncs_stalled: false, start_count: 0 };
         let mut cluster = Cluster {
             now_ms: 1_000,
             nodes: (0..count).map(node).collect(),
             in_flight: VecDeque::new(),
-            cut_off: BTreeSet::new(),
+            isolated: BTreeSet::new(),
             log: Arc::new(LogConfig { segment_bytes, tail_bytes: 2_000, ..LogConfig::default() }),
             faults,
             produces: Vec::new(),
-            ends: Vec::new(),
+            marker_writes: Vec::new(),
             reads: Vec::new(),
-            done_reads: Vec::new(),
+            completed_reads: Vec::new(),
         };
         (0..count).for_each(|node| cluster.restart(node));
         cluster
@@ -92,9 +93,9 @@ impl Cluster {
     pub(super) fn restart(&mut self, node: usize) {
         let voters: Vec<NodeId> = (0..self.nodes.len()).map(node_id).collect();
         let Some(target) = self.nodes.get_mut(node).filter(|target| target.host.is_none()) else { return };
-        target.lives += 1;
+        target.start_count += 1;
         let config = HostConfig {
-            incarnation: target.lives << 8 | node as u64,
+            incarnation: target.start_count << 8 | node as u64,
             sync: SyncMode::Deferred,
             faults: self.faults,
             ..HostConfig::for_test(node_id(node))
@@ -124,41 +125,42 @@ impl Cluster {
         target.host = None;
         target.job = None;
         target.disk.crash(policy);
-        self.reads.retain(|waiting| waiting.node != node);
+        self.reads.retain(|pending| pending.node != node);
     }
 
     /// Nothing reaches or leaves the node from now on.
     pub(super) fn isolate(&mut self, node: usize) {
-        self.cut_off.insert(node);
+        self.isolated.insert(node);
     }
 
     /// Every link works again.
-    pub(super) fn recover(&mut self) {
-        self.cut_off.clear();
+    pub(super) fn reconnect_all(&mut self) {
+        self.isolated.clear();
     }
 
     /// What is under way is lost.
-    pub(super) fn lose_messages(&mut self) {
+    pub(super) fn drop_messages(&mut self) {
         self.in_flight.clear();
     }
 
     /// What is under way arrives twice.
-    pub(super) fn double_messages(&mut self) {
-        let again = |flight: &Flight| Flight { message: flight.message.clone(), ..*flight };
-        let doubled: Vec<Flight> = self.in_flight.iter().map(again).collect();
-        self.in_flight.extend(doubled);
+    pub(super) fn duplicate_messages(&mut self) {
+        let duplicate =
+            |envelope: &InFlightMessage| InFlightMessage { message: envelope.message.clone(), ..*envelope };
+        let duplicates: Vec<InFlightMessage> = self.in_flight.iter().map(duplicate).collect();
+        self.in_flight.extend(duplicates);
     }
 
     /// The node's syncs stay under way from now on, or no longer.
-    pub(super) fn hold_syncs(&mut self, node: usize) {
-        self.nodes[node].holds_syncs ^= true;
+    pub(super) fn toggle_sync_stall(&mut self, node: usize) {
+        self.nodes[node].syncs_stalled ^= true;
     }
 
     /// Everything works again.
     pub(super) fn heal(&mut self) {
-        self.recover();
+        self.reconnect_all();
         for node in 0..self.nodes.len() {
-            self.nodes[node].holds_syncs = false;
+            self.nodes[node].syncs_stalled = false;
             self.restart(node);
         }
     }
@@ -169,7 +171,7 @@ impl Cluster {
     pub(super) fn produce(&mut self, node: usize, batch: Batch) {
         let deadline_ms = self.now_ms + TIMEOUT_MS;
         let receiver = match &mut self.nodes[node].host {
-            Some(host) => host.append(KEY, bytes_of(batch), Acks::All, deadline_ms),
+            Some(host) => host.append(KEY, encode_batch(batch), Acks::All, deadline_ms),
             // An answer that never comes.
             None => oneshot::channel().1,
         };
@@ -180,7 +182,7 @@ impl Cluster {
     pub(super) fn write_marker(&mut self, node: usize, end: TransactionEnd) {
         let deadline_ms = self.now_ms + TIMEOUT_MS;
         let marker = EndMarker {
-            producer: transactional_id(end.producer),
+            producer: transactional_producer_id(end.producer),
             epoch: end.epoch + 1,
             commit: end.commit,
             coordinator_epoch: 0,
@@ -192,22 +194,22 @@ impl Cluster {
             // An answer that never comes.
             None => oneshot::channel().1,
         };
-        self.ends.push((end, receiver));
+        self.marker_writes.push((end, receiver));
     }
 
     /// Enters the read gate of a node.
-    pub(super) fn read(&mut self, node: usize, began: Knowledge) {
+    pub(super) fn read(&mut self, node: usize, lower_bounds: ObservedOffsets) {
         let deadline_ms = self.now_ms + TIMEOUT_MS;
         if let Some(host) = &mut self.nodes[node].host {
-            self.reads.push(Waiting { node, began, gate: host.enter_gate(KEY, deadline_ms) });
+            self.reads.push(PendingRead { node, lower_bounds, gate: host.enter_gate(KEY, deadline_ms) });
         }
     }
 
-    /// Proposes to drop `share` of 256 of what a node holds.
-    pub(super) fn move_log_start(&mut self, node: usize, share: u8) {
+    /// Proposes to drop `fraction` of 256 of what a node holds.
+    pub(super) fn move_log_start(&mut self, node: usize, fraction: u8) {
         let Some(host) = &mut self.nodes[node].host else { return };
         let Ok(view) = host.view(KEY) else { return };
-        let to = view.log_start.0 + (view.high_watermark.0 - view.log_start.0) * i64::from(share) / 255;
+        let to = view.log_start.0 + (view.high_watermark.0 - view.log_start.0) * i64::from(fraction) / 255;
         // A node that does not lead refuses.
         let _ = host.move_log_start(KEY, Offset(to));
     }
@@ -220,12 +222,12 @@ impl Cluster {
     }
 
     /// What clients were told since the last call.
-    pub(super) fn take_produce_outcomes(&mut self) -> Vec<(u32, Outcome)> {
+    pub(super) fn take_produce_outcomes(&mut self) -> Vec<(u32, AppendOutcome)> {
         let mut outcomes = Vec::new();
         self.produces.retain_mut(|(number, receiver)| match receiver.try_recv() {
             Err(TryRecvError::Empty) => true,
             result => {
-                outcomes.push((*number, result.map_or(Outcome::Unknown, outcome)));
+                outcomes.push((*number, result.map_or(AppendOutcome::Unknown, to_outcome)));
                 false
             }
         });
@@ -233,12 +235,12 @@ impl Cluster {
     }
 
     /// What the coordinators were told since the last call.
-    pub(super) fn take_ends(&mut self) -> Vec<(TransactionEnd, Outcome)> {
+    pub(super) fn take_marker_outcomes(&mut self) -> Vec<(TransactionEnd, AppendOutcome)> {
         let mut outcomes = Vec::new();
-        self.ends.retain_mut(|(end, receiver)| match receiver.try_recv() {
+        self.marker_writes.retain_mut(|(end, receiver)| match receiver.try_recv() {
             Err(TryRecvError::Empty) => true,
             result => {
-                outcomes.push((*end, result.map_or(Outcome::Unknown, outcome)));
+                outcomes.push((*end, result.map_or(AppendOutcome::Unknown, to_outcome)));
                 false
             }
         });
@@ -246,8 +248,8 @@ impl Cluster {
     }
 
     /// The reads that ended since the last call.
-    pub(super) fn take_reads(&mut self) -> Vec<Read> {
-        std::mem::take(&mut self.done_reads)
+    pub(super) fn take_reads(&mut self) -> Vec<ReadResult> {
+        std::mem::take(&mut self.completed_reads)
     }
 
     // ---- time and messages
@@ -258,23 +260,23 @@ impl Cluster {
             self.turn(node);
         });
         for _ in 0..deliveries {
-            let Some(flight) = self.in_flight.pop_front() else { break };
-            self.deliver(flight);
+            let Some(envelope) = self.in_flight.pop_front() else { break };
+            self.deliver(envelope);
         }
     }
 
     /// Turns and deliveries until nothing moves.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn run_until_idle(&mut self) {
         for _ in 0..PASSES_MAX {
-            let mut moved = false;
+            let mut progressed = false;
             for node in 0..self.nodes.len() {
-                moved |= self.turn(node);
+                progressed |= self.turn(node);
             }
-            while let Some(flight) = self.in_flight.pop_front() {
-                self.deliver(flight);
-                moved = true;
+            while let Some(envelope) = self.in_flight.pop_front() {
+                self.deliver(envelope);
+                progressed = true;
             }
-            if !moved {
+            if !progressed {
                 return;
             }
         }
@@ -282,74 +284,74 @@ impl Cluster {
     }
 
     /// Lets time pass, settling after each tick.
-    pub(super) fn ticks(&mut self, count: usize) {
+    pub(super) fn advance_ticks(&mut self, count: usize) {
         for _ in 0..count {
             self.now_ms += TICK_MS;
             for host in self.nodes.iter_mut().filter_map(|node| node.host.as_mut()) {
                 host.on_tick(self.now_ms);
             }
-            self.settle();
+            self.run_until_idle();
         }
     }
 
     fn turn(&mut self, node: usize) -> bool {
         let target = &mut self.nodes[node];
         let Some(host) = &mut target.host else { return false };
-        let mut moved = false;
+        let mut progressed = false;
         if host.is_dirty() {
-            moved = true;
+            progressed = true;
             let output = host.turn(self.now_ms);
             if let Some(job) = output.sync {
                 target.job = Some(job);
             }
             for (to, _, message) in output.messages {
                 let to = (to.0 - 1) as usize;
-                if !self.cut_off.contains(&node) && !self.cut_off.contains(&to) {
-                    self.in_flight.push_back(Flight { from: node, to, message });
+                if !self.isolated.contains(&node) && !self.isolated.contains(&to) {
+                    self.in_flight.push_back(InFlightMessage { from: node, to, message });
                 }
             }
         }
-        if let Some(job) = target.job.take_if(|_| !target.holds_syncs) {
+        if let Some(job) = target.job.take_if(|_| !target.syncs_stalled) {
             host.on_synced(job.run());
-            moved = true;
+            progressed = true;
         }
-        while !target.holds_syncs
+        while !target.syncs_stalled
             && let Some(mut task) = host.take_log_task(LogTaskKind::Short)
         {
             let report = std::iter::repeat_with(|| task.step(u64::MAX)).flatten().next();
             host.on_log_task_done(report.expect("a task ends"));
-            moved = true;
+            progressed = true;
         }
         let stopped = host.replica(KEY).and_then(|replica| replica.stop_reason());
         assert_eq!(stopped, None, "a replica stopped, and no disk failed");
         self.complete_reads(node);
-        moved
+        progressed
     }
 
     /// Reads that the gate let through see everything at once.
     fn complete_reads(&mut self, node: usize) {
         let mut passed = Vec::new();
-        let here = |waiting: &mut Waiting| waiting.node == node;
-        for mut waiting in self.reads.extract_if(.., here).collect::<Vec<_>>() {
-            match waiting.gate.try_recv() {
-                Err(TryRecvError::Empty) => self.reads.push(waiting),
-                Ok(Ok(_)) => passed.push(waiting.began),
+        let is_at_node = |pending: &mut PendingRead| pending.node == node;
+        for mut pending in self.reads.extract_if(.., is_at_node).collect::<Vec<_>>() {
+            match pending.gate.try_recv() {
+                Err(TryRecvError::Empty) => self.reads.push(pending),
+                Ok(Ok(_)) => passed.push(pending.lower_bounds),
                 // An honest error.
                 Ok(Err(_)) | Err(TryRecvError::Closed) => {}
             }
         }
-        for began in passed {
-            let read = self.view(node, began);
-            self.done_reads.push(read);
+        for lower_bounds in passed {
+            let read = self.read_local(node, lower_bounds);
+            self.completed_reads.push(read);
         }
     }
 
     /// Gives a message to its node, through the codec.
-    fn deliver(&mut self, flight: Flight) {
-        let bytes = Bytes::from(flight.message.encode().concat());
+    fn deliver(&mut self, envelope: InFlightMessage) {
+        let bytes = Bytes::from(envelope.message.encode().concat());
         let message = ReplicaMessage::decode(bytes).expect("own messages decode");
-        if let Some(host) = &mut self.nodes[flight.to].host {
-            host.on_message(node_id(flight.from), KEY, message);
+        if let Some(host) = &mut self.nodes[envelope.to].host {
+            host.on_message(node_id(envelope.from), KEY, message);
         }
     }
 
@@ -365,7 +367,7 @@ impl Cluster {
     }
 
     /// Whether there is a leader, all have applied the same, and nobody waits for an answer.
-    pub(super) fn is_done(&self) -> bool {
+    pub(super) fn has_converged(&self) -> bool {
         let applied: BTreeSet<_> = self
             .nodes
             .iter()
@@ -374,7 +376,7 @@ impl Cluster {
         self.leader().is_some()
             && applied.len() == 1
             && self.produces.is_empty()
-            && self.ends.is_empty()
+            && self.marker_writes.is_empty()
             && self.reads.is_empty()
     }
 
@@ -390,12 +392,12 @@ impl Cluster {
     }
 
     /// Everything visible at a node.
-    pub(super) fn content(&mut self, node: usize) -> Content {
-        self.view(node, Knowledge::default()).content
+    pub(super) fn content(&mut self, node: usize) -> LogContent {
+        self.read_local(node, ObservedOffsets::default()).content
     }
 
     /// What a node shows to a reader who does not ask the gate.
-    pub(super) fn view(&mut self, node: usize, began: Knowledge) -> Read {
+    pub(super) fn read_local(&mut self, node: usize, lower_bounds: ObservedOffsets) -> ReadResult {
         let host = self.nodes[node].host.as_mut().expect("the node runs");
         let view = host.view(KEY).expect("the partition is hosted");
         let mut read_to =
@@ -404,22 +406,22 @@ impl Cluster {
         let aborted = host
             .aborted_transactions(KEY, view.log_start, view.last_stable_offset)
             .expect("the partition is hosted");
-        let visible = |records: Content| -> Content {
+        let visible = |records: LogContent| -> LogContent {
             records.into_iter().filter(|(offset, _)| *offset >= view.log_start.0).collect()
         };
-        Read {
-            began,
+        ReadResult {
+            lower_bounds,
             end: view.high_watermark.0,
             log_start: view.log_start.0,
             stable: view.last_stable_offset.0,
-            content: visible(all.into_iter().flat_map(records_of).collect()),
-            committed: visible(committed_of(stable, aborted)),
+            content: visible(all.into_iter().flat_map(decode_records).collect()),
+            committed: visible(committed_records(stable, aborted)),
         }
     }
 }
 
 /// What a client that reads committed records makes of batches and the aborted transactions among them.
-fn committed_of(batches: Vec<Bytes>, mut aborted: Vec<AbortedTransaction>) -> Content {
+fn committed_records(batches: Vec<Bytes>, mut aborted: Vec<AbortedTransaction>) -> LogContent {
     aborted.sort_by_key(|transaction| transaction.first_offset);
     let mut aborted = aborted.into_iter().peekable();
     let mut ignored = BTreeSet::new();
@@ -432,14 +434,14 @@ fn committed_of(batches: Vec<Bytes>, mut aborted: Vec<AbortedTransaction>) -> Co
         if header.attributes.is_control() {
             ignored.remove(&header.producer_id);
         } else if !header.attributes.is_transactional() || !ignored.contains(&header.producer_id) {
-            content.extend(records_of(batch));
+            content.extend(decode_records(batch));
         }
     }
     content
 }
 
 /// The id of a transactional producer; the others have smaller ones.
-fn transactional_id(producer: usize) -> i64 {
+fn transactional_producer_id(producer: usize) -> i64 {
     producer as i64 + 1_000
 }
 
@@ -447,20 +449,20 @@ fn node_id(node: usize) -> NodeId {
     NodeId(node as i32 + 1)
 }
 
-fn outcome(result: Result<chronik_replica::Appended, AppendError>) -> Outcome {
+fn to_outcome(result: Result<chronik_replica::Appended, AppendError>) -> AppendOutcome {
     match result {
-        Ok(appended) => Outcome::At(appended.base_offset.0),
-        Err(AppendError::TimedOut | AppendError::NotEnoughReplicasAfterAppend) => Outcome::Unknown,
+        Ok(appended) => AppendOutcome::Acknowledged(appended.base_offset.0),
+        Err(AppendError::TimedOut | AppendError::NotEnoughReplicasAfterAppend) => AppendOutcome::Unknown,
         Err(AppendError::InvalidBatch) => panic!("a batch of ours was called invalid"),
-        Err(_) => Outcome::Rejected,
+        Err(_) => AppendOutcome::Rejected,
     }
 }
 
-fn bytes_of(batch: Batch) -> BytesMut {
+fn encode_batch(batch: Batch) -> BytesMut {
     let mut builder = BatchBuilder::new();
     match (batch.sequence, batch.transaction) {
         (Some((producer, first)), Some(epoch)) => {
-            builder = builder.producer(transactional_id(producer), epoch, first).transactional();
+            builder = builder.producer(transactional_producer_id(producer), epoch, first).transactional();
         }
         (Some((producer, first)), None) => builder = builder.producer(producer as i64 + 100, 0, first),
         (None, _) => {}
@@ -471,7 +473,7 @@ fn bytes_of(batch: Batch) -> BytesMut {
     builder.build_mut().expect("a small batch can be written")
 }
 
-fn records_of(bytes: Bytes) -> Vec<(i64, u32)> {
+fn decode_records(bytes: Bytes) -> Vec<(i64, u32)> {
     let batch = BatchView::parse(bytes).expect("the log holds batches");
     batch.verify_checksum().expect("nobody changed the batch");
     let is_control = batch.header().attributes.is_control();

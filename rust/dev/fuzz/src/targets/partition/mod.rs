@@ -28,10 +28,10 @@ const RECOVERY_TIMEOUT_MS: u64 = 20_000;
 
 /// The input is a sequence of operations, each a byte and its operands.
 pub fn run(data: &[u8]) -> FuzzOutcome {
-    run_with(Faults::default(), data)
+    run_with_faults(Faults::default(), data)
 }
 
-fn run_with(faults: Faults, data: &[u8]) -> FuzzOutcome {
+fn run_with_faults(faults: Faults, data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let mut cluster = Cluster::new(NODES, 300 + 4 * u64::from(input.byte()), faults);
     let mut model = Model::default();
@@ -39,40 +39,40 @@ fn run_with(faults: Faults, data: &[u8]) -> FuzzOutcome {
         if input.is_empty() {
             break;
         }
-        operate(&mut input, &mut cluster, &mut model);
-        collect(&mut cluster, &mut model);
+        run_operation(&mut input, &mut cluster, &mut model);
+        collect_results(&mut cluster, &mut model);
     }
-    finish(&mut cluster, &mut model);
-    FuzzOutcome::accepted(model.acknowledged() > 0)
+    heal_and_check(&mut cluster, &mut model);
+    FuzzOutcome::accepted_if(model.acknowledged_count() > 0)
 }
 
-fn operate(input: &mut Input<'_>, cluster: &mut Cluster, model: &mut Model) {
+fn run_operation(input: &mut Input<'_>, cluster: &mut Cluster, model: &mut Model) {
     let operation = input.byte();
     let node = usize::from(operation >> 6) % NODES;
     if operation & TRANSACTIONAL == TRANSACTIONAL {
-        return operate_transaction(operation, input, cluster, model);
+        return run_transactional_operation(operation, input, cluster, model);
     }
     match operation % 16 {
         0 => {
             let count = 1 + input.below(3);
-            cluster.produce(node, model.send(None, count));
+            cluster.produce(node, model.next_batch(None, count));
         }
         1 => {
             let (producer, count) = (input.below(PRODUCERS), 1 + input.below(3));
-            cluster.produce(node, model.send(Some(producer), count));
+            cluster.produce(node, model.next_batch(Some(producer), count));
         }
         2 => {
-            if let Some(batch) = model.repeat(input.below(4)) {
+            if let Some(batch) = model.retry_batch(input.below(4)) {
                 cluster.produce(node, batch);
             }
         }
         3 => {
             let leader = cluster.leader().unwrap_or(node);
-            cluster.produce(leader, model.send(Some(0), 1));
+            cluster.produce(leader, model.next_batch(Some(0), 1));
         }
         4 => cluster.step(input.below(16)),
-        5 => cluster.settle(),
-        6 | 7 => cluster.ticks(1 + input.below(40)),
+        5 => cluster.run_until_idle(),
+        6 | 7 => cluster.advance_ticks(1 + input.below(40)),
         8 => {
             let policy = match input.below(3) {
                 0 => UnsyncedPolicy::Drop,
@@ -83,32 +83,37 @@ fn operate(input: &mut Input<'_>, cluster: &mut Cluster, model: &mut Model) {
         }
         9 => cluster.restart(node),
         10 => cluster.isolate(node),
-        11 => cluster.recover(),
-        12 => cluster.lose_messages(),
-        13 => cluster.double_messages(),
+        11 => cluster.reconnect_all(),
+        12 => cluster.drop_messages(),
+        13 => cluster.duplicate_messages(),
         14 => match input.below(3) {
-            0 => cluster.hold_syncs(node),
+            0 => cluster.toggle_sync_stall(node),
             1 => cluster.move_log_start(node, input.byte()),
             _ => cluster.transfer_leader(node, input.below(NODES)),
         },
-        _ => cluster.read(node, model.knowledge()),
+        _ => cluster.read(node, model.observed_offsets()),
     }
 }
 
 /// Writes in a producer's transaction, or has it ended; at the leader, or anywhere.
-fn operate_transaction(operation: u8, input: &mut Input<'_>, cluster: &mut Cluster, model: &mut Model) {
-    let (operands, anywhere) = (input.byte(), usize::from(operation >> 6) % NODES);
+fn run_transactional_operation(
+    operation: u8,
+    input: &mut Input<'_>,
+    cluster: &mut Cluster,
+    model: &mut Model,
+) {
+    let (operands, any_node) = (input.byte(), usize::from(operation >> 6) % NODES);
     let producer = usize::from(operands) % PRODUCERS;
-    let node = cluster.leader().filter(|_| operands < 200).unwrap_or(anywhere);
+    let node = cluster.leader().filter(|_| operands < 200).unwrap_or(any_node);
     match operation % 4 {
         0 | 1 => {
-            if let Some(batch) = model.send_in_transaction(producer, 1 + usize::from(operands / 64)) {
+            if let Some(batch) = model.next_transactional_batch(producer, 1 + usize::from(operands / 64)) {
                 cluster.produce(node, batch);
             }
         }
-        2 => cluster.write_marker(node, model.transactions.end(producer, operands & 4 == 0)),
+        2 => cluster.write_marker(node, model.transactions.decide(producer, operands & 4 == 0)),
         _ => {
-            if let Some(end) = model.transactions.repeat(producer) {
+            if let Some(end) = model.transactions.last_end(producer) {
                 cluster.write_marker(node, end);
             }
         }
@@ -116,12 +121,12 @@ fn operate_transaction(operation: u8, input: &mut Input<'_>, cluster: &mut Clust
 }
 
 /// Hands the model what clients have been told.
-fn collect(cluster: &mut Cluster, model: &mut Model) {
+fn collect_results(cluster: &mut Cluster, model: &mut Model) {
     for (number, outcome) in cluster.take_produce_outcomes() {
-        model.learn(number, outcome);
+        model.record_outcome(number, outcome);
     }
-    for (end, outcome) in cluster.take_ends() {
-        model.transactions.learn(end, outcome);
+    for (end, outcome) in cluster.take_marker_outcomes() {
+        model.transactions.record_outcome(end, outcome);
     }
     for read in cluster.take_reads() {
         model.observe_read(&read);
@@ -129,22 +134,22 @@ fn collect(cluster: &mut Cluster, model: &mut Model) {
 }
 
 /// Heals everything: each answer must come, each replica must hold the same, and all of it must fit what clients know.
-fn finish(cluster: &mut Cluster, model: &mut Model) {
+fn heal_and_check(cluster: &mut Cluster, model: &mut Model) {
     cluster.heal();
-    let give_up_ms = cluster.now_ms() + RECOVERY_TIMEOUT_MS;
-    while !cluster.is_done() {
-        assert!(cluster.now_ms() < give_up_ms, "healed, and still not done: {}", cluster.describe());
-        cluster.ticks(1);
-        collect(cluster, model);
+    let deadline_ms = cluster.now_ms() + RECOVERY_TIMEOUT_MS;
+    while !cluster.has_converged() {
+        assert!(cluster.now_ms() < deadline_ms, "healed, and still not done: {}", cluster.describe());
+        cluster.advance_ticks(1);
+        collect_results(cluster, model);
     }
-    takes_a_batch(cluster, model, give_up_ms);
-    ends_transactions(cluster, model, give_up_ms);
-    cluster.ticks(40);
+    produce_until_acknowledged(cluster, model, deadline_ms);
+    end_all_transactions(cluster, model, deadline_ms);
+    cluster.advance_ticks(40);
     let contents: Vec<_> = (0..NODES).map(|node| cluster.content(node)).collect();
     assert!(contents.iter().all(|content| *content == contents[0]), "replicas differ: {contents:?}");
-    model.check(&contents[0]);
+    model.check_final_content(&contents[0]);
     for node in 0..NODES {
-        let read = cluster.view(node, model.knowledge());
+        let read = cluster.read_local(node, model.observed_offsets());
         assert_eq!(read.stable, read.end, "a transaction stays open at node {node}");
         model.observe_read(&read);
         model.check_committed(&read);
@@ -152,35 +157,35 @@ fn finish(cluster: &mut Cluster, model: &mut Model) {
 }
 
 /// Every transaction is ended: aborted, unless a commit was decided before.
-fn ends_transactions(cluster: &mut Cluster, model: &mut Model, give_up_ms: u64) {
+fn end_all_transactions(cluster: &mut Cluster, model: &mut Model, deadline_ms: u64) {
     for producer in 0..PRODUCERS {
-        let mut end = model.transactions.end(producer, false);
+        let mut end = model.transactions.decide(producer, false);
         while !model.transactions.has_ended(end) {
             if let Some(leader) = cluster.leader() {
                 cluster.write_marker(leader, end);
             }
-            cluster.ticks(1);
-            collect(cluster, model);
-            assert!(cluster.now_ms() < give_up_ms, "healed, and ends nothing: {}", cluster.describe());
-            end = model.transactions.repeat(producer).unwrap_or(end);
+            cluster.advance_ticks(1);
+            collect_results(cluster, model);
+            assert!(cluster.now_ms() < deadline_ms, "healed, and ends nothing: {}", cluster.describe());
+            end = model.transactions.last_end(producer).unwrap_or(end);
         }
     }
 }
 
 /// A partition that has healed takes new batches, once a transfer of leadership has been decided or given up.
-fn takes_a_batch(cluster: &mut Cluster, model: &mut Model, give_up_ms: u64) {
+fn produce_until_acknowledged(cluster: &mut Cluster, model: &mut Model, deadline_ms: u64) {
     loop {
         if let Some(leader) = cluster.leader() {
-            let batch = model.send(None, 1);
+            let batch = model.next_batch(None, 1);
             cluster.produce(leader, batch);
-            cluster.ticks(1);
-            collect(cluster, model);
+            cluster.advance_ticks(1);
+            collect_results(cluster, model);
             if model.is_acknowledged(batch.number) {
                 return;
             }
         }
-        assert!(cluster.now_ms() < give_up_ms, "healed, and takes no batch: {}", cluster.describe());
-        cluster.ticks(4);
+        assert!(cluster.now_ms() < deadline_ms, "healed, and takes no batch: {}", cluster.describe());
+        cluster.advance_ticks(4);
     }
 }
 
@@ -215,14 +220,14 @@ mod tests {
 
     /// What the target is worth: without the read gate a follower that is cut off shows an old end.
     #[test]
-    fn a_partition_without_its_gate_is_caught() {
+    fn stale_read_is_detected_when_read_gate_is_disabled() {
         const THIRD: u8 = 2 << 6;
         let (ticks, produce, settle, isolate, read) = (6, 3, 5, 10, 15);
-        let cut_off =
+        let operations =
             [0, ticks, 20, produce, settle, isolate + THIRD, produce, settle, read + THIRD, ticks, 39];
-        assert_eq!(run(&cut_off), FuzzOutcome::Accepted);
+        assert_eq!(run(&operations), FuzzOutcome::Accepted);
         let off = Faults { gate: GateMode::Off };
-        assert!(catch_unwind(|| run_with(off, &cut_off)).is_err(), "a stale read was not noticed");
+        assert!(catch_unwind(|| run_with_faults(off, &operations)).is_err(), "a stale read was not noticed");
     }
 
     /// The path of transactions is taken, and a reader of committed records is told apart from others.
@@ -230,23 +235,27 @@ mod tests {
     fn transactions_are_written_committed_and_aborted() {
         let mut cluster = Cluster::new(NODES, 2_000, Faults::default());
         let mut model = Model::default();
-        cluster.ticks(30);
+        cluster.advance_ticks(30);
         let leader = cluster.leader().expect("a quiet partition has a leader");
         let mut records = 0;
         for (producer, commit) in [(0, true), (1, false), (2, true)] {
-            let batch = model.send_in_transaction(producer, 2).expect("no end is under way");
+            let batch = model.next_transactional_batch(producer, 2).expect("no end is under way");
             cluster.produce(leader, batch);
-            cluster.settle();
-            collect(&mut cluster, &mut model);
-            assert_eq!(cluster.view(1, model.knowledge()).committed.len(), records, "it is open");
-            let end = model.transactions.end(producer, commit);
+            cluster.run_until_idle();
+            collect_results(&mut cluster, &mut model);
+            assert_eq!(
+                cluster.read_local(1, model.observed_offsets()).committed.len(),
+                records,
+                "it is open"
+            );
+            let end = model.transactions.decide(producer, commit);
             cluster.write_marker(leader, end);
-            cluster.settle();
-            collect(&mut cluster, &mut model);
+            cluster.run_until_idle();
+            collect_results(&mut cluster, &mut model);
             assert!(model.transactions.has_ended(end));
             records += if commit { 2 } else { 0 };
-            assert_eq!(cluster.view(1, model.knowledge()).committed.len(), records);
+            assert_eq!(cluster.read_local(1, model.observed_offsets()).committed.len(), records);
         }
-        finish(&mut cluster, &mut model);
+        heal_and_check(&mut cluster, &mut model);
     }
 }

@@ -19,9 +19,9 @@ pub(super) struct Batch {
 
 /// What became of one attempt to send a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum AppendOutcome {
     /// Acknowledged; its first record has this offset.
-    At(i64),
+    Acknowledged(i64),
     /// It may have been appended.
     Unknown,
     /// This attempt appended nothing.
@@ -32,11 +32,11 @@ pub(super) enum Outcome {
 pub(super) const MARKER: u32 = u32::MAX;
 
 /// Visible records: offset, and number of the batch that a record belongs to.
-pub(super) type Content = Vec<(i64, u32)>;
+pub(super) type LogContent = Vec<(i64, u32)>;
 
 /// What a read that begins now must show at least.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Knowledge {
+pub(super) struct ObservedOffsets {
     /// The largest end that anyone was told of.
     pub(super) end: i64,
     /// The largest log start that anyone was told of.
@@ -47,18 +47,18 @@ pub(super) struct Knowledge {
 
 /// What a read showed.
 #[derive(Clone, Debug)]
-pub(super) struct Read {
-    pub(super) began: Knowledge,
+pub(super) struct ReadResult {
+    pub(super) lower_bounds: ObservedOffsets,
     pub(super) end: i64,
     pub(super) log_start: i64,
     pub(super) stable: i64,
-    pub(super) content: Content,
+    pub(super) content: LogContent,
     /// What a reader of committed records makes of it.
-    pub(super) committed: Content,
+    pub(super) committed: LogContent,
 }
 
 #[derive(Debug)]
-struct Sent {
+struct SentBatch {
     batch: Batch,
     attempts: u32,
     rejections: u32,
@@ -68,9 +68,9 @@ struct Sent {
 /// Everything the clients know.
 #[derive(Debug, Default)]
 pub(super) struct Model {
-    sent: Vec<Sent>,
+    sent: Vec<SentBatch>,
     next_sequence: BTreeMap<usize, i32>,
-    known: Knowledge,
+    observed: ObservedOffsets,
     /// What stood at an offset when it was first seen.
     seen: BTreeMap<i64, u32>,
     /// The transactions of the clients.
@@ -79,21 +79,21 @@ pub(super) struct Model {
 
 impl Model {
     /// The next batch of a producer, or of nobody in particular.
-    pub(super) fn send(&mut self, producer: Option<usize>, count: usize) -> Batch {
+    pub(super) fn next_batch(&mut self, producer: Option<usize>, count: usize) -> Batch {
         let sequence = producer.map(|producer| {
             let next = self.next_sequence.entry(producer).or_default();
             let first = *next;
             *next += count as i32;
             (producer, first)
         });
-        self.remember(Batch { number: self.sent.len() as u32, sequence, transaction: None, count })
+        self.track_batch(Batch { number: self.sent.len() as u32, sequence, transaction: None, count })
     }
 
     /// The next batch in a producer's transaction; none while its end is not known.
-    pub(super) fn send_in_transaction(&mut self, producer: usize, count: usize) -> Option<Batch> {
-        let (epoch, first) = self.transactions.write(producer, count)?;
+    pub(super) fn next_transactional_batch(&mut self, producer: usize, count: usize) -> Option<Batch> {
+        let (epoch, first) = self.transactions.reserve_sequences(producer, count)?;
         let number = self.sent.len() as u32;
-        Some(self.remember(Batch {
+        Some(self.track_batch(Batch {
             number,
             sequence: Some((producer, first)),
             transaction: Some(epoch),
@@ -101,13 +101,13 @@ impl Model {
         }))
     }
 
-    fn remember(&mut self, batch: Batch) -> Batch {
-        self.sent.push(Sent { batch, attempts: 1, rejections: 0, offset: None });
+    fn track_batch(&mut self, batch: Batch) -> Batch {
+        self.sent.push(SentBatch { batch, attempts: 1, rejections: 0, offset: None });
         batch
     }
 
     /// The `back`th newest batch with a sequence number, once more.
-    pub(super) fn repeat(&mut self, back: usize) -> Option<Batch> {
+    pub(super) fn retry_batch(&mut self, back: usize) -> Option<Batch> {
         let is_idempotent = |batch: &Batch| batch.sequence.is_some() && batch.transaction.is_none();
         let mut idempotent = self.sent.iter_mut().rev().filter(|sent| is_idempotent(&sent.batch));
         let sent = idempotent.nth(back)?;
@@ -116,16 +116,16 @@ impl Model {
     }
 
     /// An attempt was answered.
-    pub(super) fn learn(&mut self, number: u32, outcome: Outcome) {
+    pub(super) fn record_outcome(&mut self, number: u32, outcome: AppendOutcome) {
         let sent = &mut self.sent[number as usize];
         match outcome {
-            Outcome::At(offset) => {
+            AppendOutcome::Acknowledged(offset) => {
                 assert!(sent.offset.is_none_or(|known| known == offset), "{sent:?} is now at {offset}, too");
                 sent.offset = Some(offset);
-                self.known.end = self.known.end.max(offset + sent.batch.count as i64);
+                self.observed.end = self.observed.end.max(offset + sent.batch.count as i64);
             }
-            Outcome::Rejected => sent.rejections += 1,
-            Outcome::Unknown => {}
+            AppendOutcome::Rejected => sent.rejections += 1,
+            AppendOutcome::Unknown => {}
         }
     }
 
@@ -135,29 +135,29 @@ impl Model {
     }
 
     /// Batches that were acknowledged.
-    pub(super) fn acknowledged(&self) -> usize {
+    pub(super) fn acknowledged_count(&self) -> usize {
         self.sent.iter().filter(|sent| sent.offset.is_some()).count()
     }
 
     /// What a read that begins now must show at least.
-    pub(super) fn knowledge(&self) -> Knowledge {
-        self.known
+    pub(super) fn observed_offsets(&self) -> ObservedOffsets {
+        self.observed
     }
 
     /// A read through the gate was answered.
-    pub(super) fn observe_read(&mut self, read: &Read) {
-        assert!(read.end >= read.began.end, "stale read: {read:?}");
-        assert!(read.log_start >= read.began.log_start, "the log start went back: {read:?}");
-        assert!(read.stable >= read.began.stable, "the last stable offset went back: {read:?}");
-        self.known.stable = self.known.stable.max(read.stable);
+    pub(super) fn observe_read(&mut self, read: &ReadResult) {
+        assert!(read.end >= read.lower_bounds.end, "stale read: {read:?}");
+        assert!(read.log_start >= read.lower_bounds.log_start, "the log start went back: {read:?}");
+        assert!(read.stable >= read.lower_bounds.stable, "the last stable offset went back: {read:?}");
+        self.observed.stable = self.observed.stable.max(read.stable);
         for (offset, number) in &read.committed {
-            let may = self.outcome(*number).is_none_or(|commit| commit == Some(true));
-            assert!(may, "batch {number} at {offset} is shown, and its transaction is not committed");
+            let is_allowed = self.transaction_decision(*number).is_none_or(|commit| commit == Some(true));
+            assert!(is_allowed, "batch {number} at {offset} is shown, and its transaction is not committed");
         }
         let offsets: Vec<i64> = read.content.iter().map(|(offset, _)| *offset).collect();
         assert_eq!(offsets, (read.log_start..read.end).collect::<Vec<_>>(), "a gap, or more than the end");
-        self.known.end = self.known.end.max(read.end);
-        self.known.log_start = self.known.log_start.max(read.log_start);
+        self.observed.end = self.observed.end.max(read.end);
+        self.observed.log_start = self.observed.log_start.max(read.log_start);
         for (offset, number) in &read.content {
             let first = *self.seen.entry(*offset).or_insert(*number);
             assert_eq!(first, *number, "offset {offset} changed its value");
@@ -165,23 +165,25 @@ impl Model {
     }
 
     /// What was decided of a batch's transaction; `None` if it is part of none.
-    fn outcome(&self, number: u32) -> Option<Option<bool>> {
+    fn transaction_decision(&self, number: u32) -> Option<Option<bool>> {
         let batch = self.sent.get(number as usize)?.batch;
         let (producer, _) = batch.sequence?;
         Some(self.transactions.decision(producer, batch.transaction?))
     }
 
     /// A reader of committed records lacks nothing that counts.
-    pub(super) fn check_committed(&self, read: &Read) {
-        let counts =
-            |number: u32| number != MARKER && self.outcome(number).is_none_or(|commit| commit == Some(true));
-        let expected: Content = read.content.iter().copied().filter(|(_, number)| counts(*number)).collect();
+    pub(super) fn check_committed(&self, read: &ReadResult) {
+        let is_visible = |number: u32| {
+            number != MARKER && self.transaction_decision(number).is_none_or(|commit| commit == Some(true))
+        };
+        let expected: LogContent =
+            read.content.iter().copied().filter(|(_, number)| is_visible(*number)).collect();
         assert_eq!(read.committed, expected, "what was committed is not what is shown");
     }
 
     /// The content that all replicas agree on in the end.
-    pub(super) fn check(&mut self, content: &Content) {
-        let log_start = content.first().map_or(self.known.end, |(offset, _)| *offset);
+    pub(super) fn check_final_content(&mut self, content: &LogContent) {
+        let log_start = content.first().map_or(self.observed.end, |(offset, _)| *offset);
         let mut expected_sequences = BTreeMap::new();
         let mut at = 0;
         while let Some((offset, number)) = content.get(at) {
@@ -189,7 +191,8 @@ impl Model {
                 at += 1;
                 continue;
             }
-            let Sent { batch, attempts, rejections, offset: known } = &self.sent[*number as usize];
+            let SentBatch { batch, attempts, rejections, offset: acknowledged_at } =
+                &self.sent[*number as usize];
             let run = content[at..].iter().take_while(|(_, other)| other == number).count();
             if at == 0 && run < batch.count {
                 // The log start lies within the first batch.
@@ -199,8 +202,8 @@ impl Model {
             assert_eq!(run, batch.count, "batch {number} at {offset} is not whole, or there twice");
             assert!(rejections < attempts, "batch {number} was refused and is at {offset}");
             assert!(
-                known.is_none_or(|known| known == *offset),
-                "batch {number} is at {offset}, not {known:?}"
+                acknowledged_at.is_none_or(|acknowledged_at| acknowledged_at == *offset),
+                "batch {number} is at {offset}, not {acknowledged_at:?}"
             );
             if let Some((producer, sequence)) = batch.sequence {
                 let next = sequence + batch.count as i32;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::model::Outcome;
+use super::model::AppendOutcome;
 
 /// The end of a transaction, to be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,9 +20,9 @@ struct Producer {
     epoch: i16,
     next_sequence: i32,
     /// What was decided of its newest transaction, while no marker is known to be written.
-    ending: Option<bool>,
+    pending_decision: Option<bool>,
     /// The newest end that was written or tried.
-    newest: Option<TransactionEnd>,
+    last_end: Option<TransactionEnd>,
 }
 
 /// All transactional producers.
@@ -34,9 +34,9 @@ pub(super) struct Transactions {
 
 impl Transactions {
     /// Epoch and first sequence number of a producer's next batch; none while its transaction is being ended.
-    pub(super) fn write(&mut self, producer: usize, count: usize) -> Option<(i16, i32)> {
+    pub(super) fn reserve_sequences(&mut self, producer: usize, count: usize) -> Option<(i16, i32)> {
         let producer = self.producers.entry(producer).or_default();
-        if producer.ending.is_some() {
+        if producer.pending_decision.is_some() {
             return None;
         }
         let first = producer.next_sequence;
@@ -45,25 +45,25 @@ impl Transactions {
     }
 
     /// Decides how a producer's transaction ends, unless that is decided.
-    pub(super) fn end(&mut self, producer: usize, commit: bool) -> TransactionEnd {
-        let known = self.producers.entry(producer).or_default();
-        let commit = *known.ending.get_or_insert(commit);
-        let end = TransactionEnd { producer, epoch: known.epoch, commit };
-        known.newest = Some(end);
-        self.decided.insert((producer, known.epoch), commit);
+    pub(super) fn decide(&mut self, producer: usize, commit: bool) -> TransactionEnd {
+        let state = self.producers.entry(producer).or_default();
+        let commit = *state.pending_decision.get_or_insert(commit);
+        let end = TransactionEnd { producer, epoch: state.epoch, commit };
+        state.last_end = Some(end);
+        self.decided.insert((producer, state.epoch), commit);
         end
     }
 
     /// The newest end of a producer's transactions once more, whether or not it is known to be written.
-    pub(super) fn repeat(&self, producer: usize) -> Option<TransactionEnd> {
-        self.producers.get(&producer)?.newest
+    pub(super) fn last_end(&self, producer: usize) -> Option<TransactionEnd> {
+        self.producers.get(&producer)?.last_end
     }
 
     /// An attempt to write a marker was answered.
-    pub(super) fn learn(&mut self, end: TransactionEnd, outcome: Outcome) {
+    pub(super) fn record_outcome(&mut self, end: TransactionEnd, outcome: AppendOutcome) {
         let Some(producer) = self.producers.get_mut(&end.producer) else { return };
-        if matches!(outcome, Outcome::At(_)) && producer.epoch == end.epoch {
-            *producer = Producer { epoch: end.epoch + 1, newest: producer.newest, ..Producer::default() };
+        if matches!(outcome, AppendOutcome::Acknowledged(_)) && producer.epoch == end.epoch {
+            *producer = Producer { epoch: end.epoch + 1, last_end: producer.last_end, ..Producer::default() };
         }
     }
 
