@@ -62,7 +62,7 @@ impl SnapshotJob {
 
     /// Removals come first: a full disk has no room for a snapshot before.
     fn run_next_operation(&mut self) -> Result<(), LogError> {
-        if let Some(sync) = self.sync.take().filter(|_| !is_injected(Mutant::SegmentsGoFirst)) {
+        if let Some(sync) = self.sync.take().filter(|_| !is_injected(Mutant::SegmentsDeletedEarly)) {
             self.disk.sync_dir(&self.dir)?;
             sync.state.sync()?;
             self.synced_prefix = sync.prefix;

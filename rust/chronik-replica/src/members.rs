@@ -268,7 +268,7 @@ impl MemberChange {
     /// The change as raft carries it out.
     pub(crate) fn to_raft(self) -> ConfChangeV2 {
         let (kind, member) = match self {
-            MemberChange::Add(member) if is_injected(Mutant::JoiningCounts) => {
+            MemberChange::Add(member) if is_injected(Mutant::JoiningMemberVotes) => {
                 (ConfChangeType::AddNode, member)
             }
             MemberChange::Add(member) => (ConfChangeType::AddLearnerNode, member),

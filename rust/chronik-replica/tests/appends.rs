@@ -467,18 +467,24 @@ fn the_scenarios_above_kill_their_bugs() {
     use chronik_mutants::Mutant;
 
     assert_mutant_killed(Mutant::AckBeforeQuorum, no_ack_without_a_quorum_even_with_min_insync_one);
-    assert_mutant_killed(Mutant::FateByIndex, append_at_a_deposed_leader_fails_once_its_entry_is_overwritten);
+    assert_mutant_killed(
+        Mutant::ProposalMatchedByIndex,
+        append_at_a_deposed_leader_fails_once_its_entry_is_overwritten,
+    );
     assert_mutant_killed(
         Mutant::CacheNotTruncated,
         append_at_a_deposed_leader_fails_once_its_entry_is_overwritten,
     );
-    assert_mutant_killed(Mutant::OpenFateCalledFailed, an_entry_that_survives_a_change_of_leader_succeeds);
+    assert_mutant_killed(Mutant::InFlightReportedFailed, an_entry_that_survives_a_change_of_leader_succeeds);
     assert_mutant_killed(Mutant::OffsetsFromApplied, a_new_leader_counts_offsets_from_the_end_of_its_log);
     assert_mutant_killed(
-        Mutant::RepetitionAckedEarly,
+        Mutant::DuplicateAckedEarly,
         a_duplicate_of_an_in_flight_batch_completes_with_the_original,
     );
-    assert_mutant_killed(Mutant::SequenceOneLevel, pipelined_retries_are_deduplicated_across_a_failover);
+    assert_mutant_killed(
+        Mutant::SequenceIgnoresInFlight,
+        pipelined_retries_are_deduplicated_across_a_failover,
+    );
 }
 
 #[test]

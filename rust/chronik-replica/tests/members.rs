@@ -517,7 +517,7 @@ mod mutants {
             Mutant::RemovalIgnoresMajority,
             a_live_voter_is_not_removed_while_the_majority_needs_it,
         );
-        assert_mutant_killed(Mutant::JoiningCounts, a_joining_member_does_not_enlarge_the_quorum);
+        assert_mutant_killed(Mutant::JoiningMemberVotes, a_joining_member_does_not_enlarge_the_quorum);
         assert_mutant_killed(
             Mutant::MembersBeforeCommit,
             a_membership_change_takes_effect_only_when_committed,

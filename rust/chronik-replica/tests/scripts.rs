@@ -86,7 +86,7 @@ fn the_stories_kill_their_bugs() {
         Mutant::OwnTermNotAwaited,
         Mutant::AckBeforeQuorum,
         Mutant::AckBeforeSync,
-        Mutant::OpenFateCalledFailed,
+        Mutant::InFlightReportedFailed,
     ] {
         assert_mutant_killed(mutant, every_script_matches_its_golden_trace);
     }

@@ -843,7 +843,7 @@ fn the_scenarios_above_kill_their_bugs() {
         Mutant::CommittedNotApplied,
         a_read_waits_until_committed_entries_are_synced_locally,
     );
-    assert_mutant_killed(Mutant::TailTakenForCommitted, uncommitted_records_are_not_visible_after_a_restart);
+    assert_mutant_killed(Mutant::TailAssumedCommitted, uncommitted_records_are_not_visible_after_a_restart);
     assert_mutant_killed(
         Mutant::CorruptionTruncated,
         a_torn_tail_is_truncated_but_corruption_of_synced_data_is_an_error,

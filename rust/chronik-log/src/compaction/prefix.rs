@@ -184,7 +184,7 @@ fn load_from_index_file(
     let name = index_file_name(&file_name(id, metadata.number));
     let Some((summary, points, index)) = index_file::load(disk, dir, name, file_id)? else { return Ok(None) };
     let is_match = summary.header == file_header(file_id, metadata.base_offset)
-        && (is_injected(Mutant::IndexFileBelieved) || summary.matches_file(file)?);
+        && (is_injected(Mutant::IndexFileUnverified) || summary.matches_file(file)?);
     Ok(is_match.then(|| {
         let mut segment = Segment::from_summary(&summary, SparseIndex::backed_by_file(points, index));
         segment.first_index = metadata.first_index;

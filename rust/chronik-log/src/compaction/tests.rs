@@ -740,7 +740,7 @@ fn compaction_candidate_respects_dirty_ratio_lags_and_limit() {
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
     use chronik_mutants::Mutant;
-    let mutant = Mutant::OldFilesGoFirst;
+    let mutant = Mutant::OldFilesDeletedEarly;
     let planted = chronik_mutants::inject(mutant);
     let outcome = std::panic::catch_unwind(a_power_cut_at_any_step_leaves_the_old_prefix_or_the_new_one);
     drop(planted);

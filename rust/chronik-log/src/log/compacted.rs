@@ -82,7 +82,7 @@ impl CompactedState {
     /// is synced.
     pub(super) fn replace(&mut self, prefix: Prefix, dir: &mut LogDir) -> Result<Vec<String>, LogError> {
         let old = self.names_not_in(&prefix);
-        if is_injected(Mutant::OldFilesGoFirst) {
+        if is_injected(Mutant::OldFilesDeletedEarly) {
             remove_files(&old, dir)?;
         }
         dir.rename(&job_manifest_name(&prefix.manifest), MANIFEST_FILE)?;

@@ -316,7 +316,7 @@ impl Recovery {
         if let Some((summary, points, index_file)) =
             index_file::load(&self.disk, &self.dir, name.clone(), self.id(first_index))?
             && summary.header == expected
-            && (is_injected(Mutant::IndexFileBelieved) || summary.matches_start_of_file(file)?)
+            && (is_injected(Mutant::IndexFileUnverified) || summary.matches_start_of_file(file)?)
             && let Some(index) = if may_grow(&summary) {
                 SparseIndex::load_into_memory(&index_file)
             } else {
@@ -564,7 +564,7 @@ impl Recovery {
         let newest = snapshots.last().map_or(Index::ZERO, |metadata| metadata.index);
         let hard = &mut self.state.hard;
         hard.commit = hard.commit.min(last).max(self.state.first_index.prev()).max(newest);
-        if is_injected(Mutant::TailTakenForCommitted) {
+        if is_injected(Mutant::TailAssumedCommitted) {
             hard.commit = last;
         }
         if self.last_term > hard.term {

@@ -389,7 +389,7 @@ mod tests {
     #[cfg(feature = "mutants")]
     #[test]
     fn the_scenarios_above_kill_their_bugs() {
-        let _planted = chronik_mutants::inject(chronik_mutants::Mutant::IndexFileBelieved);
+        let _planted = chronik_mutants::inject(chronik_mutants::Mutant::IndexFileUnverified);
         let outcome = std::panic::catch_unwind(stale_index_file_of_replaced_entries_is_rejected);
         assert!(outcome.is_err(), "it survives");
     }

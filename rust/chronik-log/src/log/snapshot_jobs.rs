@@ -251,7 +251,7 @@ mod tests {
     #[cfg(feature = "mutants")]
     #[test]
     fn the_scenarios_above_kill_their_bugs() {
-        let _planted = chronik_mutants::inject(chronik_mutants::Mutant::SegmentsGoFirst);
+        let _planted = chronik_mutants::inject(chronik_mutants::Mutant::SegmentsDeletedEarly);
         let outcome = std::panic::catch_unwind(power_failure_during_segment_removal_loses_no_entry);
         assert!(outcome.is_err(), "it survives");
     }

@@ -188,7 +188,7 @@ impl PendingProducers {
     /// A producer's proposals, if it has any.
     fn pending_entries(&self, producer: i64) -> Option<&VecDeque<PendingEntry>> {
         let pending = self.by_id.get(&producer).filter(|pending| !pending.is_empty());
-        pending.filter(|_| !is_injected(Mutant::SequenceOneLevel))
+        pending.filter(|_| !is_injected(Mutant::SequenceIgnoresInFlight))
     }
 }
 

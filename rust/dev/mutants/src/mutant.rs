@@ -74,11 +74,11 @@ mutants! {
     AckBeforeQuorum = "ack-before-quorum",
     /// A proposal is matched to what was committed by its index alone: a deposed leader acknowledges a batch in whose
     /// place another one was committed. Caught by: lost-write, inconsistent-offset.
-    FateByIndex = "fate-by-index",
+    ProposalMatchedByIndex = "fate-by-index",
     /// A leader that is deposed calls its open proposals failed for sure. Caught by: wrong-code.
-    OpenFateCalledFailed = "open-fate-called-failed",
+    InFlightReportedFailed = "open-fate-called-failed",
     /// The repetition of a batch in flight is acknowledged before the batch is. Caught by: lost-write.
-    RepetitionAckedEarly = "repetition-acked-early",
+    DuplicateAckedEarly = "repetition-acked-early",
 
     // Persistence.
     /// A follower acknowledges entries before they are synced. Caught by: lost-write.
@@ -95,15 +95,15 @@ mutants! {
     /// Recovery cuts the log before any damage, also before entries that were synced. Caught by: lost-write.
     CorruptionTruncated = "damage-truncated",
     /// Recovery takes the whole log for committed. Caught by: phantom, inconsistent-offset.
-    TailTakenForCommitted = "tail-taken-for-committed",
+    TailAssumedCommitted = "tail-taken-for-committed",
     /// Records read from a file are not compared with their checksum. Caught by: garbage.
     PayloadsUnverified = "payloads-unverified",
     /// The index file of a segment is believed whatever the segment holds by now. Caught by: entries that are not
     /// found.
-    IndexFileBelieved = "index-file-believed",
+    IndexFileUnverified = "index-file-believed",
     /// The files of dropped segments go before it is durable that the log begins behind them. Caught by: a power cut in
     /// between, after which the log does not open.
-    SegmentsGoFirst = "segments-go-first",
+    SegmentsDeletedEarly = "segments-go-first",
     /// The index file of a segment does not say which terms begin there: a log that is opened from it knows them no
     /// more. Caught by: a replica that finds damage on a sound disk.
     IndexFileForgetsTerms = "index-file-forgets-terms",
@@ -134,7 +134,7 @@ mutants! {
     /// A removed member keeps its vote in the eyes of raft. Caught by: a replica that takes part after it left.
     RemovedKeepsVote = "removed-keeps-vote",
     /// A new member counts towards quorums before it holds the log. Caught by: lost-write.
-    JoiningCounts = "joining-counts",
+    JoiningMemberVotes = "joining-counts",
     /// Which changes of members are committed is forgotten in a crash. Caught by: two leaders, lost-write.
     MembersForgotten = "members-forgotten",
     /// A leader removes a voter although the remaining ones have no live majority. Caught by: a group that stops
@@ -154,7 +154,7 @@ mutants! {
     ProducersNotReplayed = "producers-not-replayed",
     /// A sequence number is judged by applied batches alone, those in flight are not looked at. Caught by: duplicate,
     /// wrong-code.
-    SequenceOneLevel = "sequence-one-level",
+    SequenceIgnoresInFlight = "sequence-one-level",
     /// A replica of the metadata skips a command that it cannot decode.
     UnknownCommandSkipped = "unknown-command-skipped",
     /// A node writes the formats of a new level before every node has stored that it requires the level.
@@ -210,7 +210,7 @@ mutants! {
     NewestValueDropped = "newest-value-dropped",
     /// The files of a compacted prefix go before the manifest that names their successors has its name. Caught by: a
     /// crash in between, after which the log does not open.
-    OldFilesGoFirst = "old-files-go-first",
+    OldFilesDeletedEarly = "old-files-go-first",
     /// Readers are told of aborted transactions whose markers are compacted away. Caught by: the producer's next
     /// transaction, which they skip.
     CompactedAbortsReported = "compacted-aborts-told",
@@ -264,7 +264,7 @@ mutants! {
 impl Mutant {
     /// Whether chance meets it too seldom for a search: a directed scenario kills it, and schedules need not. Such a
     /// scenario is named in a test `the_scenarios_above_kill_their_bugs` of the crate that has the bug.
-    pub fn is_for_scenarios(self) -> bool {
+    pub fn needs_directed_test(self) -> bool {
         matches!(
             self,
             Mutant::TermsNotTruncated
@@ -280,7 +280,7 @@ impl Mutant {
                 | Mutant::RestoredDiskVotes
                 | Mutant::DivergenceIgnored
                 | Mutant::RemovedKeepsVote
-                | Mutant::JoiningCounts
+                | Mutant::JoiningMemberVotes
                 | Mutant::RemovalIgnoresMajority
                 | Mutant::MembersBeforeCommit
                 | Mutant::MembersForgotten
@@ -294,14 +294,14 @@ impl Mutant {
                 | Mutant::FullDiskKeepsLeadership
                 | Mutant::TombstoneDroppedEarly
                 | Mutant::NewestValueDropped
-                | Mutant::OldFilesGoFirst
+                | Mutant::OldFilesDeletedEarly
                 | Mutant::SnapshotChunksUnordered
                 | Mutant::StateUnbounded
                 | Mutant::MissingReplicaIsNew
                 | Mutant::LastSegmentUnrecorded
                 | Mutant::MissingManifestIgnored
-                | Mutant::IndexFileBelieved
-                | Mutant::SegmentsGoFirst
+                | Mutant::IndexFileUnverified
+                | Mutant::SegmentsDeletedEarly
                 | Mutant::CompactedAbortsReported
         )
     }
@@ -312,7 +312,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_mutant_is_found_by_its_own_name() {
+    fn by_name_finds_every_mutant() {
         for mutant in Mutant::ALL {
             assert_eq!(Mutant::by_name(mutant.name()), Some(*mutant));
         }

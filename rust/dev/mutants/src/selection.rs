@@ -7,7 +7,7 @@ pub const AVAILABLE: bool = cfg!(feature = "planted");
 
 #[cfg(feature = "planted")]
 thread_local! {
-    static CHOSEN: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
+    static INJECTED: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
 }
 
 /// Whether `mutant` is the bug planted in this thread.
@@ -20,7 +20,7 @@ pub const fn is_injected(_: Mutant) -> bool {
 /// Whether `mutant` is the bug planted in this thread.
 #[cfg(feature = "planted")]
 pub fn is_injected(mutant: Mutant) -> bool {
-    CHOSEN.get() == Some(mutant)
+    INJECTED.get() == Some(mutant)
 }
 
 /// The bug is there until this is dropped.
@@ -32,12 +32,12 @@ pub struct InjectionGuard(Option<Mutant>);
 /// Plants a bug in this thread.
 #[cfg(feature = "planted")]
 pub fn inject(mutant: Mutant) -> InjectionGuard {
-    InjectionGuard(CHOSEN.replace(Some(mutant)))
+    InjectionGuard(INJECTED.replace(Some(mutant)))
 }
 
 #[cfg(feature = "planted")]
 impl Drop for InjectionGuard {
     fn drop(&mut self) {
-        CHOSEN.set(self.0);
+        INJECTED.set(self.0);
     }
 }

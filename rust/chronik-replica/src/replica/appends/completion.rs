@@ -27,7 +27,7 @@ impl Appends {
                 return;
             }
             let Some(proposal) = self.pop_in_flight() else { return };
-            let same_term = proposal.term == term || is_injected(Mutant::FateByIndex);
+            let same_term = proposal.term == term || is_injected(Mutant::ProposalMatchedByIndex);
             if proposal.index == index && same_term {
                 self.on_committed(proposal, required, member, env);
             } else {
@@ -143,7 +143,7 @@ impl Appends {
         self.fail_queued(&AppendError::NotLeader { hint }, applied, env);
         self.pending_producers.clear();
         self.verifications = Default::default();
-        while is_injected(Mutant::OpenFateCalledFailed) && !self.in_flight.is_empty() {
+        while is_injected(Mutant::InFlightReportedFailed) && !self.in_flight.is_empty() {
             let Some(proposal) = self.pop_in_flight() else { break };
             proposal.fail(&AppendError::NotLeader { hint }, env);
         }

@@ -161,7 +161,7 @@ impl Appends {
     fn attach_to_proposal(&mut self, index: Index, waiter: AppendWaiter, member: &RaftMember) {
         let found = self.in_flight.iter_mut().find(|proposal| proposal.index == index);
         match found {
-            Some(proposal) if waiter.acks != Acks::None && !is_injected(Mutant::RepetitionAckedEarly) => {
+            Some(proposal) if waiter.acks != Acks::None && !is_injected(Mutant::DuplicateAckedEarly) => {
                 proposal.waiters.push(waiter);
             }
             Some(proposal) => waiter.complete(Ok(Appended::at(proposal.base_offset, member))),

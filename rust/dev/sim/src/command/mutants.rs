@@ -45,7 +45,7 @@ impl Mutants {
         let started = Instant::now();
         let is_selected = |mutant: &&Mutant| match &self.only {
             Some(part) => mutant.name().contains(part),
-            None => !mutant.is_for_scenarios(),
+            None => !mutant.needs_directed_test(),
         };
         let mut survivors = Vec::new();
         for mutant in Mutant::ALL.iter().filter(is_selected) {
