@@ -43,9 +43,9 @@ def get_requires_for_build_wheel(config_settings: Mapping[str, Any] | None = Non
     # Where there is no Rust at all, maturin brings one for the time of the build.
     installs_rust = not os.environ.get("MATURIN_NO_INSTALL_RUST") and shutil.which("cargo") is None
     if not installs_rust and shutil.which("bash") is not None:
-        checked = subprocess.run(["bash", str(_CHECK_TOOLS_SCRIPT), "build"], check=False)
-        if checked.returncode != 0:
-            sys.exit(checked.returncode)
+        result = subprocess.run(["bash", str(_CHECK_TOOLS_SCRIPT), "build"], check=False)
+        if result.returncode != 0:
+            sys.exit(result.returncode)
     return list(maturin.get_requires_for_build_wheel(config_settings))
 
 

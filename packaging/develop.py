@@ -31,9 +31,9 @@ def write_editable_wheel(folder: Path) -> Path:
     """Writes a wheel with the package's metadata and entry points, and a `.pth` file that points to the sources."""
     maturin = Path(sys.executable).with_name("maturin")
     command = [str(maturin), "pep517", "write-dist-info", "--metadata-directory", str(folder)]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        sys.exit(done.stderr)
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        sys.exit(result.stderr)
     (metadata,) = folder.glob("*.dist-info")
     (folder / "chronik.pth").write_text(f"{SOURCES}\n")
     record = metadata / "RECORD"

@@ -8,7 +8,7 @@ import pytest
 
 import chronik
 from tests.support.ports import free_ports
-from tests.support.processes import ORIGINAL_PORTS, Processes
+from tests.support.processes import EXAMPLE_PORTS, ServerProcesses
 from tests.support.replicas import Replicas
 
 pytest_plugins = ["pytester", "tests.support.leaks", "tests.support.skips"]
@@ -30,9 +30,9 @@ def replicas(chronik_cluster: chronik.Cluster, topic: str) -> Generator[Replicas
 
 @pytest.fixture
 def processes(tmp_path):
-    started = Processes(tmp_path, dict(zip(ORIGINAL_PORTS, free_ports(len(ORIGINAL_PORTS)), strict=True)))
+    started = ServerProcesses(tmp_path, dict(zip(EXAMPLE_PORTS, free_ports(len(EXAMPLE_PORTS)), strict=True)))
     try:
-        started.wait_until_whole()
+        started.wait_for_all_brokers()
         yield started
     finally:
         started.stop()

@@ -31,12 +31,12 @@ def cluster():
         yield cluster
 
 
-def write(cluster, topic="orders"):
+def write_record(cluster, topic="orders"):
     with Connection(cluster.leader(topic).bootstrap_servers) as connection:
         assert connection.produce(topic, [b"v"]).error_code == 0
 
 
-def log_starts(nodes):
+def log_start_offsets(nodes):
     return [fetch_at(node, "orders", offset=1, wait_ms=0).log_start_offset for node in nodes]
 
 
@@ -50,7 +50,7 @@ def open_transaction(cluster, topic="orders"):
 
 
 @pytest.mark.parametrize("group_type", GROUP_TYPES)
-def test_heartbeats_that_race_with_the_jump_do_not_save_the_session(group_type):
+def test_session_expires_even_if_heartbeats_race_with_advance(group_type):
     with chronik.Cluster(1) as cluster, ThreadPoolExecutor(1) as thread:
         cluster.create_topic("orders")
         with Connection(find_coordinator(cluster, "any").bootstrap_servers) as connection:
@@ -58,11 +58,11 @@ def test_heartbeats_that_race_with_the_jump_do_not_save_the_session(group_type):
                 heartbeat = join(connection, group_type, f"group-{number}", "orders")
                 is_beating, has_advanced = threading.Event(), threading.Event()
 
-                def beat(heartbeat=heartbeat, is_beating=is_beating, has_advanced=has_advanced):
+                def send_heartbeats(heartbeat=heartbeat, is_beating=is_beating, has_advanced=has_advanced):
                     while not has_advanced.is_set() and heartbeat() == 0:
                         is_beating.set()
 
-                beating = thread.submit(beat)
+                beating = thread.submit(send_heartbeats)
                 assert is_beating.wait(SECONDS)
                 cluster.advance(SESSION_SECONDS + 1)
                 has_advanced.set()
@@ -71,7 +71,7 @@ def test_heartbeats_that_race_with_the_jump_do_not_save_the_session(group_type):
 
 
 @pytest.mark.parametrize("group_type", GROUP_TYPES)
-def test_a_member_is_told_to_rejoin_although_its_group_has_expired_too(cluster, group_type):
+def test_member_gets_unknown_member_id_when_its_group_has_also_expired(cluster, group_type):
     with Connection(find_coordinator(cluster, "billing").bootstrap_servers) as connection:
         heartbeat = join(connection, group_type, "billing", "orders")
         cluster.advance(timedelta(days=8))
@@ -98,7 +98,7 @@ def test_a_session_expires_although_its_coordinator_has_just_failed(cluster):
         cluster.evict("billing")
 
 
-def test_a_timed_out_transaction_has_its_marker(cluster):
+def test_abort_marker_of_a_timed_out_transaction_is_written(cluster):
     producer = open_transaction(cluster)
     for a, b in [(1, 2), (1, 3), (2, 3)]:
         cluster.delay(a, b, 20)
@@ -130,17 +130,17 @@ def test_retention_and_compaction_have_run_on_every_replica(shards):
     with chronik.Cluster(3, shards=shards) as cluster:
         cluster.create_topic("orders")
         cluster.create_topic("prices", config={"cleanup.policy": "compact"})
-        write(cluster)
+        write_record(cluster)
         records = [(b"a", b"1"), (b"b", b"1"), (b"a", b"2"), (b"b", None)]
         produce("confluent-kafka", cluster.bootstrap_servers, "prices", records)
         cluster.advance(timedelta(days=8))
-        assert log_starts(cluster.nodes) == [1, 1, 1]
+        assert log_start_offsets(cluster.nodes) == [1, 1, 1]
         assert [fetch_at(node, "prices").values for node in cluster.nodes] == [[b"2", None]] * 3
         cluster.advance(timedelta(days=1))
         assert [fetch_at(node, "prices").values for node in cluster.nodes] == [[b"2"]] * 3
 
 
-def test_records_that_arrive_during_the_call_do_not_prolong_it(cluster):
+def test_concurrent_writes_do_not_keep_advance_from_returning(cluster):
     """They carry the real time, so each of them is already past its retention."""
     is_writing, has_advanced = threading.Event(), threading.Event()
 
@@ -163,18 +163,18 @@ def test_records_that_arrive_during_the_call_do_not_prolong_it(cluster):
 
 @pytest.mark.parametrize("fault", ["freeze", "kill", "isolate"])
 def test_the_majority_catches_up_without_the_former_leader(cluster, fault):
-    write(cluster)
+    write_record(cluster)
     leader, followers = cluster.leader("orders"), cluster.followers("orders")
     if fault == "isolate":
         cluster.isolate(leader)
     else:
         getattr(leader, fault)()
     cluster.advance(timedelta(hours=2))
-    assert log_starts(followers) == [1, 1]
+    assert log_start_offsets(followers) == [1, 1]
 
 
-def test_it_returns_without_a_majority_and_catches_up_later(cluster):
-    write(cluster)
+def test_advance_returns_without_a_majority_and_replicas_catch_up_later(cluster):
+    write_record(cluster)
     find_coordinator(cluster, "billing")
     first, second, third = cluster.nodes
     first.kill()
@@ -186,10 +186,10 @@ def test_it_returns_without_a_majority_and_catches_up_later(cluster):
     first.restart()
     third.restart()
     cluster.advance(0)
-    assert log_starts(cluster.nodes) == [1, 1, 1]
+    assert log_start_offsets(cluster.nodes) == [1, 1, 1]
 
 
-def test_it_returns_when_a_marker_cannot_be_written(cluster):
+def test_advance_returns_when_a_transaction_marker_cannot_be_written(cluster):
     cluster.create_topic("strict", config={"min.insync.replicas": 3})
     producer = open_transaction(cluster, "strict")
     cluster.followers("strict")[0].kill()

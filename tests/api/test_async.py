@@ -18,27 +18,27 @@ from tests.support.resources import system_threads
 HOUR = 3600
 
 
-def public(kind: type) -> set[str]:
+def public_names(kind: type) -> set[str]:
     return {name for name in dir(kind) if not name.startswith("_")}
 
 
-def test_the_twins_have_the_same_names():
-    assert public(chronik.AsyncCluster) == public(chronik.Cluster)
-    assert public(chronik.AsyncNode) == public(chronik.Node)
-    assert public(chronik.AsyncInterception) == public(chronik.Interception)
-    for twin, plain in (
+def test_async_classes_have_the_same_public_names_as_the_blocking_classes():
+    assert public_names(chronik.AsyncCluster) == public_names(chronik.Cluster)
+    assert public_names(chronik.AsyncNode) == public_names(chronik.Node)
+    assert public_names(chronik.AsyncInterception) == public_names(chronik.Interception)
+    for async_class, blocking_class in (
         (chronik.AsyncCluster, chronik.Cluster),
         (chronik.AsyncNode, chronik.Node),
         (chronik.AsyncInterception, chronik.Interception),
     ):
-        for name in public(plain):
-            if isinstance(inspect.getattr_static(plain, name), property):
-                assert isinstance(inspect.getattr_static(twin, name), property)
-            elif isinstance(inspect.getattr_static(plain, name), classmethod):
+        for name in public_names(blocking_class):
+            if isinstance(inspect.getattr_static(blocking_class, name), property):
+                assert isinstance(inspect.getattr_static(async_class, name), property)
+            elif isinstance(inspect.getattr_static(blocking_class, name), classmethod):
                 # Another constructor: what it returns goes into `async with`.
-                assert isinstance(inspect.getattr_static(twin, name), classmethod)
+                assert isinstance(inspect.getattr_static(async_class, name), classmethod)
             else:
-                assert inspect.iscoroutinefunction(inspect.getattr_static(twin, name))
+                assert inspect.iscoroutinefunction(inspect.getattr_static(async_class, name))
 
 
 def test_read_your_writes_with_aiokafka_at_a_follower():
@@ -109,12 +109,12 @@ def test_the_loop_runs_while_a_cluster_starts_and_stops():
     asyncio.run(main())
 
 
-def test_options_are_checked_as_for_the_cluster():
+def test_async_cluster_validates_its_options():
     with pytest.raises(chronik.InvalidValueError, match="durability"):
         chronik.AsyncCluster(3, durability="never")
 
 
-def test_a_history_is_recorded_beside_the_loop():
+def test_async_cluster_records_a_history():
     async def main() -> None:
         async with chronik.AsyncCluster(3) as cluster:
             async with await cluster.history() as history:
@@ -127,7 +127,7 @@ def test_a_history_is_recorded_beside_the_loop():
     asyncio.run(main())
 
 
-def test_calls_that_wait_delay_no_other():
+def test_waiting_calls_do_not_delay_other_calls():
     """More of them than the thread pool of a loop has threads."""
 
     async def main() -> None:
@@ -155,25 +155,25 @@ def test_calls_that_wait_delay_no_other():
     asyncio.run(main())
 
 
-def test_a_cluster_cancelled_at_any_moment_leaves_nothing_behind(tmp_path: Path):
+def test_cancellation_at_any_moment_leaks_no_ports_files_or_threads(tmp_path: Path):
     """While it starts, in the block and while it stops: when the task has ended, its ports and files are free."""
     ports = free_ports(2)
     threads = system_threads()
 
-    async def use(topic: str) -> None:
+    async def use_cluster(topic: str) -> None:
         async with chronik.AsyncCluster(2, ports=ports, data_dir=tmp_path) as cluster:
             await cluster.create_topic(topic)
             await cluster.delete_topic(topic)
 
     async def main() -> None:
         for step in range(30):
-            task = asyncio.create_task(use(f"t-{step}"))
+            task = asyncio.create_task(use_cluster(f"t-{step}"))
             await asyncio.wait([task], timeout=0.01 * step)
             task.cancel()
             await asyncio.wait([task])
             assert task.cancelled() or task.exception() is None, task
             assert all(is_free(port) for port in ports)
-        await use("t")
+        await use_cluster("t")
 
     asyncio.run(main())
     wait_for(lambda: system_threads() <= threads)

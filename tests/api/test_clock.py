@@ -26,6 +26,6 @@ def test_a_wait_times_out_although_the_clock_was_mocked_before_the_import():
     assert output == "timed out after 0 calls of the mock\n"
 
 
-def test_the_clock_is_the_one_of_the_time_module():
+def test_clock_agrees_with_time_monotonic():
     assert time.monotonic_ns() <= clock.monotonic_ns() <= time.monotonic_ns()
     assert time.monotonic() <= clock.monotonic() <= time.monotonic()

@@ -29,7 +29,7 @@ def write(cluster, records):
     produce("confluent-kafka", cluster.bootstrap_servers, "prices", records)
 
 
-def stored(node):
+def stored_records(node):
     """The records of one replica. A fetch may stop at the end of a file, so this reads on to the high watermark."""
     records = []
     while more := fetch_at(node, "prices", records[-1].offset + 1 if records else 0, wait_ms=0).records:
@@ -42,7 +42,7 @@ def test_a_consumer_reads_only_the_latest_record_of_each_key(cluster, library):
     cluster.create_topic("prices", config=COMPACT)
     produce(library, cluster.bootstrap_servers, "prices", UPDATES)
     cluster.compact("prices")
-    assert [stored(node) for node in cluster.nodes] == [LATEST] * 3
+    assert [stored_records(node) for node in cluster.nodes] == [LATEST] * 3
     with member(library, cluster.bootstrap_servers, "cache", "prices") as consumer:
         wait_for(lambda: UPDATES[-1] in consumer.records, SECONDS)
     assert consumer.records == LATEST
@@ -59,19 +59,19 @@ def test_the_dirty_ratio_is_ignored_and_the_result_survives_a_restart(tmp_path):
         write(cluster, [(b"a", b"3")])
         cluster.compact("prices")
         cluster.compact("prices")
-        assert [stored(node) for node in cluster.nodes] == [[*LATEST[1:], (b"a", b"3")]] * 3
+        assert [stored_records(node) for node in cluster.nodes] == [[*LATEST[1:], (b"a", b"3")]] * 3
 
 
 def test_the_minimum_lag_and_the_retention_of_tombstones_apply(cluster):
     cluster.create_topic("prices", config=COMPACT | {"min.compaction.lag.ms": 3_600_000})
     write(cluster, UPDATES)
     cluster.compact("prices")
-    assert stored(cluster.leader("prices")) == UPDATES
+    assert stored_records(cluster.leader("prices")) == UPDATES
     cluster.advance(3601)
     cluster.compact("prices")
-    assert stored(cluster.leader("prices")) == LATEST
+    assert stored_records(cluster.leader("prices")) == LATEST
     cluster.advance(86_400)
-    assert stored(cluster.leader("prices")) == LATEST[:2]
+    assert stored_records(cluster.leader("prices")) == LATEST[:2]
 
 
 def test_a_frozen_follower_is_skipped_and_catches_up(cluster):
@@ -81,13 +81,13 @@ def test_a_frozen_follower_is_skipped_and_catches_up(cluster):
     frozen.freeze()
     produce("confluent-kafka", leader.bootstrap_servers, "prices", UPDATES[1:])
     cluster.compact("prices")
-    assert stored(leader) == stored(other) == LATEST
+    assert stored_records(leader) == stored_records(other) == LATEST
     other.kill()
     with pytest.raises(chronik.ClusterStateError, match='partition 0 of topic "prices" is unavailable'):
         cluster.compact("prices")
     frozen.thaw()
     cluster.compact("prices")
-    assert stored(frozen) == LATEST
+    assert stored_records(frozen) == LATEST
 
 
 def test_errors_name_the_remedy(cluster):

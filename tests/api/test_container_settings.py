@@ -10,8 +10,8 @@ import pytest
 
 import chronik
 from chronik.testing import Connection, wait_for
-from tests.support.cli import ENVIRONMENT, data
-from tests.support.ports import free_ports, listens
+from tests.support.cli import ENVIRONMENT, run_json
+from tests.support.ports import free_ports, is_listening
 
 
 def brokers(address: str) -> list[tuple[int, str, int]]:
@@ -19,11 +19,11 @@ def brokers(address: str) -> list[tuple[int, str, int]]:
         return sorted((broker.node_id, broker.host, broker.port) for broker in connection.metadata().brokers)
 
 
-def settings(cluster: chronik.Cluster) -> dict[str, str]:
-    return {row["name"]: row["value"] for row in data(cluster, "configs --all")}
+def settings_from_cli(cluster: chronik.Cluster) -> dict[str, str]:
+    return {row["name"]: row["value"] for row in run_json(cluster, "configs --all")}
 
 
-def described(cluster: chronik.Cluster) -> dict[str, str]:
+def settings_from_describe_configs(cluster: chronik.Cluster) -> dict[str, str]:
     with Connection(cluster.bootstrap_servers) as connection:
         resource = {"resource_type": 4, "resource_name": "1", "configuration_keys": None}
         [result] = connection.ask("DescribeConfigs", 4, resources=[resource])["results"]
@@ -34,7 +34,7 @@ def described(cluster: chronik.Cluster) -> dict[str, str]:
 def test_variables_take_effect_and_the_last_spelling_wins():
     config = {"num.partitions": 2, "KAFKA_NUM_PARTITIONS": 3, "KAFKA_CFG_AUTO_CREATE_TOPICS_ENABLE": False}
     with chronik.Cluster(1, config=config) as cluster:
-        found = settings(cluster)
+        found = settings_from_cli(cluster)
     assert (found["num.partitions"], found["auto.create.topics.enable"]) == ("3", "false")
 
 
@@ -80,7 +80,7 @@ def test_a_setting_without_an_effect_gives_one_warning(name, message):
     ],
     ids=["zookeeper", "kraft"],
 )
-def test_a_compose_file_gives_a_broker_at_its_address_on_the_host(environment, has_ports):
+def test_compose_file_variables_start_a_broker_at_the_advertised_host_address(environment, has_ports):
     advertised, chosen = free_ports(2)
     config = dict(line.split("=") for line in environment.format(port=advertised).split())
     with chronik.Cluster(1, config=config, ports=[chosen] if has_ports else None):
@@ -88,19 +88,19 @@ def test_a_compose_file_gives_a_broker_at_its_address_on_the_host(environment, h
         assert brokers(f"127.0.0.1:{port}") == [(7, "localhost", port)]
 
 
-def test_a_listener_variable_that_requires_authentication_keeps_requiring_it():
+def test_sasl_listener_from_container_variables_requires_authentication():
     (port,) = free_ports(1)
     config = {
         "KAFKA_ADVERTISED_LISTENERS": f"HOST://localhost:{port}",
         "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "HOST:SASL_PLAINTEXT",
     }
     with chronik.Cluster(1, config=config):
-        assert listens(port)
+        assert is_listening(port)
         with pytest.raises(chronik.ChronikError):
             brokers(f"127.0.0.1:{port}")
 
 
-def test_settings_of_a_listener_follow_it_or_are_ignored_with_it():
+def test_per_listener_settings_apply_only_if_their_listener_is_used():
     (port,) = free_ports(1)
     config = {
         "KAFKA_ADVERTISED_LISTENERS": f"INSIDE://kafka:29092,HOST://localhost:{port}",
@@ -112,7 +112,9 @@ def test_settings_of_a_listener_follow_it_or_are_ignored_with_it():
         pytest.warns(chronik.ChronikWarning) as caught,
         chronik.Cluster(1, security="SASL_PLAINTEXT", config=config) as cluster,
     ):
-        assert described(cluster)["listener.name.sasl_plaintext.sasl.enabled.mechanisms"] == "PLAIN"
+        assert (
+            settings_from_describe_configs(cluster)["listener.name.sasl_plaintext.sasl.enabled.mechanisms"] == "PLAIN"
+        )
     assert any("the listener INSIDE is not used" in str(warning.message) for warning in caught)
 
 
@@ -133,7 +135,7 @@ def test_the_server_accepts_advertised_listeners_alone(tmp_path):
     command += ["--set", f"advertised.listeners=PLAINTEXT://localhost:{proxy}"]
     with subprocess.Popen(command, env=ENVIRONMENT) as server:
         try:
-            wait_for(lambda: listens(port), 60)
+            wait_for(lambda: is_listening(port), 60)
             wait_for(lambda: brokers(f"127.0.0.1:{port}") == [(1, "localhost", proxy)], 60)
         finally:
             server.terminate()

@@ -16,12 +16,14 @@ from kafka import KafkaAdminClient, KafkaProducer
 from kafka.admin import NewTopic
 
 from chronik.testing import wait_for
-from tests.support.ports import free_ports, listens
+from tests.support.ports import free_ports, is_listening
 
-FEW = 256
-_, MOST = resource.getrlimit(resource.RLIMIT_NOFILE)
+LOW_LIMIT = 256
+_, HARD_LIMIT = resource.getrlimit(resource.RLIMIT_NOFILE)
 
-pytestmark = pytest.mark.skipif(0 <= MOST < 2048, reason=f"this system allows no more than {MOST} open files")
+pytestmark = pytest.mark.skipif(
+    0 <= HARD_LIMIT < 2048, reason=f"this system allows no more than {HARD_LIMIT} open files"
+)
 
 MANY_CLIENTS = """
 import json, resource, socket, chronik
@@ -33,39 +35,39 @@ with chronik.Cluster(3) as cluster:
 """
 
 
-def with_few_descriptors(*command: object, limit: str = "-S") -> list[str]:
-    return ["sh", "-c", f'ulimit {limit} -n {FEW} && exec "$@"', "sh", *map(str, command)]
+def with_low_file_limit(*command: object, limit: str = "-S") -> list[str]:
+    return ["sh", "-c", f'ulimit {limit} -n {LOW_LIMIT} && exec "$@"', "sh", *map(str, command)]
 
 
-def test_a_test_process_gets_as_many_as_select_can_handle():
-    command = with_few_descriptors(sys.executable, "-c", MANY_CLIENTS)
+def test_embedded_cluster_raises_the_soft_limit_to_the_select_maximum():
+    command = with_low_file_limit(sys.executable, "-c", MANY_CLIENTS)
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0, done.stderr
-    assert json.loads(done.stdout) == [1024, MOST]
+    assert json.loads(done.stdout) == [1024, HARD_LIMIT]
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the limit of another process from /proc")
-def test_a_server_takes_all_that_the_system_allows(tmp_path):
+def test_server_raises_the_soft_limit_to_the_hard_limit(tmp_path):
     (port,) = free_ports(1)
-    server_program = Path(sys.executable).parent / "chronik-server"
-    command = with_few_descriptors(server_program, "--data-dir", tmp_path, "--kafka-port", port)
+    server_binary = Path(sys.executable).parent / "chronik-server"
+    command = with_low_file_limit(server_binary, "--data-dir", tmp_path, "--kafka-port", port)
     with subprocess.Popen(command, stderr=subprocess.DEVNULL) as server:
         try:
             # Until the server listens the limit may still be the shell's, from before or after `ulimit`.
-            wait_for(lambda: listens(port))
-            assert open_files_limit(server.pid) in {MOST, -1}
+            wait_for(lambda: is_listening(port))
+            assert open_files_limit(server.pid) in {HARD_LIMIT, -1}
         finally:
             server.terminate()
 
 
-def test_a_server_has_more_partitions_than_descriptors(tmp_path):
+def test_server_can_host_more_partitions_than_it_has_file_descriptors(tmp_path):
     (port,) = free_ports(1)
-    address, partitions = f"127.0.0.1:{port}", 2 * FEW
-    server_program = Path(sys.executable).parent / "chronik-server"
-    command = with_few_descriptors(server_program, "--data-dir", tmp_path, "--kafka-port", port, limit="-HS")
+    address, partitions = f"127.0.0.1:{port}", 2 * LOW_LIMIT
+    server_binary = Path(sys.executable).parent / "chronik-server"
+    command = with_low_file_limit(server_binary, "--data-dir", tmp_path, "--kafka-port", port, limit="-HS")
     with subprocess.Popen(command, stderr=subprocess.DEVNULL) as server:
         try:
-            wait_for(lambda: listens(port))
+            wait_for(lambda: is_listening(port))
             with KafkaAdminClient(bootstrap_servers=address) as admin:
                 admin.create_topics([NewTopic("many", partitions, 1)])
             with KafkaProducer(bootstrap_servers=address) as producer:
@@ -76,8 +78,8 @@ def test_a_server_has_more_partitions_than_descriptors(tmp_path):
             server.terminate()
 
 
-def open_files_limit(process: int) -> int:
-    with open(f"/proc/{process}/limits") as limits:
+def open_files_limit(pid: int) -> int:
+    with open(f"/proc/{pid}/limits") as limits:
         line = next(line for line in limits if line.startswith("Max open files"))
     soft = line.split()[3]
     return -1 if soft == "unlimited" else int(soft)

@@ -24,13 +24,13 @@ def test_time_spent_reading_one_node_does_not_count_against_the_next(chronik_clu
     assert slow.count >= len(chronik_cluster.nodes)
 
 
-def test_a_node_that_refuses_is_named(chronik_cluster, history):
+def test_timeout_names_the_node_that_rejects_fetches(chronik_cluster, history):
     rejecting = chronik_cluster.intercept(api="Fetch", node=3, error="NOT_LEADER_OR_FOLLOWER")
     with rejecting, pytest.raises(ClusterTimeoutError, match="node 3 served history/0 only up to offset 0 "):
         history.finish()
 
 
-def test_a_node_that_answers_without_the_last_record_is_named(history):
+def test_timeout_names_the_node_that_lacks_the_last_record(history):
     history._shared.observe_end_offset(0, history._shared.end_offset(0) + 1_000)
     with pytest.raises(ClusterTimeoutError, match="node 1 served history/0 only up to"):
         history.finish()

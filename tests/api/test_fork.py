@@ -16,7 +16,7 @@ from tests.support.interpreter import run_python
 from tests.support.ports import free_ports, is_free
 
 # A cluster with everything that a child could keep: listeners, a port held for a node that is down, connections, files.
-PARENT = """
+PARENT_SCRIPT = """
 import os, signal, sys, warnings
 warnings.simplefilter("ignore", DeprecationWarning)
 import chronik
@@ -35,11 +35,11 @@ cluster.node(3).kill()
 """
 
 
-def with_parent(code: str, ports: list[int], folder: Path) -> list[str]:
-    return [sys.executable, "-c", PARENT + code, ",".join(map(str, ports)), str(folder)]
+def parent_command(code: str, ports: list[int], folder: Path) -> list[str]:
+    return [sys.executable, "-c", PARENT_SCRIPT + code, ",".join(map(str, ports)), str(folder)]
 
 
-def test_a_cluster_starts_again_on_its_ports_and_files_while_a_forked_child_lives(tmp_path: Path):
+def test_cluster_restarts_on_the_same_ports_and_files_while_a_child_is_alive(tmp_path: Path):
     code = """
 reader, writer = os.pipe()
 child = os.fork()
@@ -54,14 +54,14 @@ cluster.create_topic("after")
 assert os.waitpid(child, os.WNOHANG) == (0, 0)
 cluster.stop()
 """
-    command = with_parent(code, free_ports(3), tmp_path)
+    command = parent_command(code, free_ports(3), tmp_path)
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0, done.stderr
     assert done.stderr == ""
 
 
 @pytest.mark.parametrize("how", ["os.fork", "multiprocessing"])
-def test_a_child_that_outlives_its_parent_keeps_neither_ports_nor_files(how: str, tmp_path: Path):
+def test_a_child_that_outlives_its_parent_keeps_neither_ports_nor_files(fork_method: str, tmp_path: Path):
     fork = {
         "os.fork": """
 child = os.fork()
@@ -74,9 +74,9 @@ process = multiprocessing.get_context("fork").Process(target=signal.pause)
 process.start()
 child = process.pid
 """,
-    }[how]
+    }[fork_method]
     ports = free_ports(3)
-    command = with_parent(fork + "print(child, flush=True)\nsignal.pause()\n", ports, tmp_path)
+    command = parent_command(fork + "print(child, flush=True)\nsignal.pause()\n", ports, tmp_path)
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as parent:
         assert parent.stdout
         child = int(parent.stdout.readline())
@@ -91,7 +91,7 @@ child = process.pid
             os.kill(child, signal.SIGKILL)
 
 
-def test_a_child_reads_facts_and_is_told_why_it_can_do_no_more():
+def test_child_can_read_addresses_but_control_calls_raise_fork_error():
     """Also when another thread of the parent was in the middle of a call."""
     done = run_python(
         """
@@ -144,7 +144,7 @@ def test_a_child_reads_facts_and_is_told_why_it_can_do_no_more():
     assert done.stderr == ""
 
 
-def test_children_start_clusters_of_their_own_whatever_the_parent_does():
+def test_child_can_start_a_cluster_while_parent_threads_start_and_stop_others():
     """Many forks under load: a lock that another thread held would stop the child for ever."""
     done = run_python(
         """
@@ -179,11 +179,13 @@ def test_children_start_clusters_of_their_own_whatever_the_parent_does():
 
 
 @pytest.mark.skipif(not Path("/proc/self/fd").is_dir(), reason="lists descriptors in /proc")
-def test_a_started_program_inherits_no_descriptor(tmp_path: Path):
-    listed = [sys.executable, "-c", "import os; print(*os.listdir('/proc/self/fd'))"]
+def test_subprocess_inherits_no_file_descriptor_of_the_cluster(tmp_path: Path):
+    list_descriptors = [sys.executable, "-c", "import os; print(*os.listdir('/proc/self/fd'))"]
 
     def inherited() -> list[str]:
-        return subprocess.run(listed, close_fds=False, capture_output=True, text=True, check=True).stdout.split()
+        return subprocess.run(
+            list_descriptors, close_fds=False, capture_output=True, text=True, check=True
+        ).stdout.split()
 
     before = inherited()
     with chronik.Cluster(3, data_dir=tmp_path, transport="tcp") as cluster:
@@ -194,7 +196,7 @@ def test_a_started_program_inherits_no_descriptor(tmp_path: Path):
             assert len(inherited()) == len(before)
 
 
-def test_a_test_that_pytest_runs_in_a_child_gets_a_cluster(pytester: pytest.Pytester):
+def test_cluster_fixture_works_in_a_forked_test(pytester: pytest.Pytester):
     """As pytest-forked does, in the middle of a run that has clusters already."""
     pytester.makepyfile(
         """

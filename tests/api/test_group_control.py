@@ -29,11 +29,11 @@ def member_ids(cluster, library):
     field = "group_ids" if library.endswith("848") else "groups"
     with Connection(cluster.coordinator("billing").bootstrap_servers) as connection:
         [group] = connection.ask(api, version, **{field: ["billing"]})["groups"]
-    return {one["client_id"]: one["member_id"] for one in group["members"]}
+    return {entry["client_id"]: entry["member_id"] for entry in group["members"]}
 
 
 @pytest.mark.parametrize("library", GROUP_CLIENTS)
-def test_rebalance_revokes_and_reassigns_and_evict_loses_the_partitions(cluster, library):
+def test_partitions_are_revoked_on_rebalance_and_lost_on_evict(cluster, library):
     with member(library, cluster.bootstrap_servers, "billing", "orders", "worker") as worker:
         wait_for(lambda: worker.events == ["assigned"], SECONDS)
         before = member_ids(cluster, library)
@@ -66,9 +66,9 @@ def test_evict_selects_by_client_id_and_rebalance_reaches_every_member(cluster, 
             cluster.wait_for_members("billing", 2, timeout=SECONDS)
             if library == "confluent-kafka":
                 wait_for(is_settled, SECONDS)
-            counts = [one.events.count("revoked") for one in (first, second)]
+            counts = [consumer.events.count("revoked") for consumer in (first, second)]
             cluster.rebalance("billing")
-            wait_for(lambda: [one.events.count("revoked") - 1 for one in (first, second)] == counts, SECONDS)
+            wait_for(lambda: [consumer.events.count("revoked") - 1 for consumer in (first, second)] == counts, SECONDS)
             wait_for(is_settled, SECONDS)
 
             cluster.evict("billing", client_id="second")

@@ -32,7 +32,7 @@ def produce(cluster: chronik.Cluster, topic: str, partition: int, *values: bytes
         assert connection.produce(topic, values, partition=partition).error_code == 0
 
 
-def read_with_kafka_python(servers: str, is_over: threading.Event, seen: list[bytes]) -> None:
+def read_with_kafka_python(servers: str, is_stopping: threading.Event, seen: list[bytes]) -> None:
     consumer = KafkaConsumer(
         "orders",
         group_id="billing",
@@ -42,27 +42,27 @@ def read_with_kafka_python(servers: str, is_over: threading.Event, seen: list[by
         isolation_level="read_committed",
     )
     consumer.topics()  # kafka-python can lose its assignment if it joins the group before it has metadata
-    while not is_over.is_set():
+    while not is_stopping.is_set():
         seen += [record.value for records in consumer.poll(500).values() for record in records]
     consumer.close()
 
 
-def read_with_confluent(servers: str, is_over: threading.Event, seen: list[bytes], **options: Any) -> None:
+def read_with_confluent(servers: str, is_stopping: threading.Event, seen: list[bytes], **options: Any) -> None:
     settings = {"bootstrap.servers": servers, "group.id": "billing", "auto.commit.interval.ms": 20, **options}
     consumer = ConfluentConsumer(settings | {"auto.offset.reset": "earliest"})
     consumer.subscribe(["orders"])
-    while not is_over.is_set():
+    while not is_stopping.is_set():
         message = consumer.poll(0.02)
         if message is not None and message.error() is None:
             seen.append(message.value())
     consumer.close()
 
 
-def read_with_kip_848(servers: str, is_over: threading.Event, seen: list[bytes]) -> None:
-    read_with_confluent(servers, is_over, seen, **{"group.protocol": "consumer"})
+def read_with_kip_848(servers: str, is_stopping: threading.Event, seen: list[bytes]) -> None:
+    read_with_confluent(servers, is_stopping, seen, **{"group.protocol": "consumer"})
 
 
-def read_with_aiokafka(servers: str, is_over: threading.Event, seen: list[bytes]) -> None:
+def read_with_aiokafka(servers: str, is_stopping: threading.Event, seen: list[bytes]) -> None:
     async def read() -> None:
         consumer = AIOKafkaConsumer(
             "orders",
@@ -73,7 +73,7 @@ def read_with_aiokafka(servers: str, is_over: threading.Event, seen: list[bytes]
             isolation_level="read_committed",
         )
         await consumer.start()
-        while not is_over.is_set():
+        while not is_stopping.is_set():
             seen.extend(
                 record.value for records in (await consumer.getmany(timeout_ms=20)).values() for record in records
             )
@@ -87,22 +87,24 @@ READERS = [read_with_kafka_python, read_with_confluent, read_with_kip_848, read_
 
 
 @contextmanager
-def reading(read: Reader, servers: str) -> Iterator[list[bytes]]:
+def background_consumer(read: Reader, servers: str) -> Iterator[list[bytes]]:
     """A consumer on a thread, and what it has read."""
-    is_over, seen = threading.Event(), []
-    thread = threading.Thread(target=read, args=(servers, is_over, seen))
+    is_stopping, seen = threading.Event(), []
+    thread = threading.Thread(target=read, args=(servers, is_stopping, seen))
     thread.start()
     try:
         yield seen
     finally:
-        is_over.set()
+        is_stopping.set()
         thread.join(30)
     assert not thread.is_alive()
 
 
 @pytest.mark.parametrize("read", READERS)
-def test_a_group_is_ready_and_then_has_read_everything(chronik_cluster: chronik.Cluster, orders: str, read: Reader):
-    with reading(read, chronik_cluster.bootstrap_servers) as seen:
+def test_waits_return_after_the_group_has_joined_and_consumed_all_records(
+    chronik_cluster: chronik.Cluster, orders: str, read: Reader
+):
+    with background_consumer(read, chronik_cluster.bootstrap_servers) as seen:
         chronik_cluster.wait_for_members("billing")
         assert seen == []
         for partition in range(PARTITIONS - 1):
@@ -113,7 +115,7 @@ def test_a_group_is_ready_and_then_has_read_everything(chronik_cluster: chronik.
 
 @pytest.mark.parametrize("ending", ["commit_transaction", "abort_transaction"])
 @pytest.mark.parametrize("read", READERS)
-def test_markers_of_transactions_are_nothing_to_read(
+def test_transaction_markers_do_not_count_as_unread_records(
     chronik_cluster: chronik.Cluster, orders: str, read: Reader, ending: str
 ):
     producer = ConfluentProducer({"bootstrap.servers": chronik_cluster.bootstrap_servers, "transactional.id": "t"})
@@ -122,7 +124,7 @@ def test_markers_of_transactions_are_nothing_to_read(
     producer.produce(orders, b"1", partition=0)
     producer.flush()
     getattr(producer, ending)()
-    with reading(read, chronik_cluster.bootstrap_servers) as seen:
+    with background_consumer(read, chronik_cluster.bootstrap_servers) as seen:
         chronik_cluster.wait_for_group("billing", orders)
         assert seen == ([b"1"] if ending == "commit_transaction" else [])
 
@@ -135,7 +137,7 @@ def committer(chronik_cluster: chronik.Cluster, orders: str) -> Generator[KafkaC
     consumer.close()
 
 
-def test_a_time_out_says_how_far_each_partition_was(
+def test_timeout_lists_the_committed_and_end_offsets_of_lagging_partitions(
     chronik_cluster: chronik.Cluster, orders: str, committer: KafkaConsumer
 ):
     for partition in (0, 1):
@@ -151,32 +153,32 @@ def test_a_time_out_says_how_far_each_partition_was(
     chronik_cluster.wait_for_group("billing", timeout=5)
 
 
-def test_a_time_out_says_what_a_group_lacks(chronik_cluster: chronik.Cluster, orders: str):
-    def text_of(wait: Callable[..., None], *arguments: object, **options: object) -> str:
+def test_timeout_names_the_missing_members_topic_or_assignment(chronik_cluster: chronik.Cluster, orders: str):
+    def timeout_reason(wait: Callable[..., None], *arguments: object, **options: object) -> str:
         with pytest.raises(chronik.ClusterTimeoutError) as caught:
             wait("billing", *arguments, timeout=0.05, **options)
         return str(caught.value).partition("0.05 s: ")[2]
 
-    assert text_of(chronik_cluster.wait_for_group) == "it has no members and has committed nothing"
-    assert text_of(chronik_cluster.wait_for_group, "invoices") == "topic 'invoices' does not exist"
-    assert text_of(chronik_cluster.wait_for_members).startswith("no consumer has joined it; check that")
-    with reading(read_with_confluent, chronik_cluster.bootstrap_servers):
+    assert timeout_reason(chronik_cluster.wait_for_group) == "it has no members and has committed nothing"
+    assert timeout_reason(chronik_cluster.wait_for_group, "invoices") == "topic 'invoices' does not exist"
+    assert timeout_reason(chronik_cluster.wait_for_members).startswith("no consumer has joined it; check that")
+    with background_consumer(read_with_confluent, chronik_cluster.bootstrap_servers):
         chronik_cluster.wait_for_members("billing", topic=orders)
-        assert text_of(chronik_cluster.wait_for_members, 2) == "it has 1 of 2 members"
+        assert timeout_reason(chronik_cluster.wait_for_members, 2) == "it has 1 of 2 members"
         chronik_cluster.create_topic("invoices")
-        unassigned = text_of(chronik_cluster.wait_for_members, topic="invoices")
+        unassigned = timeout_reason(chronik_cluster.wait_for_members, topic="invoices")
         assert unassigned == "invoices/0 is not assigned to any member"
 
 
-def test_a_subscription_without_the_fields_of_its_version_is_understood():
+def test_subscription_that_omits_fields_of_its_version_is_decoded():
     # As Faust writes them: version 4, one topic, no user data, and nothing that versions 1 to 3 added.
     subscription = b"\0\4" + b"\0\0\0\1" + b"\0\6orders" + b"\xff\xff\xff\xff"
     membership = _chronik.decode_membership(subscription, b"")
     assert (membership.subscription, membership.assignment) == (["orders"], [])
 
 
-def test_it_outlasts_the_death_of_a_leader(chronik_cluster: chronik.Cluster, orders: str):
-    with reading(read_with_confluent, chronik_cluster.bootstrap_servers) as seen:
+def test_wait_for_group_survives_a_leader_failure(chronik_cluster: chronik.Cluster, orders: str):
+    with background_consumer(read_with_confluent, chronik_cluster.bootstrap_servers) as seen:
         chronik_cluster.wait_for_members("billing")
         produce(chronik_cluster, orders, 0, b"1")
         chronik_cluster.node(1).kill()
@@ -184,7 +186,7 @@ def test_it_outlasts_the_death_of_a_leader(chronik_cluster: chronik.Cluster, ord
         assert seen == [b"1"]
 
 
-def test_the_asynchronous_twins_wait_too():
+def test_async_cluster_has_the_same_group_waits():
     async def wait() -> None:
         async with chronik.AsyncCluster(1) as cluster:
             await cluster.create_topic("orders")
@@ -201,7 +203,7 @@ def test_the_asynchronous_twins_wait_too():
     ("options", "text"),
     [({"group": ""}, "group="), ({"group": "g", "topic": 5}, "topic="), ({"group": "g", "timeout": -1}, "timeout=")],
 )
-def test_wrong_arguments_are_named(chronik_cluster: chronik.Cluster, options: dict[str, Any], text: str):
+def test_error_names_the_invalid_argument(chronik_cluster: chronik.Cluster, options: dict[str, Any], text: str):
     for wait in (chronik_cluster.wait_for_group, chronik_cluster.wait_for_members):
         with pytest.raises(chronik.ChronikError, match=text):
             wait(**options)

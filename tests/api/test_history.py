@@ -12,7 +12,7 @@ import chronik
 from chronik.errors import HistoryError, InvalidTypeError, InvalidValueError
 from chronik.testing import ClusterRecording, History
 
-LIES = {"stale-read", "false-empty", "end-went-back"}
+STALE_READ_ANOMALIES = {"stale-read", "false-empty", "end-went-back"}
 
 
 def events(history: History, tmp_path) -> list[dict]:
@@ -55,7 +55,7 @@ def lose_messages(cluster: chronik.Cluster, history: ClusterRecording) -> None:
 
 
 @pytest.mark.parametrize("fault", [crash, isolate, freeze, power_cut, wipe, lose_messages])
-def test_a_history_under_faults_is_clean_and_ends_healed(chronik_cluster_factory, tmp_path, fault):
+def test_history_under_faults_has_no_anomalies_and_heals_the_cluster(chronik_cluster_factory, tmp_path, fault):
     cluster = chronik_cluster_factory(3)
     with cluster.history() as history:
         history.wait_for_writes(50)
@@ -86,23 +86,23 @@ def test_every_partition_and_every_address_is_used(chronik_cluster, chronik_topi
         "list": ["reader-2-probe", "reader-2-pinned-probe"],
     }.items():
         for client in clients:
-            assert {key for seen_op, by, key in seen if (seen_op, by) == (op, client)} == keys
+            assert {key for seen_op, seen_client, key in seen if (seen_op, seen_client) == (op, client)} == keys
 
 
 @pytest.mark.filterwarnings("ignore::chronik.ChronikWarning")
 @pytest.mark.parametrize("fault", ["follower-hears-nothing", "isolated-leader"])
-def test_control_without_the_gate_the_history_is_accused(chronik_cluster_factory, fault):
+def test_checker_finds_stale_reads_when_the_read_gate_is_disabled(chronik_cluster_factory, fault):
     cluster = chronik_cluster_factory(3, config={"chronik.test.gate": "off"})
     with cluster.history() as history:
         history.wait_for_writes(20)
-        behind = leader = cluster.leader("history")
+        stale_node = leader = cluster.leader("history")
         if fault == "isolated-leader":
             cluster.isolate(leader)
         else:
-            behind = cluster.followers("history")[0]
-            cluster.cut(leader, behind, one_way=True)
+            stale_node = cluster.followers("history")[0]
+            cluster.cut(leader, stale_node, one_way=True)
         history.wait_for_writes(20)
-        history.wait_for_reads(50, [behind.id])
+        history.wait_for_reads(50, [stale_node.id])
     with pytest.raises(HistoryError, match="stale-read") as caught:
         history.check()
     assert isinstance(caught.value, AssertionError)
@@ -110,7 +110,7 @@ def test_control_without_the_gate_the_history_is_accused(chronik_cluster_factory
     assert not history.check(raise_on_anomaly=False)
 
 
-def test_a_history_tells_what_was_done_to_the_cluster(chronik_cluster, chronik_topic, tmp_path):
+def test_history_records_the_faults_injected_during_the_recording(chronik_cluster, chronik_topic, tmp_path):
     first, second, third = chronik_cluster.nodes
     with chronik_cluster.history(chronik_topic) as history:
         chronik_cluster.cut(first, second, one_way=True)
@@ -123,7 +123,7 @@ def test_a_history_tells_what_was_done_to_the_cluster(chronik_cluster, chronik_t
     assert "isolation of node 1" not in fault_texts
 
 
-def test_a_saved_history_is_judged_as_it_was(tmp_path):
+def test_loaded_history_gets_the_same_verdict_as_the_original(tmp_path):
     history = History()
     history.begin("send", client="a", key="t/0", args={"values": ["x"]}).ok({"offset": 0})
     history.begin("fetch", client="b", key="t/0", node=1, args={"offset": 0}).ok({"hw": 0, "records": []})
@@ -135,10 +135,10 @@ def test_a_saved_history_is_judged_as_it_was(tmp_path):
     with pytest.raises(HistoryError) as caught:
         loaded.check()
     assert caught.value.verdict == history.check(raise_on_anomaly=False)
-    assert set(caught.value.verdict.anomalies) & LIES
+    assert set(caught.value.verdict.anomalies) & STALE_READ_ANOMALIES
 
 
-def test_a_send_without_an_answer_may_have_left_its_record():
+def test_record_of_an_unacknowledged_send_may_be_read():
     history = History()
     send = history.begin("send", client="a", key="t/0", args={"values": ["x"]})
     history.begin("fetch", client="b", key="t/0", args={"offset": 0}).ok({"hw": 1, "records": [(0, "x")]})
@@ -147,13 +147,13 @@ def test_a_send_without_an_answer_may_have_left_its_record():
     assert history.check().events == 2
 
 
-def test_what_is_no_history_is_refused_with_its_line(tmp_path):
+def test_malformed_history_file_is_rejected_with_the_line_number(tmp_path):
     (tmp_path / "no.jsonl").write_text('{"op": "fault", "t_inv_ns": 1, "t_ret_ns": 2, "status": "ok"}\nnonsense\n')
     with pytest.raises(InvalidValueError, match="line 2"):
         History.load(tmp_path / "no.jsonl").check()
 
 
-def test_an_error_in_the_block_passes_and_stops_the_clients(chronik_cluster, chronik_topic):
+def test_exception_in_the_block_propagates_and_stops_the_clients(chronik_cluster, chronik_topic):
     with pytest.raises(ZeroDivisionError), chronik_cluster.history(chronik_topic) as history:
         history.wait_for_writes(1)
         raise ZeroDivisionError
@@ -170,7 +170,7 @@ def test_an_error_stops_clients_that_wait_for_a_frozen_node(chronik_cluster, chr
     assert [thread.name for thread in threading.enumerate() if "history" in thread.name] == []
 
 
-def test_kafka_python_clients_are_recorded_and_work_as_before(chronik_cluster, topic, tmp_path):
+def test_wrapped_kafka_python_clients_are_recorded_and_behave_normally(chronik_cluster, topic, tmp_path):
     history = History()
     producer = history.wrap(KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers), client_name="p")
     consumer = history.wrap(
@@ -191,7 +191,7 @@ def test_kafka_python_clients_are_recorded_and_work_as_before(chronik_cluster, t
     assert recorded == [("p", "send")] * 3 + [("c", "assign"), ("c", "fetch"), ("c", "fetch")]
 
 
-def test_what_cannot_be_recorded_is_refused(chronik_cluster, chronik_topic):
+def test_unsupported_client_and_zero_writers_are_rejected(chronik_cluster, chronik_topic):
     with pytest.raises(InvalidTypeError, match="cannot be recorded"):
         History().wrap(object(), client_name="x")
     with pytest.raises(InvalidValueError, match="writers"):

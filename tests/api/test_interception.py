@@ -9,30 +9,32 @@ import pytest
 from kafka import KafkaConsumer, KafkaProducer
 
 import chronik
-from tests.support.readers import values_at
+from tests.support.readers import read_all_values
 
 
-def producer(cluster: chronik.Cluster, **options: object) -> KafkaProducer:
+def create_producer(cluster: chronik.Cluster, **options: object) -> KafkaProducer:
     return KafkaProducer(bootstrap_servers=cluster.bootstrap_servers, **options)
 
 
-def test_a_refused_produce_is_sent_again_and_stored_once(chronik_cluster: chronik.Cluster, chronik_topic: str) -> None:
+def test_rejected_produce_is_retried_and_stored_once(chronik_cluster: chronik.Cluster, chronik_topic: str) -> None:
     """The client retries what it was told to retry, the proof that it met the error."""
     appended = chronik_cluster.stats()["batches_appended"]
     with chronik_cluster.intercept(
         api="Produce", topic=chronik_topic, error="NOT_LEADER_OR_FOLLOWER", times=2
     ) as rejected:
-        with_retries = producer(chronik_cluster, retries=10)
+        with_retries = create_producer(chronik_cluster, retries=10)
         with_retries.send(chronik_topic, b"v", partition=0).get(timeout=20)
         with_retries.close()
         assert rejected.count == 2
         assert not rejected.is_active
-    assert values_at(chronik_cluster.bootstrap_servers, chronik_topic) == [b"v"]
+    assert read_all_values(chronik_cluster.bootstrap_servers, chronik_topic) == [b"v"]
     assert chronik_cluster.stats()["batches_appended"] == appended + 1
 
 
-def test_what_is_refused_for_good_leaves_nothing(chronik_cluster: chronik.Cluster, chronik_topic: str) -> None:
-    without_retries = producer(chronik_cluster, retries=0, enable_idempotence=False)
+def test_produce_rejected_with_a_fatal_error_is_not_stored(
+    chronik_cluster: chronik.Cluster, chronik_topic: str
+) -> None:
+    without_retries = create_producer(chronik_cluster, retries=0, enable_idempotence=False)
     with (
         chronik_cluster.intercept(api="produce", topic=chronik_topic, error=10) as rejected,
         pytest.raises(Exception, match=r"(?i)message.*(size|large)"),
@@ -41,31 +43,33 @@ def test_what_is_refused_for_good_leaves_nothing(chronik_cluster: chronik.Cluste
     assert rejected.count == 1
     without_retries.send(chronik_topic, b"served", partition=0).get(timeout=10)
     without_retries.close()
-    assert values_at(chronik_cluster.bootstrap_servers, chronik_topic) == [b"served"]
+    assert read_all_values(chronik_cluster.bootstrap_servers, chronik_topic) == [b"served"]
 
 
-def test_a_delay_holds_back_one_node(chronik_cluster: chronik.Cluster, chronik_topic: str) -> None:
+def test_delay_applies_only_to_the_selected_node(chronik_cluster: chronik.Cluster, chronik_topic: str) -> None:
     chronik_cluster.create_topic(chronik_topic, partitions=1, replication_factor=3)
     leader = chronik_cluster.leader(chronik_topic)
     follower = chronik_cluster.followers(chronik_topic)[0]
-    sender = producer(chronik_cluster)
+    sender = create_producer(chronik_cluster)
     sender.send(chronik_topic, b"first", partition=0).get(timeout=10)
     with (
-        chronik_cluster.intercept(api="Produce", node=follower, delay=600) as elsewhere,
-        chronik_cluster.intercept(api="Produce", node=leader, delay=0.25, times=1) as held,
+        chronik_cluster.intercept(api="Produce", node=follower, delay=600) as at_follower,
+        chronik_cluster.intercept(api="Produce", node=leader, delay=0.25, times=1) as delayed,
     ):
         began = time.monotonic()
         future = sender.send(chronik_topic, b"second", partition=0)
-        held.wait(timeout=10)
+        delayed.wait(timeout=10)
         assert future.get(timeout=10).offset == 1
         # The client's own clock: no sooner than the delay.
         assert time.monotonic() - began >= 0.25
-        assert (held.count, elsewhere.count) == (1, 0)
+        assert (delayed.count, at_follower.count) == (1, 0)
     sender.close()
 
 
-def test_a_consumer_survives_refused_joins_and_fetches(chronik_cluster: chronik.Cluster, chronik_topic: str) -> None:
-    sender = producer(chronik_cluster)
+def test_consumer_recovers_from_rejected_joins_and_fetches(
+    chronik_cluster: chronik.Cluster, chronik_topic: str
+) -> None:
+    sender = create_producer(chronik_cluster)
     sender.send(chronik_topic, b"v", partition=0).get(timeout=10)
     sender.close()
     with (
@@ -90,12 +94,12 @@ def test_a_consumer_survives_refused_joins_and_fetches(chronik_cluster: chronik.
         assert (joins.count, fetches.count, commits.count) == (2, 2, 1)
 
 
-def test_it_outlives_a_restart_and_ends_with_a_reset() -> None:
+def test_interception_survives_a_node_restart_and_ends_on_reset() -> None:
     with chronik.Cluster(1) as cluster:
         counted = cluster.intercept(api="Metadata")
         cluster.node(1).kill()
         cluster.node(1).restart()
-        producer(cluster).close()
+        create_producer(cluster).close()
         counted.wait(timeout=10)
         cluster.reset()
         assert not counted.is_active
@@ -116,7 +120,7 @@ def test_it_outlives_a_restart_and_ends_with_a_reset() -> None:
         ({"api": ""}, "api=''"),
     ],
 )
-def test_what_could_never_strike_is_refused(
+def test_interception_that_is_invalid_or_can_never_match_is_rejected(
     chronik_cluster: chronik.Cluster, options: dict[str, object], message: str
 ) -> None:
     with pytest.raises(chronik.InvalidValueError) as raised:
@@ -124,7 +128,7 @@ def test_what_could_never_strike_is_refused(
     assert message in str(raised.value)
 
 
-def test_the_asynchronous_twin() -> None:
+def test_async_cluster_intercepts_requests() -> None:
     async def main() -> None:
         async with chronik.AsyncCluster(1) as cluster:
             async with await cluster.intercept(api="ApiVersions") as counted:

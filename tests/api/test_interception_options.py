@@ -60,14 +60,14 @@ def test_only_the_matching_partitions_of_a_request_get_the_error(cluster, connec
     assert cluster.end_offsets("orders") == {0: 1, 1: end}
 
 
-def test_interceptions_of_different_topics_each_fail_their_own(cluster, connection):
+def test_each_interception_fails_only_the_partitions_of_its_topic(cluster, connection):
     cluster.intercept(topic="orders", error="REQUEST_TIMED_OUT")
     cluster.intercept(topic="bills", error="NETWORK_EXCEPTION")
     assert produce_to_all(connection) == [REQUEST_TIMED_OUT, REQUEST_TIMED_OUT, NETWORK_EXCEPTION]
 
 
 @pytest.mark.parametrize("after", [False, True])
-def test_a_failed_request_takes_effect_only_with_after(cluster, connection, after):
+def test_failed_request_takes_effect_only_if_after_is_true(cluster, connection, after):
     with cluster.intercept(error="REQUEST_TIMED_OUT", after=after):
         with pytest.raises(chronik.KafkaError) as raised:
             connection.create_topic("created")
@@ -87,15 +87,15 @@ def test_a_dropped_response_closes_the_connection_after_earlier_responses(cluste
 
 
 @pytest.mark.parametrize("api", ["Metadata", "ListGroups"])
-def test_other_responses_can_be_dropped(cluster, connection, api):
+def test_responses_of_apis_other_than_produce_can_be_dropped(cluster, connection, api):
     cluster.intercept(api=api, drop_response=True)
     with pytest.raises(chronik.AddressError, match="closed the connection"):
         connection.ask(api, 0)
 
 
-TOPIC = [{"name": "orders", "partitions": [{"partition_index": 1}]}]
-INDEXES = [{"name": "orders", "partition_indexes": [1]}]
-NUMBERS = [{"name": "orders", "partitions": [1]}]
+TOPICS_WITH_PARTITIONS = [{"name": "orders", "partitions": [{"partition_index": 1}]}]
+TOPICS_WITH_INDEXES = [{"name": "orders", "partition_indexes": [1]}]
+TOPICS_WITH_NUMBERS = [{"name": "orders", "partitions": [1]}]
 REQUESTS = [
     ("FindCoordinator", 2, {"key": "g"}, "group"),
     ("FindCoordinator", 4, {"coordinator_keys": ["x", "g"]}, "group"),
@@ -104,10 +104,10 @@ REQUESTS = [
     ("ConsumerGroupHeartbeat", 0, {"group_id": "g"}, "group"),
     ("DescribeGroups", 1, {"groups": ["x", "g"]}, "group"),
     ("DescribeConfigs", 1, {"resources": [{"resource_type": 32, "resource_name": "g"}]}, "group"),
-    ("OffsetCommit", 5, {"group_id": "g", "topics": TOPIC}, "group partition topic"),
-    ("OffsetFetch", 5, {"group_id": "g", "topics": INDEXES}, "group partition topic"),
-    ("OffsetFetch", 8, {"groups": [{"group_id": "g", "topics": INDEXES}]}, "group partition topic"),
-    ("ListOffsets", 5, {"topics": TOPIC}, "partition topic"),
+    ("OffsetCommit", 5, {"group_id": "g", "topics": TOPICS_WITH_PARTITIONS}, "group partition topic"),
+    ("OffsetFetch", 5, {"group_id": "g", "topics": TOPICS_WITH_INDEXES}, "group partition topic"),
+    ("OffsetFetch", 8, {"groups": [{"group_id": "g", "topics": TOPICS_WITH_INDEXES}]}, "group partition topic"),
+    ("ListOffsets", 5, {"topics": TOPICS_WITH_PARTITIONS}, "partition topic"),
     ("Metadata", 7, {"topics": [{"name": "orders"}]}, "topic"),
     ("Metadata", 7, {"topics": None}, "topic"),
     ("InitProducerId", 1, {"transactional_id": "t"}, "transactional_id"),
@@ -117,13 +117,13 @@ REQUESTS = [
     (
         "AddPartitionsToTxn",
         1,
-        {"v3_and_below_transactional_id": "t", "v3_and_below_topics": NUMBERS},
+        {"v3_and_below_transactional_id": "t", "v3_and_below_topics": TOPICS_WITH_NUMBERS},
         "partition topic transactional_id",
     ),
     (
         "TxnOffsetCommit",
         1,
-        {"transactional_id": "t", "group_id": "g", "topics": TOPIC},
+        {"transactional_id": "t", "group_id": "g", "topics": TOPICS_WITH_PARTITIONS},
         "group partition topic transactional_id",
     ),
 ]
@@ -132,13 +132,13 @@ REQUESTS = [
 def test_each_filter_matches_the_requests_that_have_its_field(cluster, connection):
     cluster.intercept(error="REQUEST_TIMED_OUT")
     matching = {"group": "g", "partition": 1, "topic": "orders", "transactional_id": "t"}
-    wrong = {"group": "t", "partition": 0, "transactional_id": "g", "client_id": "audit"}
-    misses = [cluster.intercept(**{name: value}) for name, value in wrong.items()]
+    mismatching = {"group": "t", "partition": 0, "transactional_id": "g", "client_id": "audit"}
+    misses = [cluster.intercept(**{name: value}) for name, value in mismatching.items()]
     for api, version, fields, expected in REQUESTS:
         filters = {name: cluster.intercept(**{name: value}) for name, value in matching.items()}
         connection.ask(api, version, **fields)
         assert [name for name, seen in filters.items() if seen.count] == expected.split(), (api, fields)
-    assert [miss.count for miss in misses] == [0] * len(wrong)
+    assert [miss.count for miss in misses] == [0] * len(mismatching)
 
 
 def test_every_api_with_a_group_or_transactional_id_in_its_schema_accepts_the_filter(cluster):
@@ -168,13 +168,13 @@ def test_a_share_fetch_matches_by_the_partitions_of_its_session(cluster, connect
     assert [request.topics for request in fetches.requests] == [["orders"]] * 2
 
 
-def test_skip_lets_requests_pass_before_times_counts(cluster, connection):
+def test_skipped_requests_do_not_count_toward_times(cluster, connection):
     failed = cluster.intercept(api="ListGroups", error=REQUEST_TIMED_OUT, skip=2, times=2)
     assert error_codes(connection, 5) == [0, 0, REQUEST_TIMED_OUT, REQUEST_TIMED_OUT, 0]
     assert (failed.count, len(failed.requests), failed.seed) == (2, 2, None)
 
 
-def test_a_seed_repeats_the_decisions(cluster, connection):
+def test_same_seed_intercepts_the_same_requests(cluster, connection):
     def decisions(seed):
         with cluster.intercept(api="ListGroups", error=REQUEST_TIMED_OUT, probability=0.5, seed=seed) as failed:
             return failed.seed, error_codes(connection, 64)
@@ -233,16 +233,16 @@ def test_the_timeline_shows_each_fault_and_its_effect_on_the_request(cluster, co
     assert dropped["closed"] == "the test dropped the response"
 
 
-def test_a_timeout_says_what_was_awaited(cluster, connection):
+def test_timeout_describes_the_expected_requests(cluster, connection):
     with pytest.raises(chronik.ClusterTimeoutError) as raised:
         cluster.intercept(api="Produce", topic="order").wait(timeout=timedelta(milliseconds=10))
     assert str(raised.value) == 'timed out after 0.01 s waiting for 1 Produce request to topic "order"; 0 matched'
-    misspelt, spent = cluster.intercept(client_id="shpo"), cluster.intercept(times=1)
+    misspelt, exhausted = cluster.intercept(client_id="shpo"), cluster.intercept(times=1)
     error_codes(connection, 2)
     with pytest.raises(chronik.ClusterTimeoutError, match="did you mean 'shop'"):
         misspelt.wait(timeout=0)
     with pytest.raises(chronik.ClusterTimeoutError, match="2 requests; 1 matched; the interception has ended"):
-        spent.wait(2, timeout=0)
+        exhausted.wait(2, timeout=0)
 
 
 INVALID = [
@@ -266,7 +266,7 @@ INVALID = [
 ]
 
 
-def test_invalid_options_are_rejected_and_leave_no_trace(cluster):
+def test_invalid_options_are_rejected_and_record_no_fault(cluster):
     for options, message in INVALID:
         with pytest.raises((chronik.InvalidValueError, chronik.InvalidTypeError)) as raised:
             cluster.intercept(**options)

@@ -28,7 +28,7 @@ def ctrl_c_raises() -> Iterator[None]:
     signal.signal(signal.SIGINT, before)
 
 
-def interrupted(call: Callable[[], object], after: float) -> None:
+def call_and_interrupt(call: Callable[[], object], after: float) -> None:
     """Sends SIGINT after that many seconds, and expects KeyboardInterrupt during or after the call."""
     timer = threading.Timer(after, os.kill, (os.getpid(), signal.SIGINT))
     with pytest.raises(KeyboardInterrupt):
@@ -68,7 +68,7 @@ def assert_interrupted_before_it_fails(call: Callable[[], object]) -> None:
 
 
 @pytest.mark.parametrize("name", CHANGES | WAITS)
-def test_a_call_that_waits_hears_ctrl_c_and_the_cluster_can_be_used_and_stopped(name: str):
+def test_ctrl_c_interrupts_a_blocking_call_and_leaves_the_cluster_usable(name: str):
     with chronik.Cluster(3) as cluster:
         cluster.create_topic("orders")
         cluster.transfer_leader("orders", 0, 2)
@@ -77,7 +77,7 @@ def test_a_call_that_waits_hears_ctrl_c_and_the_cluster_can_be_used_and_stopped(
         if name in CHANGES:
             assert_interrupted_before_it_fails(lambda: CHANGES[name](cluster))
         else:
-            interrupted(lambda: WAITS[name](cluster), after=0.1)
+            call_and_interrupt(lambda: WAITS[name](cluster), after=0.1)
         for stopped in cluster.nodes[1:3]:
             # What was interrupted goes on, and one of them may leave.
             with suppress(chronik.NotFoundError):
@@ -97,7 +97,7 @@ def test_ctrl_c_at_any_moment_of_a_start_or_stop_leaves_no_cluster(tmp_path: Pat
             with cluster:
                 pass
 
-        interrupted(start_and_stop, after=0.005 * step)
+        call_and_interrupt(start_and_stop, after=0.005 * step)
         assert not cluster.is_running
     with chronik.Cluster(2, ports=ports, data_dir=tmp_path) as cluster:
         cluster.create_topic("t")
@@ -105,33 +105,33 @@ def test_ctrl_c_at_any_moment_of_a_start_or_stop_leaves_no_cluster(tmp_path: Pat
     wait_for(lambda: system_threads() <= threads)
 
 
-def test_a_change_that_ctrl_c_interrupts_is_made_all_the_same():
+def test_interrupted_node_operation_is_never_left_half_done():
     with chronik.Cluster(3) as cluster:
         for step in range(8):
             node = cluster.node(1)
-            interrupted(node.kill if node.is_running else node.restart, after=0.002 * step)
+            call_and_interrupt(node.kill if node.is_running else node.restart, after=0.002 * step)
             # Either it had not begun, or it is over.
             if not node.is_running:
                 node.restart()
             assert node.is_running
-        interrupted(cluster.add_node, after=0.01)
-        wait_for(lambda: brokers(cluster) == {node.id for node in cluster.nodes}, 15)
+        call_and_interrupt(cluster.add_node, after=0.01)
+        wait_for(lambda: broker_ids(cluster) == {node.id for node in cluster.nodes}, 15)
         cluster.create_topic("t")
 
 
-def brokers(cluster: chronik.Cluster) -> set[int]:
+def broker_ids(cluster: chronik.Cluster) -> set[int]:
     """What a client is told."""
     with Connection(cluster.bootstrap_servers) as client:
         return {broker.node_id for broker in client.metadata().brokers}
 
 
-def test_a_removal_that_ctrl_c_interrupts_is_noticed_when_it_is_over():
+def test_interrupted_remove_node_completes_and_updates_the_node_list():
     with chronik.Cluster(4) as cluster:
         cluster.create_topic("t", partitions=8, replication_factor=3)
         frozen = cluster.node(3)
         frozen.freeze()
         # The replicas of node 4 cannot all move while node 3 stands still.
-        interrupted(lambda: cluster.remove_node(4), after=0.1)
+        call_and_interrupt(lambda: cluster.remove_node(4), after=0.1)
         assert cluster.stats()
         frozen.thaw()
         wait_for(lambda: {node.id for node in cluster.nodes} == {1, 2, 3}, 30)
@@ -142,11 +142,11 @@ def test_a_removal_that_ctrl_c_interrupts_is_noticed_when_it_is_over():
 def test_a_signal_handler_may_stop_the_cluster_that_is_starting():
     cluster = chronik.Cluster(3)
 
-    def end(*_: object) -> None:
+    def stop_and_exit(*_: object) -> None:
         cluster.stop()
         raise SystemExit(0)
 
-    before = signal.signal(signal.SIGTERM, end)
+    before = signal.signal(signal.SIGTERM, stop_and_exit)
     try:
         threading.Timer(0.02, os.kill, (os.getpid(), signal.SIGTERM)).start()
         with pytest.raises(SystemExit), cluster:

@@ -19,7 +19,7 @@ CLUSTERS = 200
 
 
 @pytest.mark.skipif(not Path("/proc/self/task").is_dir(), reason="counts threads and descriptors in /proc")
-def test_two_hundred_clusters_leave_nothing_behind():
+def test_two_hundred_clusters_leak_no_threads_descriptors_or_memory():
     """In a process of its own: the counts are the process's."""
     done = run_python(
         f"""
@@ -49,18 +49,18 @@ def test_two_hundred_clusters_leave_nothing_behind():
 
 
 @pytest.mark.skipif(not Path("/proc/self/fd").is_dir(), reason="lists descriptors in /proc")
-def test_a_stopped_cluster_has_nothing_open_in_its_folder(tmp_path: Path):
-    def open_there() -> list[Path]:
+def test_stopped_cluster_has_no_open_files_in_its_data_directory(tmp_path: Path):
+    def open_data_files() -> list[Path]:
         targets = (Path(os.path.realpath(link)) for link in Path("/proc/self/fd").iterdir())
         return [target for target in targets if target.is_relative_to(tmp_path)]
 
     with chronik.Cluster(3, data_dir=tmp_path) as cluster:
         cluster.create_topic("t")
-        assert open_there()
-    assert open_there() == []
+        assert open_data_files()
+    assert open_data_files() == []
 
 
-def test_import_does_no_work():
+def test_import_starts_no_threads_opens_no_files_and_loads_no_heavy_modules():
     done = run_python(
         """
         import os, sys, threading
@@ -82,7 +82,7 @@ def test_a_copy_of_a_cluster_that_has_not_started_is_independent():
         assert not original.is_running
 
 
-def test_stop_frees_the_ports_and_twice_is_fine():
+def test_stop_frees_the_ports_and_is_idempotent():
     cluster = chronik.Cluster(3).start()
     addresses = [node.bootstrap_servers for node in cluster.nodes]
     addresses += [node.pinned_bootstrap_servers for node in cluster.nodes]
@@ -98,7 +98,7 @@ def test_stop_frees_the_ports_and_twice_is_fine():
             listener.bind((host, int(port)))
 
 
-def test_ports_are_the_ones_asked_for_and_a_taken_one_is_named():
+def test_requested_ports_are_used_and_the_error_names_a_busy_port():
     ports = free_ports(3)
     with chronik.Cluster(3, ports=ports) as cluster:
         assert [node.port for node in cluster.nodes] == ports
@@ -143,7 +143,7 @@ def test_a_stopped_cluster_can_be_started_again():
             assert cluster.leader("t").id == 1
 
 
-def test_start_of_a_running_cluster_and_use_of_a_stopped_one_say_so():
+def test_starting_a_running_cluster_or_using_a_stopped_cluster_raises():
     cluster = chronik.Cluster(1)
     for use in (lambda: cluster.bootstrap_servers, lambda: cluster.nodes, cluster.stats):
         with pytest.raises(chronik.ClusterStateError, match="not running"):
@@ -161,13 +161,13 @@ def test_the_other_threads_run_while_a_call_waits(chronik_cluster: chronik.Clust
         node.freeze()
     errors: list[BaseException] = []
 
-    def wait_in_vain() -> None:
+    def create_topic_without_majority() -> None:
         try:
             chronik_cluster.create_topic("never")
         except chronik.ChronikError as error:
             errors.append(error)
 
-    waiting = threading.Thread(target=wait_in_vain)
+    waiting = threading.Thread(target=create_topic_without_majority)
     waiting.start()
     counted = 0
     while waiting.is_alive() and counted < 1_000_000:
@@ -180,7 +180,7 @@ def test_the_other_threads_run_while_a_call_waits(chronik_cluster: chronik.Clust
     assert not waiting.is_alive()
 
 
-def test_use_after_fork_raises_and_the_parent_goes_on():
+def test_use_after_fork_raises_in_the_child_and_does_not_affect_the_parent():
     done = run_python(
         """
         import os, warnings
@@ -217,7 +217,7 @@ def test_use_after_fork_raises_and_the_parent_goes_on():
 
 
 # Each with its exit code. What runs on daemon threads never ends by itself.
-ENDINGS = {
+EXIT_SCENARIOS = {
     "exit": ("raise SystemExit(3)", 3),
     "daemon threads": (
         """
@@ -258,10 +258,10 @@ ENDINGS = {
 }
 
 
-@pytest.mark.parametrize("how", ENDINGS)
-def test_a_process_ends_at_once_and_quietly_with_a_cluster_that_nobody_stopped(how: str):
-    code, exit_code = ENDINGS[how]
-    begin = """
+@pytest.mark.parametrize("how", EXIT_SCENARIOS)
+def test_process_exits_promptly_and_silently_with_a_running_cluster(scenario: str):
+    code, exit_code = EXIT_SCENARIOS[scenario]
+    setup = """
         import atexit, socket, threading
         import chronik
 
@@ -275,11 +275,11 @@ def test_a_process_ends_at_once_and_quietly_with_a_cluster_that_nobody_stopped(h
         cluster.create_topic("t")
         address = cluster.node(3).host, cluster.node(3).port
         """
-    done = run_python(textwrap.dedent(begin) + textwrap.dedent(code))
+    done = run_python(textwrap.dedent(setup) + textwrap.dedent(code))
     assert (done.returncode, done.stdout, done.stderr) == (exit_code, "still running\n", "")
 
 
-def test_a_dropped_cluster_warns_and_frees_its_ports_without_blocking():
+def test_garbage_collected_cluster_warns_and_frees_its_ports_without_blocking():
     """In a process of its own, where no other cluster keeps the log thread."""
     done = run_python(
         """
@@ -356,7 +356,7 @@ def test_a_clean_start_and_stop_logs_no_warning(chronik_cluster_factory):
     assert [str(line) for line in lines if line.level in ("ERROR", "WARN")] == []
 
 
-def test_ctrl_c_reaches_a_program_that_waits_in_a_cluster():
+def test_ctrl_c_interrupts_a_script_that_is_blocked_in_wait_for():
     code = """
     import chronik, signal, threading, os
     # A shell that starts jobs in the background has them ignore the signal.
@@ -379,7 +379,7 @@ def test_repr_shows_addresses_and_leaders(chronik_cluster: chronik.Cluster, topi
     assert "not running" in repr(chronik.Cluster(3))
 
 
-def test_stats_have_the_promised_counters(chronik_cluster: chronik.Cluster, topic: str):
+def test_stats_contain_the_documented_counters(chronik_cluster: chronik.Cluster, topic: str):
     documented = {
         "fetches_served_as_leader",
         "fetches_served_as_follower",

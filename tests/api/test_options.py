@@ -9,7 +9,7 @@ import pytest
 import chronik
 
 # The options, the class, and what the text must name.
-WRONG_OPTIONS = [
+INVALID_OPTIONS = [
     ({"nodes": 0}, ValueError, ["nodes", "0", "1 to"]),
     ({"nodes": -3}, ValueError, ["nodes", "-3"]),
     ({"nodes": "3"}, TypeError, ["nodes", "'3'", "int"]),
@@ -38,12 +38,12 @@ WRONG_OPTIONS = [
 ]
 
 
-@pytest.mark.parametrize(("options", "kind", "named"), WRONG_OPTIONS, ids=[str(case[0]) for case in WRONG_OPTIONS])
-def test_a_wrong_option_is_named_before_anything_starts(options, kind, named):
+@pytest.mark.parametrize(("options", "kind", "named"), INVALID_OPTIONS, ids=[str(case[0]) for case in INVALID_OPTIONS])
+def test_constructor_rejects_an_invalid_option_and_names_it(options, kind, fragments):
     with pytest.raises(kind) as caught:
         chronik.Cluster(**options)
     assert isinstance(caught.value, chronik.ChronikError)
-    for fragment in named:
+    for fragment in fragments:
         assert fragment in str(caught.value)
 
 
@@ -55,10 +55,10 @@ def test_a_wrong_option_is_named_before_anything_starts(options, kind, named):
         ({"chronik.read.consistency": "eventual"}, ["chronik.read.consistency", "eventual", "linearizable"]),
     ],
 )
-def test_wrong_kafka_configuration_is_named(config, named):
+def test_error_names_the_invalid_broker_setting(config, fragments):
     with pytest.raises(chronik.InvalidValueError) as caught:
         chronik.Cluster(1, config=config).start()
-    for fragment in named:
+    for fragment in fragments:
         assert fragment in str(caught.value)
 
 
@@ -70,20 +70,20 @@ def test_kafka_configuration_without_effect_is_accepted_with_a_warning():
         assert cluster.is_running
 
 
-def test_options_are_by_keyword():
+def test_options_are_keyword_only():
     with pytest.raises(TypeError):
         chronik.Cluster(3, ["a", "b", "c"])  # type: ignore[misc]
 
 
-def test_a_data_directory_that_cannot_be_used_is_named(tmp_path: Path):
-    taken = tmp_path / "file"
-    taken.write_text("")
+def test_error_names_an_unusable_data_directory(tmp_path: Path):
+    regular_file = tmp_path / "file"
+    regular_file.write_text("")
     with pytest.raises(chronik.SystemRefusedError, match="file") as caught:
-        chronik.Cluster(1, data_dir=taken).start()
+        chronik.Cluster(1, data_dir=regular_file).start()
     assert isinstance(caught.value, OSError)
 
 
-def test_configuration_has_its_effect(chronik_cluster_factory):
+def test_broker_settings_take_effect(chronik_cluster_factory):
     cluster = chronik_cluster_factory(1, config={"num.partitions": 4, "auto.create.topics.enable": True})
     with pytest.raises(LookupError):
         cluster.leader("missing")
@@ -96,13 +96,13 @@ def test_configuration_has_its_effect(chronik_cluster_factory):
         producer.close()
 
 
-def test_first_node_id_and_racks_are_the_ones_asked_for(chronik_cluster_factory):
+def test_first_node_id_and_racks_take_effect(chronik_cluster_factory):
     cluster = chronik_cluster_factory(2, first_node_id=0, racks=["eu-1", "eu-2"])
     assert [(node.id, node.rack) for node in cluster.nodes] == [(0, "eu-1"), (1, "eu-2")]
 
 
 @pytest.mark.parametrize("nodes", [1, 2, 3, 5])
-def test_clusters_of_other_sizes_work(chronik_cluster_factory, nodes):
+def test_default_replication_factor_is_the_node_count_up_to_three(chronik_cluster_factory, nodes):
     cluster = chronik_cluster_factory(nodes)
     cluster.create_topic("t", partitions=3)
     assert len(cluster.followers("t", 2)) == min(nodes, 3) - 1
@@ -116,7 +116,7 @@ def test_the_replicas_of_a_partition_are_in_different_racks(chronik_cluster_fact
         assert {node.rack for node in replicas} == {"a", "b", "c"}
 
 
-WRONG_CALLS = [
+INVALID_CALLS = [
     (lambda c: c.node(9), ValueError, ["id=9", "1, 2, 3"]),
     (lambda c: c.node("1"), TypeError, ["id='1'"]),
     (lambda c: c.isolate(None), TypeError, ["node=None"]),
@@ -139,21 +139,21 @@ WRONG_CALLS = [
 ]
 
 
-@pytest.mark.parametrize(("call", "kind", "named"), WRONG_CALLS)
-def test_a_wrong_call_says_what_is_wrong(chronik_cluster, call, kind, named):
+@pytest.mark.parametrize(("call", "kind", "named"), INVALID_CALLS)
+def test_invalid_call_raises_an_error_that_names_the_cause(chronik_cluster, call, kind, fragments):
     with pytest.raises(chronik.ChronikError) as caught:
         call(chronik_cluster)
     assert isinstance(caught.value, kind)
-    for fragment in named:
+    for fragment in fragments:
         assert fragment in str(caught.value)
 
 
-def test_a_topic_that_exists_is_refused_by_its_class(chronik_cluster, topic):
+def test_creating_an_existing_topic_raises_topic_exists_error(chronik_cluster, topic):
     with pytest.raises(chronik.TopicExistsError, match=topic):
         chronik_cluster.create_topic(topic)
 
 
-def test_every_error_derives_from_the_base():
+def test_every_error_derives_from_chronik_error():
     from chronik import errors
 
     for name in errors.__all__:

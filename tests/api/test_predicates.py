@@ -106,7 +106,7 @@ def test_a_record_filter_cannot_compare_a_coroutine(chronik_cluster):
         chronik_cluster.wait_for_records("orders", where=lambda _: never() != 1)
 
 
-def test_a_coroutine_that_other_code_left_to_the_collector_keeps_its_warning():
+def test_unrelated_coroutine_collected_during_a_wait_keeps_its_warning():
     cycle = [never()]
     cycle.append(cycle)
     holder = [cycle]

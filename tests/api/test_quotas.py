@@ -67,7 +67,7 @@ def test_a_quota_applies_to_its_client_until_it_is_removed(cluster):
         ({"user": "ANONYMOUS", "client_id": "shop"}, {"user": "ANONYMOUS", "client-id": "shop"}),
     ],
 )
-def test_users_and_defaults(cluster, selection, entity):
+def test_quota_can_apply_to_a_user_or_to_all_clients(cluster, selection, entity):
     cluster.set_quota(**selection, producer_byte_rate=RATE, controller_mutation_rate=0.5)
     assert quotas(cluster) == [(entity, {"producer_byte_rate": RATE, "controller_mutation_rate": 0.5})]
     assert throttle_ms(cluster, "shop") > 0

@@ -29,7 +29,7 @@ def cluster():
         yield cluster
 
 
-def test_requests_tell_which_records_were_where_and_what_they_waited_for(cluster):
+def test_request_events_record_the_node_offsets_and_waits_but_no_values(cluster):
     leader, follower = cluster.leader("orders"), cluster.followers("orders")[0]
     with Connection(leader.bootstrap_servers, client_id="shop") as connection:
         connection.produce("orders", [b"card 4711", b"card 4712"])
@@ -49,13 +49,13 @@ def test_requests_tell_which_records_were_where_and_what_they_waited_for(cluster
     assert "card" not in events_of(cluster).lines
 
 
-def test_of_many_partitions_the_one_that_failed_is_kept():
+def test_truncated_partition_list_keeps_the_failed_partition():
     with chronik.Cluster(1) as cluster, Connection(cluster.bootstrap_servers) as connection:
         cluster.create_topic("wide", 20)
         data = [{"index": index, "records": encode_batch([b"v"])} for index in range(21)]
         connection.ask("Produce", 9, acks=-1, timeout_ms=10_000, topic_data=[{"name": "wide", "partition_data": data}])
     [event] = events(cluster, "request", api="Produce")
-    assert [one["partition"] for one in event["partitions"] if "error" in one] == [20]
+    assert [entry["partition"] for entry in event["partitions"] if "error" in entry] == [20]
     assert len(event["partitions"]) + event["partitions_left_out"] == 21
 
 
@@ -74,7 +74,7 @@ def test_an_error_is_attributed_to_its_topic(cluster):
     assert creation == {"bills": None, "orders": "TOPIC_ALREADY_EXISTS"}
 
 
-def test_a_request_without_an_answer_is_there_and_ends_with_its_node(cluster):
+def test_in_flight_request_is_recorded_and_closed_when_its_node_is_killed(cluster):
     node = cluster.leader("orders")
     with cluster.intercept(api="ListGroups", delay=600), Connection(node.bootstrap_servers) as connection:
         connection.start("ListGroups", 0)
@@ -91,7 +91,7 @@ def test_a_request_without_an_answer_is_there_and_ends_with_its_node(cluster):
 
 
 @pytest.mark.parametrize(("protocol", "kind"), [("classic", "members"), ("consumer", "member")])
-def test_members_come_and_go(cluster, protocol, kind):
+def test_group_members_joining_and_leaving_are_recorded(cluster, protocol, kind):
     names = {"group.id": "billing", "client.id": "biller", "group.protocol": protocol}
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap_servers, **names})
     consumer.subscribe(["orders"])
@@ -102,7 +102,7 @@ def test_members_come_and_go(cluster, protocol, kind):
     wait_for(lambda: events(cluster, kind, members=[]) or events(cluster, kind, present=False), 30)
 
 
-def test_a_transaction_that_times_out_ends_although_no_request_says_so(cluster):
+def test_abort_of_a_timed_out_transaction_is_recorded(cluster):
     producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": "pay"})
     producer.init_transactions()
     producer.begin_transaction()
@@ -113,7 +113,7 @@ def test_a_transaction_that_times_out_ends_although_no_request_says_so(cluster):
     wait_for(lambda: events(cluster, "transaction", transaction="pay", state="CompleteAbort"), 30)
 
 
-def test_a_flood_pushes_out_only_its_own_kind(cluster):
+def test_flood_of_requests_evicts_only_events_of_the_same_class(cluster):
     with Connection(cluster.followers("orders")[0].bootstrap_servers, client_id="ü" * 5000) as connection:
         connection.produce("orders", [b"misdirected"])
         for _ in range(EVENTS_PER_CLASS + 10):
@@ -123,7 +123,7 @@ def test_a_flood_pushes_out_only_its_own_kind(cluster):
     assert events(cluster, "request", api="Produce")[0]["client"] == "ü" * 128
 
 
-def test_a_new_beginning_keeps_who_runs_and_leads(cluster):
+def test_new_timeline_starts_with_the_current_node_states_and_leaders(cluster):
     cluster.create_topic("gone")
     cluster.delete_topic("gone")
     runtime_of(cluster).begin_timeline()
@@ -133,7 +133,7 @@ def test_a_new_beginning_keeps_who_runs_and_leads(cluster):
     assert events(cluster, "request") == []
 
 
-def test_users_are_named_and_passwords_are_not():
+def test_events_contain_user_names_but_no_passwords():
     with chronik.Cluster(1, security="SASL_PLAINTEXT", users={"alice": "open sesame"}) as cluster:
         Producer(cluster.client_config("alice", mechanism="PLAIN")).list_topics(timeout=30)
     assert events(cluster, "request", api="Metadata")[0]["facts"]["user"] == "User:alice"
@@ -141,7 +141,7 @@ def test_users_are_named_and_passwords_are_not():
     assert "sesame" not in events_of(cluster).lines
 
 
-def test_a_cluster_that_is_told_so_records_nothing(tmp_path):
+def test_timeline_raises_when_recording_is_disabled(tmp_path):
     with (
         chronik.Cluster(1, timeline=False) as cluster,
         pytest.raises(chronik.ClusterStateError, match="timeline=False"),
@@ -149,7 +149,7 @@ def test_a_cluster_that_is_told_so_records_nothing(tmp_path):
         cluster.timeline(tmp_path / "page.html")
 
 
-def test_a_fault_that_was_refused_is_not_shown_as_one(cluster):
+def test_rejected_fault_is_recorded_as_a_mark_instead_of_a_fault(cluster):
     with pytest.raises(chronik.ChronikError):
         cluster.transfer_leader("unknown", 0, 1)
     assert events(cluster, "fault") == []

@@ -44,16 +44,16 @@ def commit(cluster: Any, group: str, *offsets: tuple[str, int, int]) -> None:
 
 
 def test_a_record_is_read_back_as_it_was_written(cluster):
-    at = datetime.now(timezone.utc).replace(microsecond=0) - timedelta(hours=1)
+    timestamp = datetime.now(timezone.utc).replace(microsecond=0) - timedelta(hours=1)
     headers = [("hop", "a"), ("hop", b"b"), ("empty", None)]
-    written = cluster.produce("orders", {"city": "Köln"}, key="alice", headers=headers, timestamp=at)
+    written = cluster.produce("orders", {"city": "Köln"}, key="alice", headers=headers, timestamp=timestamp)
 
     (record,) = cluster.records("orders")
 
     assert record == written
     assert (record.topic, record.partition, record.offset, record.key) == ("orders", 0, 0, b"alice")
     assert (record.text, record.json()) == ('{"city":"Köln"}', {"city": "Köln"})
-    assert record.timestamp_ms == at.timestamp() * 1000
+    assert record.timestamp_ms == timestamp.timestamp() * 1000
     assert [record.header(name) for name in ("hop", "empty", "absent")] == [b"b", None, None]
     assert fetch_at(cluster.leader("orders").bootstrap_servers, "orders").records == [record]
     assert cluster.topics() == ["orders"]
@@ -85,7 +85,7 @@ def test_records_of_produce_many_are_ordinary_records(chronik_cluster):
         record.offset = 1
 
 
-def test_keys_are_partitioned_as_by_java_and_other_records_in_turn(cluster):
+def test_keyed_records_use_murmur2_and_keyless_records_round_robin(cluster):
     cluster.create_topic("keyed", partitions=5)
     cluster.create_topic("keyless", partitions=3)
     keys = [f"customer-{number}" for number in range(12)]
@@ -227,7 +227,7 @@ def test_committed_offsets_and_lag(cluster):
 
 
 @pytest.mark.parametrize("fault", ["kill", "freeze", "isolate"])
-def test_every_record_is_there_once_right_after_a_failover(chronik_cluster, fault):
+def test_records_returns_each_record_exactly_once_right_after_a_failover(chronik_cluster, fault):
     cluster = chronik_cluster
     cluster.create_topic("dlq")
     cluster.create_topic("orders")
@@ -261,7 +261,7 @@ def test_a_write_whose_leader_freezes_is_retried_without_a_duplicate(chronik_clu
     assert values(cluster.records("orders")) == [b"first", b"second"]
 
 
-def test_writing_continues_after_the_brokers_forget_records(chronik_cluster):
+def test_produce_works_after_a_restore_and_after_the_topic_is_recreated(chronik_cluster):
     cluster = chronik_cluster
     cluster.produce("orders", "kept")
     snapshot = cluster.snapshot()
@@ -289,7 +289,7 @@ def test_without_a_majority_a_read_fails_instead_of_returning_nothing(chronik_cl
         chronik_cluster.records("dlq", missing_ok=True)
 
 
-def test_creation_and_appends_wake_a_wait(chronik_cluster, monkeypatch):
+def test_topic_creation_and_appends_wake_wait_for_records(chronik_cluster, monkeypatch):
     # A wait that depended on polling would now take five minutes per record.
     monkeypatch.setattr(record_waits, "_LONG_POLL_SECONDS", 300)
     monkeypatch.setattr(limits, "BACKOFF_SECONDS_MIN", 0.001)
@@ -320,7 +320,7 @@ def test_creation_and_appends_wake_a_wait(chronik_cluster, monkeypatch):
     assert seen == ["b", "unpaid", "a"]
 
 
-def test_a_timeout_shows_what_arrived_and_where(cluster):
+def test_timeout_lists_the_received_records_and_other_topics_with_records(cluster):
     cluster.produce("bills", "line\nbreak\x1b[2J", key="k", headers={"h": b"\xff"})
     cluster.produce_many("orders.dlq", range(2))
     with pytest.raises(TimeoutError) as caught:

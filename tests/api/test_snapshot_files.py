@@ -14,7 +14,7 @@ from chronik._cluster.base import runtime_of
 from chronik.testing import Connection, encode_batch, wait_for
 from tests.tools.stored_data import produce_at_leader, retry_until_ok
 
-HEAD = b"chronik snapshot\0\x02"
+FILE_HEADER = b"chronik snapshot\0\x02"
 YEAR = 365 * 86_400
 
 
@@ -44,21 +44,21 @@ def saved(tmp_path):
 
 
 @pytest.mark.parametrize("options", [{}, {"transport": "tcp", "shards": 2}], ids=str)
-def test_clusters_of_one_file_go_on_each_by_itself_and_reset_to_it(saved, options):
+def test_clusters_opened_from_one_file_are_independent_and_reset_to_it(saved, options):
     before = saved.read_bytes()
-    with chronik.Cluster.open(saved, **options) as one, chronik.Cluster.open(str(saved)) as other:
-        assert write(one, "orders", b"two") == 1
-        assert [values(node, "orders") for node in one.nodes] == [[b"one", b"two"]] * 3
-        assert values(other.node(2), "orders") == [b"one"]
-        one.reset()
-        assert values(one.node(3), "orders") == [b"one"]
-        with Connection(one.bootstrap_servers) as connection:
+    with chronik.Cluster.open(saved, **options) as first, chronik.Cluster.open(str(saved)) as second:
+        assert write(first, "orders", b"two") == 1
+        assert [values(node, "orders") for node in first.nodes] == [[b"one", b"two"]] * 3
+        assert values(second.node(2), "orders") == [b"one"]
+        first.reset()
+        assert values(first.node(3), "orders") == [b"one"]
+        with Connection(first.bootstrap_servers) as connection:
             new = {"name": "new", "num_partitions": -1, "replication_factor": -1}
             assert connection.ask("CreateTopics", 5, topics=[new])["topics"][0]["num_partitions"] == 5
     assert saved.read_bytes() == before
 
 
-def test_it_opens_for_asyncio(saved):
+def test_async_cluster_opens_a_snapshot_file(saved):
     async def read():
         async with chronik.AsyncCluster.open(saved) as cluster:
             return values(await cluster.leader("orders"), "orders")
@@ -67,7 +67,7 @@ def test_it_opens_for_asyncio(saved):
 
 
 @pytest.mark.parametrize("transport", ["inproc", "tcp"])
-def test_nodes_that_came_went_and_were_down_are_so_again(tmp_path, transport):
+def test_snapshot_file_preserves_added_removed_and_stopped_nodes(tmp_path, transport):
     with chronik.Cluster(3, first_node_id=10, racks=["a", "b", "c"], transport=transport) as cluster:
         cluster.create_topic("orders")
         write(cluster, "orders", b"one")
@@ -93,17 +93,17 @@ def test_the_clock_and_producer_ids_do_not_go_back(tmp_path):
     with chronik.Cluster(1) as cluster:
         for _ in range(3):
             cluster.reset()
-            used = new_producer_id(cluster)
+            used_id = new_producer_id(cluster)
         cluster.advance(YEAR)
         cluster.create_topic("stamped", config={"message.timestamp.type": "LogAppendTime"})
-        then = append_time(cluster)
+        saved_time = append_time(cluster)
         cluster.snapshot().save(tmp_path / "file")
     with chronik.Cluster.open(tmp_path / "file") as cluster:
-        assert new_producer_id(cluster) > used
-        assert append_time(cluster) >= then
+        assert new_producer_id(cluster) > used_id
+        assert append_time(cluster) >= saved_time
 
 
-def test_records_do_not_expire_for_the_age_of_their_file(saved):
+def test_opened_cluster_applies_explicit_retention_but_not_the_default(saved):
     with chronik.Cluster.open(saved) as cluster:
         cluster.create_topic("brief", config={"retention.ms": 1000})
         write(cluster, "brief", b"v")
@@ -113,14 +113,14 @@ def test_records_do_not_expire_for_the_age_of_their_file(saved):
         assert values(cluster.leader("orders"), "orders") == [b"one"]
 
 
-def age(path, seconds):
+def age_snapshot_file(path, seconds):
     """Makes a file open as it will so much later: the opened cluster's clock starts at the saved time."""
-    content = bytearray(zstandard.decompress(path.read_bytes().removeprefix(HEAD)))
+    content = bytearray(zstandard.decompress(path.read_bytes().removeprefix(FILE_HEADER)))
     content[9:17] = (int.from_bytes(content[9:17], "big") + seconds * 1000).to_bytes(8, "big")
-    path.write_bytes(HEAD + zstandard.compress(bytes(content)))
+    path.write_bytes(FILE_HEADER + zstandard.compress(bytes(content)))
 
 
-def test_nothing_ages_in_the_file_and_everything_ages_from_its_opening(tmp_path):
+def test_expiry_times_count_from_the_opening_of_the_snapshot_file(tmp_path):
     def request(cluster, api, version, **fields):
         with Connection(cluster.bootstrap_servers) as connection:
             return connection.ask(api, version, **fields)
@@ -159,7 +159,7 @@ def test_nothing_ages_in_the_file_and_everything_ages_from_its_opening(tmp_path)
         assert init_transactions(cluster) == 0
         cluster.advance(1)
         cluster.snapshot().save(tmp_path / "file")
-    age(tmp_path / "file", YEAR)
+    age_snapshot_file(tmp_path / "file", YEAR)
     with chronik.Cluster.open(tmp_path / "file") as cluster:
         cluster.produce("table", "d", key="k")
         cluster.advance(60)
@@ -171,14 +171,14 @@ def test_nothing_ages_in_the_file_and_everything_ages_from_its_opening(tmp_path)
         assert init_transactions(cluster) == 0
 
 
-def test_users_and_rights_go_along_and_secrets_of_the_configuration_do_not(tmp_path):
+def test_snapshot_file_contains_users_and_acls_but_no_plaintext_secrets(tmp_path):
     acls = [chronik.Acl("alice", "describe", topic="orders")]
     config = {"delegation.token.secret.key": "sesame"}
     with chronik.Cluster(1, security="SASL_SSL", users={"alice": "sesame"}, acls=acls, config=config) as cluster:
         cluster.create_topic("orders")
         cluster.create_topic("plans")
         cluster.snapshot().save(tmp_path / "file")
-    content = zstandard.decompress((tmp_path / "file").read_bytes().removeprefix(HEAD))
+    content = zstandard.decompress((tmp_path / "file").read_bytes().removeprefix(FILE_HEADER))
     assert b"alice" in content
     internal_password = runtime_of(cluster).internal_password.encode()
     assert not [secret for secret in (b"sesame", b"PRIVATE KEY", internal_password) if secret in content]
@@ -190,7 +190,7 @@ def test_users_and_rights_go_along_and_secrets_of_the_configuration_do_not(tmp_p
         assert list(Producer(alice).list_topics(timeout=30).topics) == ["orders"]
 
 
-def test_users_are_not_waited_for_where_no_majority_runs(tmp_path):
+def test_users_option_is_rejected_if_the_snapshot_has_no_running_majority(tmp_path):
     with chronik.Cluster(2) as cluster:
         cluster.node(2).kill()
         cluster.snapshot().save(tmp_path / "file")
@@ -198,7 +198,7 @@ def test_users_are_not_waited_for_where_no_majority_runs(tmp_path):
         chronik.Cluster.open(tmp_path / "file", security="SASL_PLAINTEXT", users={"alice": "secret"}).start()
 
 
-def test_replicas_take_room_once(tmp_path):
+def test_identical_replicas_are_stored_once(tmp_path):
     with chronik.Cluster(3) as cluster:
         cluster.create_topic("noise")
         for _ in range(10):
@@ -221,7 +221,7 @@ def test_replicas_larger_than_the_compression_window_are_stored_once(tmp_path):
 
 def test_a_declared_size_above_the_limit_is_rejected_before_decompression(tmp_path):
     # Only the header of a Zstandard frame: magic number, flags, window, content size.
-    (tmp_path / "file").write_bytes(HEAD + b"\x28\xb5\x2f\xfd\xc0\x00" + (5 << 30).to_bytes(8, "little"))
+    (tmp_path / "file").write_bytes(FILE_HEADER + b"\x28\xb5\x2f\xfd\xc0\x00" + (5 << 30).to_bytes(8, "little"))
     with pytest.raises(chronik.InvalidValueError, match=r"hold 5368709120 bytes together, but the limit is 4 GiB"):
         chronik.Cluster.open(tmp_path / "file")
 
@@ -229,29 +229,32 @@ def test_a_declared_size_above_the_limit_is_rejected_before_decompression(tmp_pa
 @pytest.mark.parametrize(
     ("spoil", "said"),
     [
-        (lambda whole: b"", "is not a chronik snapshot"),
-        (lambda whole: b"version https://git-lfs.example/spec/v1\n", "git lfs pull"),
-        (lambda whole: whole[:-3], "is corrupt"),
-        (lambda whole: whole[:200] + bytes([whole[200] ^ 1]) + whole[201:], "is corrupt"),
-        (lambda whole: HEAD + zstandard.compress(b"\xff" * 100), "is corrupt"),
-        (lambda whole: HEAD + zstandard.compress(bytes(100)), "is corrupt"),
-        (lambda whole: whole.replace(HEAD, HEAD[:-1] + b"\x07"), "has version 7.*upgrade chronik"),
+        (lambda content: b"", "is not a chronik snapshot"),
+        (lambda content: b"version https://git-lfs.example/spec/v1\n", "git lfs pull"),
+        (lambda content: content[:-3], "is corrupt"),
+        (lambda content: content[:200] + bytes([content[200] ^ 1]) + content[201:], "is corrupt"),
+        (lambda content: FILE_HEADER + zstandard.compress(b"\xff" * 100), "is corrupt"),
+        (lambda content: FILE_HEADER + zstandard.compress(bytes(100)), "is corrupt"),
+        (lambda content: content.replace(FILE_HEADER, FILE_HEADER[:-1] + b"\x07"), "has version 7.*upgrade chronik"),
     ],
 )
-def test_what_is_no_whole_snapshot_is_refused_with_the_cause(saved, spoil, message):
-    saved.write_bytes(spoil(saved.read_bytes()))
+def test_invalid_snapshot_file_is_rejected_with_the_cause(saved, corrupt, message):
+    saved.write_bytes(corrupt(saved.read_bytes()))
     with pytest.raises(chronik.InvalidValueError, match=f"orders.chronik .*{message}"):
         chronik.Cluster.open(saved)
 
 
-def test_no_content_under_a_good_checksum_breaks_the_reader(saved):
-    content = zstandard.decompress(saved.read_bytes().removeprefix(HEAD))
+def test_corrupt_content_in_a_valid_frame_does_not_crash_the_reader(saved):
+    content = zstandard.decompress(saved.read_bytes().removeprefix(FILE_HEADER))
     rejected = 0
-    for at in range(200):
-        for spoilt in (content[:at], *(content[:at] + byte + content[at + 1 :] for byte in (b"\0", b"\x7f", b"\xff"))):
+    for index in range(200):
+        for corrupted in (
+            content[:index],
+            *(content[:index] + byte + content[index + 1 :] for byte in (b"\0", b"\x7f", b"\xff")),
+        ):
             # ext4 syncs a file that is written over.
             saved.unlink()
-            saved.write_bytes(HEAD + zstandard.compress(spoilt))
+            saved.write_bytes(FILE_HEADER + zstandard.compress(corrupted))
             try:
                 chronik.Cluster.open(saved)
             except chronik.InvalidValueError:
@@ -259,7 +262,7 @@ def test_no_content_under_a_good_checksum_breaks_the_reader(saved):
     assert rejected > 200
 
 
-def test_mistakes_are_named_and_leave_no_file(saved, tmp_path):
+def test_open_and_save_errors_name_the_cause_and_leave_no_file(saved, tmp_path):
     with pytest.raises(OSError, match=r"cannot read the snapshot .*missing: No such file"):
         chronik.Cluster.open(tmp_path / "missing")
     with pytest.raises(chronik.InvalidValueError, match="nodes= cannot be used with a snapshot"):

@@ -10,7 +10,7 @@ from kafka import KafkaAdminClient, KafkaProducer
 
 import chronik
 from chronik.testing import Connection
-from tests.support.readers import values_at
+from tests.support.readers import read_all_values
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def send(cluster: chronik.Cluster, value: bytes) -> None:
 
 
 def values(cluster: chronik.Cluster, node: chronik.Node) -> list[bytes]:
-    return values_at(node.pinned_bootstrap_servers, "t")
+    return read_all_values(node.pinned_bootstrap_servers, "t")
 
 
 def topics(cluster: chronik.Cluster) -> list[str]:
@@ -36,7 +36,7 @@ def topics(cluster: chronik.Cluster) -> list[str]:
     return names
 
 
-def test_what_came_after_a_snapshot_is_gone_when_it_is_put_back(cluster: chronik.Cluster) -> None:
+def test_restore_discards_changes_made_after_the_snapshot(cluster: chronik.Cluster) -> None:
     cluster.create_topic("t", partitions=1, replication_factor=3)
     send(cluster, b"before")
     snapshot = cluster.snapshot()
@@ -51,7 +51,7 @@ def test_what_came_after_a_snapshot_is_gone_when_it_is_put_back(cluster: chronik
         assert values(cluster, cluster.followers("t")[0]) == [b"before", b"other"]
 
 
-def test_nodes_that_were_down_are_down_again(cluster: chronik.Cluster) -> None:
+def test_restore_stops_the_nodes_that_were_down_in_the_snapshot(cluster: chronik.Cluster) -> None:
     cluster.create_topic("t", partitions=1, replication_factor=3)
     cluster.node(3).kill()
     snapshot = cluster.snapshot()
@@ -63,7 +63,7 @@ def test_nodes_that_were_down_are_down_again(cluster: chronik.Cluster) -> None:
     assert values(cluster, cluster.node(3)) == [b"v"]
 
 
-def test_a_reset_leaves_nothing(cluster: chronik.Cluster) -> None:
+def test_reset_removes_all_topics_and_records(cluster: chronik.Cluster) -> None:
     cluster.create_topic("t", partitions=1, replication_factor=3)
     send(cluster, b"v")
     cluster.reset()
@@ -73,7 +73,7 @@ def test_a_reset_leaves_nothing(cluster: chronik.Cluster) -> None:
     assert values(cluster, cluster.node(1)) == [b"w"]
 
 
-def test_a_cluster_in_files_says_that_it_cannot(tmp_path: Path) -> None:
+def test_snapshot_and_reset_raise_for_a_cluster_with_a_data_directory(tmp_path: Path) -> None:
     with chronik.Cluster(1, data_dir=tmp_path) as cluster:
         with pytest.raises(chronik.ClusterStateError, match="data_dir=None"):
             cluster.snapshot()
@@ -81,7 +81,7 @@ def test_a_cluster_in_files_says_that_it_cannot(tmp_path: Path) -> None:
             cluster.reset()
 
 
-def test_only_a_snapshot_can_be_put_back(cluster: chronik.Cluster) -> None:
+def test_restore_rejects_an_argument_that_is_not_a_snapshot(cluster: chronik.Cluster) -> None:
     with pytest.raises(chronik.InvalidTypeError, match="snapshot="):
         cluster.restore("yesterday")  # type: ignore[arg-type]
 

@@ -12,7 +12,7 @@ from kafka import KafkaConsumer, KafkaProducer
 import chronik
 from chronik.testcontainers import KafkaContainer
 from chronik.testing import Connection
-from tests.support.ports import free_ports, listens
+from tests.support.ports import free_ports, is_listening
 
 
 def partitions(address: str) -> dict[str, int]:
@@ -45,7 +45,7 @@ def test_variables_and_the_bound_port_take_effect(tmp_path):
         assert [(node.id, node.port) for node in container.cluster.nodes] == [(0, port)]
         with KafkaProducer(bootstrap_servers=container.get_bootstrap_server()) as producer:
             assert producer.partitions_for("orders") == {0, 1, 2}
-    assert not listens(port)
+    assert not is_listening(port)
 
 
 def test_users_of_a_named_listener_can_authenticate():

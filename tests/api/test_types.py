@@ -73,7 +73,7 @@ async def main() -> None:
 """
 
 
-def test_mypy_finds_the_planted_mistakes(tmp_path: Path):
+def test_mypy_reports_exactly_the_invalid_calls(tmp_path: Path):
     (tmp_path / "program.py").write_text(PROGRAM)
     command = [sys.executable, "-m", "mypy", "--strict", "program.py"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
@@ -82,13 +82,13 @@ def test_mypy_finds_the_planted_mistakes(tmp_path: Path):
     assert reported == {line for line in lines if line.endswith("# error")}, done.stdout + done.stderr
 
 
-def test_the_typed_options_are_those_of_the_constructor():
+def test_typed_options_match_the_constructor_parameters():
     parameters = set(inspect.signature(chronik.Cluster).parameters) - {"nodes"}
     assert set(chronik.ClusterOptions.__annotations__) == parameters
     assert set(chronik.OpenOptions.__annotations__) == parameters - {"racks", "first_node_id", "data_dir"}
 
 
-def test_the_literals_are_the_accepted_values():
+def test_literal_types_match_the_accepted_values():
     assert get_args(chronik.SecurityProtocol) == PROTOCOLS
     assert get_args(chronik.SaslMechanism) == MECHANISMS
     assert get_args(chronik.ClientLibrary) == tuple(auth.CLIENTS)
@@ -117,7 +117,7 @@ def test_an_unknown_name_gets_a_suggestion(chronik_cluster, call, kind, suggesti
         call(chronik_cluster)
 
 
-def test_an_option_that_resembles_none_gets_the_list_and_its_value_is_not_shown():
+def test_unknown_option_error_lists_the_valid_options_and_hides_the_value():
     with pytest.raises(TypeError, match="unknown option 'xyz'; expected one of nodes, ") as caught:
         chronik.Cluster(xyz="secret")
     assert "secret" not in str(caught.value)

@@ -45,9 +45,7 @@ def produce(cluster: chronik.Cluster, topic: str, count: int) -> None:
     producer.close()
 
 
-def test_partitions_are_added_and_take_records(
-    chronik_cluster: chronik.Cluster, topic: str, confluent: AdminClient
-) -> None:
+def test_added_partitions_accept_records(chronik_cluster: chronik.Cluster, topic: str, confluent: AdminClient) -> None:
     for future in confluent.create_partitions([NewPartitions(topic, 3)]).values():
         future.result(timeout=10)
     metadata = confluent.list_topics(topic, timeout=10).topics[topic]
@@ -80,32 +78,32 @@ def test_records_are_deleted_up_to_an_offset(
     assert [future.result(timeout=10).low_watermark for future in deleted.values()] == [10]
 
 
-def test_configuration_changes_show_at_once(topic: str, confluent: AdminClient) -> None:
+def test_incremental_config_changes_are_visible_immediately(topic: str, confluent: AdminClient) -> None:
     def alter(operation: AlterConfigOpType, value: str) -> None:
         entry = ConfigEntry("cleanup.policy", value, incremental_operation=operation)
         resource = ConfigResource(ResourceType.TOPIC, topic, incremental_configs=[entry])
         for future in confluent.incremental_alter_configs([resource]).values():
             future.result(timeout=10)
 
-    def shown() -> str:
+    def current_policy() -> str:
         (future,) = confluent.describe_configs([ConfigResource(ResourceType.TOPIC, topic)]).values()
         return str(future.result(timeout=10)["cleanup.policy"].value)
 
-    assert shown() == "delete"
+    assert current_policy() == "delete"
     alter(AlterConfigOpType.APPEND, "compact")
-    assert shown() == "delete,compact"
+    assert current_policy() == "delete,compact"
     alter(AlterConfigOpType.SUBTRACT, "delete")
-    assert shown() == "compact"
+    assert current_policy() == "compact"
     with pytest.raises(KafkaException, match="INVALID_CONFIG"):
         alter(AlterConfigOpType.SET, "burn")
 
 
-def test_members_of_the_consumer_protocol_report_every_100_ms(confluent: AdminClient) -> None:
+def test_consumer_protocol_heartbeat_interval_is_100_ms(confluent: AdminClient) -> None:
     (future,) = confluent.describe_configs([ConfigResource(ResourceType.BROKER, "1")]).values()
     assert future.result(timeout=10)["group.consumer.heartbeat.interval.ms"].value == "100"
 
 
-def test_the_cluster_is_described(topic: str, admin: KafkaAdminClient) -> None:
+def test_config_resources_quorum_and_log_dirs_are_described(topic: str, admin: KafkaAdminClient) -> None:
     resources = admin.list_config_resources()
     assert topic in resources["topic"]
     assert len(resources["broker"]) == 3
@@ -117,7 +115,7 @@ def test_the_cluster_is_described(topic: str, admin: KafkaAdminClient) -> None:
     assert len(directories) == 3
     for node in directories:
         (directory,) = node["log_dirs"]
-        assert topic in {held["name"] for held in directory["topics"]}
+        assert topic in {entry["name"] for entry in directory["topics"]}
         replica = TopicPartitionReplica(topic, 0, node["broker"])
         moved = admin.alter_replica_log_dirs({replica: directory["log_dir"]})
         assert moved[replica].errno == 0

@@ -15,7 +15,7 @@ import pytest
 import chronik
 from chronik.testing import wait_for
 
-SECONDS = 60
+TIMEOUT_SECONDS = 60
 
 
 class KafkaPython:
@@ -27,7 +27,7 @@ class KafkaPython:
         self.consumer = None
 
     def send(self, value, partition=0):
-        self.producer.send("orders", value, partition=partition).get(timeout=SECONDS)
+        self.producer.send("orders", value, partition=partition).get(timeout=TIMEOUT_SECONDS)
 
     def subscribe(self, group):
         self.consumer = kafka.KafkaConsumer(
@@ -56,7 +56,7 @@ class ConfluentKafka:
     def send(self, value, partition=0):
         errors = []
         self.producer.produce("orders", value, partition=partition, on_delivery=lambda error, _: errors.append(error))
-        self.producer.flush(SECONDS)
+        self.producer.flush(TIMEOUT_SECONDS)
         (error,) = errors
         if error is not None:
             raise confluent_kafka.KafkaException(error)
@@ -85,14 +85,14 @@ class Aiokafka:
         self.loop = asyncio.new_event_loop()
         self.thread = threading.Thread(target=self.loop.run_forever, daemon=True)
         self.thread.start()
-        self.producer = self.run(self.started(aiokafka.AIOKafkaProducer, enable_idempotence=idempotence))
+        self.producer = self.run(self.start_client(aiokafka.AIOKafkaProducer, enable_idempotence=idempotence))
         self.consumer = None
 
     def run(self, coroutine):
-        return asyncio.run_coroutine_threadsafe(coroutine, self.loop).result(SECONDS)
+        return asyncio.run_coroutine_threadsafe(coroutine, self.loop).result(TIMEOUT_SECONDS)
 
-    async def started(self, kind, *topics, **options):
-        client = kind(*topics, **options, **self.options)
+    async def start_client(self, client_class, *topics, **options):
+        client = client_class(*topics, **options, **self.options)
         await client.start()
         return client
 
@@ -101,7 +101,7 @@ class Aiokafka:
 
     def subscribe(self, group):
         options = {"group_id": group, "auto_offset_reset": "earliest", "enable_auto_commit": False}
-        self.consumer = self.run(self.started(aiokafka.AIOKafkaConsumer, "orders", **options))
+        self.consumer = self.run(self.start_client(aiokafka.AIOKafkaConsumer, "orders", **options))
 
     def poll(self):
         batches = self.run(self.consumer.getmany(timeout_ms=500))
@@ -136,12 +136,12 @@ def stored_values(cluster):
 
 def receive(app, count):
     received = []
-    wait_for(lambda: received.extend(app.poll()) or len(received) >= count, SECONDS)
+    wait_for(lambda: received.extend(app.poll()) or len(received) >= count, TIMEOUT_SECONDS)
     return received
 
 
 @pytest.mark.parametrize(("idempotence", "copies"), [(False, 2), (True, 1)])
-def test_a_lost_or_failed_response_duplicates_a_record_unless_the_producer_is_idempotent(
+def test_lost_or_failed_response_duplicates_a_record_unless_producer_is_idempotent(
     cluster, client, idempotence, copies
 ):
     with closing(client(cluster, "shop", idempotence=idempotence)) as app:
@@ -200,7 +200,7 @@ def test_a_producer_delivers_after_an_outage_while_other_clients_continue(cluste
         shop.send(b"before")
         with cluster.unreachable("shop") as outage:
             delivery = background.submit(shop.send, b"delayed")
-            outage.wait(2, timeout=SECONDS)
+            outage.wait(2, timeout=TIMEOUT_SECONDS)
             audit.send(b"meanwhile")
             assert not delivery.done()
             assert stored_values(cluster) == [b"before", b"meanwhile"]

@@ -27,11 +27,11 @@ def connection(cluster):
         yield connection
 
 
-def configs(name, value):
+def config_fields(name, value):
     return {"configs": [{"name": name, "value": value}]}
 
 
-def assigned(*broker_ids):
+def assignment_fields(*broker_ids):
     assignments = [{"partition_index": 0, "broker_ids": list(broker_ids)}]
     return {"num_partitions": -1, "replication_factor": -1, "assignments": assignments}
 
@@ -50,20 +50,23 @@ def assigned(*broker_ids):
             "Unable to replicate the partition 3 time(s): The target replication factor of 3 cannot be reached because "
             "only 1 broker(s) are registered",
         ),
-        (assigned(), "The manual partition assignment includes an empty replica list."),
-        (assigned(1, 1), "The manual partition assignment includes the broker 1 more than once."),
-        (assigned(7), "The manual partition assignment includes broker 7, but no such broker is registered."),
-        (configs("bad_option", "1"), "Unknown topic config name: bad_option"),
-        (configs("retention.ms", None), "Null value not supported for topic configs: retention.ms"),
-        (configs("retention.ms", "x"), "Invalid value x for configuration retention.ms: Not a number of type LONG"),
-        (configs("segment.ms", "0"), "Invalid value 0 for configuration segment.ms: Value must be at least 1"),
+        (assignment_fields(), "The manual partition assignment includes an empty replica list."),
+        (assignment_fields(1, 1), "The manual partition assignment includes the broker 1 more than once."),
+        (assignment_fields(7), "The manual partition assignment includes broker 7, but no such broker is registered."),
+        (config_fields("bad_option", "1"), "Unknown topic config name: bad_option"),
+        (config_fields("retention.ms", None), "Null value not supported for topic configs: retention.ms"),
         (
-            configs("cleanup.policy", "shred"),
+            config_fields("retention.ms", "x"),
+            "Invalid value x for configuration retention.ms: Not a number of type LONG",
+        ),
+        (config_fields("segment.ms", "0"), "Invalid value 0 for configuration segment.ms: Value must be at least 1"),
+        (
+            config_fields("cleanup.policy", "shred"),
             "Invalid value shred for configuration cleanup.policy: String must be one of: compact, delete",
         ),
     ],
 )
-def test_create_topics(connection, fields, message):
+def test_create_topics_errors_use_kafka_wording(connection, fields, message):
     topic = {"name": "new", "num_partitions": 1, "replication_factor": 1} | fields
     (result,) = connection.ask("CreateTopics", 4, topics=[topic], timeout_ms=60_000)["topics"]
     assert result["error_message"].startswith(message)
@@ -77,7 +80,7 @@ def test_create_topics(connection, fields, message):
         ("missing", 2, "This server does not host this topic-partition."),
     ],
 )
-def test_create_partitions(connection, name, count, message):
+def test_create_partitions_errors_use_kafka_wording(connection, name, count, message):
     topic = {"name": name, "count": count, "assignments": None}
     (result,) = connection.ask("CreatePartitions", 1, topics=[topic], timeout_ms=60_000)["results"]
     assert result["error_message"].startswith(message)
@@ -97,7 +100,7 @@ def test_create_partitions(connection, name, count, message):
         ((BROKER, "2"), {"name": "log.retention.ms"}, "Unexpected broker id, expected 1, but received 2"),
     ],
 )
-def test_incremental_alter_configs(connection, resource, change, message):
+def test_incremental_alter_configs_errors_use_kafka_wording(connection, resource, change, message):
     entry = {"resource_type": resource[0], "resource_name": resource[1], "configs": [change | {"value": "1"}]}
     (result,) = connection.ask("IncrementalAlterConfigs", 0, resources=[entry])["responses"]
     assert result["error_message"].startswith(message)
@@ -108,6 +111,6 @@ def test_an_exception_names_the_error_code(cluster):
         cluster.create_topic("wide", replication_factor=2)
 
 
-def test_a_topic_setting_given_to_a_broker_names_the_broker_setting():
+def test_topic_setting_in_broker_config_is_rejected_with_the_broker_setting_name():
     with pytest.raises(InvalidValueError, match=r'the broker setting is "log\.cleanup\.policy"'):
         chronik.Cluster(1, config={"cleanup.policy": "compact"}).start()

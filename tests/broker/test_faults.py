@@ -10,7 +10,7 @@ from kafka import KafkaProducer
 
 import chronik
 from chronik.testing import Connection, encode_batch, wait_for
-from tests.support.idempotent import IdempotentSends
+from tests.support.idempotent import BackgroundProducer
 from tests.support.readers import read_with_kafka_python
 from tests.support.replicas import Replicas
 
@@ -18,8 +18,8 @@ ROUNDS = 6
 RECORDS_PER_ROUND = 40
 
 
-def disturb_while_producing(cluster: chronik.Cluster, topic: str, inject_fault: Callable[[int], None]) -> list[bytes]:
-    with IdempotentSends(cluster.bootstrap_servers, topic) as sends:
+def produce_during_faults(cluster: chronik.Cluster, topic: str, inject_fault: Callable[[int], None]) -> list[bytes]:
+    with BackgroundProducer(cluster.bootstrap_servers, topic) as sends:
         for number in range(ROUNDS):
             goal = len(sends.acknowledged()) + RECORDS_PER_ROUND
             inject_fault(number)
@@ -27,7 +27,7 @@ def disturb_while_producing(cluster: chronik.Cluster, topic: str, inject_fault: 
         return sends.finish()
 
 
-def assert_log_is(cluster: chronik.Cluster, topic: str, expected: list[bytes]) -> None:
+def assert_all_replicas_hold(cluster: chronik.Cluster, topic: str, expected: list[bytes]) -> None:
     """Every replica holds exactly these values, in this order, at offsets without a gap."""
     for node in [cluster.leader(topic), *cluster.followers(topic)]:
         with Connection(node.bootstrap_servers, timeout=20) as connection:
@@ -43,18 +43,18 @@ def assert_log_is(cluster: chronik.Cluster, topic: str, expected: list[bytes]) -
 
 
 @pytest.mark.parametrize("unsynced", ["drop", "torn", "keep"])
-def test_crashes_of_one_node_after_the_other_lose_nothing(chronik_cluster, topic, unsynced):
+def test_rolling_crashes_lose_no_records(chronik_cluster, topic, unsynced):
     def crash_and_restart(number: int) -> None:
         node = chronik_cluster.nodes[number % 3]
         node.crash(unsynced)
         node.restart()
 
-    values = disturb_while_producing(chronik_cluster, topic, crash_and_restart)
+    values = produce_during_faults(chronik_cluster, topic, crash_and_restart)
     assert len(values) >= ROUNDS * RECORDS_PER_ROUND
-    assert_log_is(chronik_cluster, topic, values)
+    assert_all_replicas_hold(chronik_cluster, topic, values)
 
 
-def test_crashes_of_the_leader_lose_nothing(chronik_cluster, topic):
+def test_leader_crashes_lose_no_records(chronik_cluster, topic):
     down: list[chronik.Node] = []
 
     def crash_leader(_: int) -> None:
@@ -63,52 +63,52 @@ def test_crashes_of_the_leader_lose_nothing(chronik_cluster, topic):
         down[:] = [chronik_cluster.leader(topic)]
         down[0].crash()
 
-    values = disturb_while_producing(chronik_cluster, topic, crash_leader)
+    values = produce_during_faults(chronik_cluster, topic, crash_leader)
     down[0].restart()
-    assert_log_is(chronik_cluster, topic, values)
+    assert_all_replicas_hold(chronik_cluster, topic, values)
 
 
-def test_a_power_cut_of_all_nodes_loses_nothing_acknowledged(chronik_cluster, topic):
-    values = disturb_while_producing(chronik_cluster, topic, lambda _: chronik_cluster.power_cut())
-    assert_log_is(chronik_cluster, topic, values)
+def test_power_cut_of_all_nodes_loses_no_acknowledged_records(chronik_cluster, topic):
+    values = produce_during_faults(chronik_cluster, topic, lambda _: chronik_cluster.power_cut())
+    assert_all_replicas_hold(chronik_cluster, topic, values)
 
 
-def test_power_cuts_with_files_lose_nothing_acknowledged(chronik_cluster_factory, tmp_path):
+def test_power_cuts_with_on_disk_storage_lose_no_acknowledged_records(chronik_cluster_factory, tmp_path):
     cluster = chronik_cluster_factory(3, data_dir=tmp_path, transport="tcp")
     cluster.create_topic("files")
-    values = disturb_while_producing(cluster, "files", lambda _: cluster.power_cut())
-    assert_log_is(cluster, "files", values)
+    values = produce_during_faults(cluster, "files", lambda _: cluster.power_cut())
+    assert_all_replicas_hold(cluster, "files", values)
 
 
-def test_data_in_files_survives_stop_and_start(tmp_path):
+def test_data_on_disk_survives_a_cluster_restart(tmp_path):
     with chronik.Cluster(3, data_dir=tmp_path) as cluster:
         cluster.create_topic("kept")
         with Connection(cluster.leader("kept").bootstrap_servers) as connection:
             assert connection.produce("kept", [b"a", b"b"]).error_code == 0
     with chronik.Cluster(3, data_dir=tmp_path) as cluster:
-        assert_log_is(cluster, "kept", [b"a", b"b"])
+        assert_all_replicas_hold(cluster, "kept", [b"a", b"b"])
 
 
-def test_transfers_of_leadership_lose_nothing(chronik_cluster, topic):
+def test_leadership_transfers_lose_no_records(chronik_cluster, topic):
     def transfer(number: int) -> None:
         chronik_cluster.transfer_leader(topic, 0, chronik_cluster.nodes[number % 3])
 
-    values = disturb_while_producing(chronik_cluster, topic, transfer)
-    assert_log_is(chronik_cluster, topic, values)
+    values = produce_during_faults(chronik_cluster, topic, transfer)
+    assert_all_replicas_hold(chronik_cluster, topic, values)
 
 
-def test_isolated_leaders_lose_nothing(chronik_cluster, topic):
+def test_isolating_the_leader_loses_no_records(chronik_cluster, topic):
     def isolate(_: int) -> None:
         chronik_cluster.recover()
         leader = chronik_cluster.leader(topic)
         chronik_cluster.isolate(leader)
 
-    values = disturb_while_producing(chronik_cluster, topic, isolate)
+    values = produce_during_faults(chronik_cluster, topic, isolate)
     chronik_cluster.recover()
-    assert_log_is(chronik_cluster, topic, values)
+    assert_all_replicas_hold(chronik_cluster, topic, values)
 
 
-def test_confluent_kafka_loses_nothing_while_leaders_crash(chronik_cluster, topic):
+def test_confluent_kafka_loses_no_records_while_leaders_crash(chronik_cluster, topic):
     failures, delivered = [], []
 
     def on_delivery(error: object, message: object) -> None:
@@ -126,8 +126,8 @@ def test_confluent_kafka_loses_nothing_while_leaders_crash(chronik_cluster, topi
     )
     sent = []
     for number in range(ROUNDS):
-        for at in range(RECORDS_PER_ROUND):
-            sent.append(b"%d-%d" % (number, at))
+        for index in range(RECORDS_PER_ROUND):
+            sent.append(b"%d-%d" % (number, index))
             producer.produce(topic, sent[-1], partition=0, on_delivery=on_delivery)
         leader = chronik_cluster.leader(topic)
         leader.crash()
@@ -135,10 +135,10 @@ def test_confluent_kafka_loses_nothing_while_leaders_crash(chronik_cluster, topi
         leader.restart()
     assert failures == []
     assert delivered == sent
-    assert_log_is(chronik_cluster, topic, sent)
+    assert_all_replicas_hold(chronik_cluster, topic, sent)
 
 
-def test_a_repeated_batch_is_acknowledged_with_its_first_offset(chronik_cluster, topic, replicas: Replicas):
+def test_duplicate_batch_is_acknowledged_with_its_original_offset(chronik_cluster, topic, replicas: Replicas):
     connection = replicas.at(replicas.leader)
     identity = connection.init_producer_id()
     assert identity.error_code == 0
@@ -166,13 +166,13 @@ def test_a_new_leader_accepts_writes_after_a_leaders_death(chronik_cluster, topi
     for _ in range(ROUNDS):
         leader = chronik_cluster.leader(topic)
         leader.kill()
-        wait_for(lambda: is_written(chronik_cluster, topic), 30)
+        wait_for(lambda: try_produce(chronik_cluster, topic), 30)
         assert chronik_cluster.leader(topic) != leader
         leader.restart()
         chronik_cluster.wait_for(lambda: has_full_isr(chronik_cluster, topic), 30)
 
 
-def is_written(cluster: chronik.Cluster, topic: str) -> bool:
+def try_produce(cluster: chronik.Cluster, topic: str) -> bool:
     with Connection(cluster.leader(topic).bootstrap_servers, timeout=30) as connection:
         return connection.produce(topic, [b"next"]).error_code == 0
 
@@ -183,7 +183,7 @@ def has_full_isr(cluster: chronik.Cluster, topic: str) -> bool:
 
 
 @pytest.mark.parametrize("fault", ["kill", "crash", "freeze", "isolate"])
-def test_no_producer_notices_a_followers_fault(chronik_cluster, topic, fault):
+def test_follower_fault_causes_no_producer_errors(chronik_cluster, topic, fault):
     follower = chronik_cluster.followers(topic)[0]
     producer = KafkaProducer(bootstrap_servers=chronik_cluster.leader(topic).bootstrap_servers, retries=0)
     try:
@@ -236,7 +236,7 @@ def test_a_node_that_lost_its_disk_catches_up_and_has_no_vote(chronik_cluster, t
     assert wiped.stats()["votes_refused_unknown_directory"] > 0
 
 
-def test_without_a_majority_nothing_is_acknowledged_and_every_request_is_answered(chronik_cluster, topic):
+def test_produce_and_fetch_return_errors_instead_of_hanging_without_a_majority(chronik_cluster, topic):
     leader, followers = chronik_cluster.leader(topic), chronik_cluster.followers(topic)
     for follower in followers:
         follower.kill()
@@ -246,14 +246,14 @@ def test_without_a_majority_nothing_is_acknowledged_and_every_request_is_answere
         assert connection.fetch(topic, max_wait_ms=250).error_code in {5, 6, 78}
 
 
-def test_a_topic_with_one_replica_is_written_whatever_the_cluster_asks_for(chronik_cluster_factory):
+def test_single_replica_topic_is_writable_despite_higher_min_insync_replicas(chronik_cluster_factory):
     cluster = chronik_cluster_factory(3, config={"min.insync.replicas": 2})
     cluster.create_topic("alone", replication_factor=1)
     with Connection(cluster.leader("alone").bootstrap_servers) as connection:
         assert connection.produce("alone", [b"x"]).error_code == 0
 
 
-def test_too_few_in_sync_replicas_refuse_before_the_append(chronik_cluster, chronik_topic):
+def test_produce_is_rejected_when_isr_is_below_min_insync_replicas(chronik_cluster, chronik_topic):
     chronik_cluster.create_topic(chronik_topic, config={"min.insync.replicas": 3})
     follower = chronik_cluster.followers(chronik_topic)[0]
     follower.kill()

@@ -15,7 +15,7 @@ import chronik
 from chronik.testing import wait_for
 
 GROUP = "readers"
-SECONDS = 20.0
+TIMEOUT_SECONDS = 20.0
 
 
 @pytest.fixture
@@ -33,7 +33,7 @@ def send(cluster: chronik.Cluster, topic: str, values: list[bytes], partitions: 
 
 
 @contextmanager
-def member(cluster: chronik.Cluster, *topics: str, **options: Any) -> Iterator[KafkaConsumer]:
+def group_member(cluster: chronik.Cluster, *topics: str, **options: Any) -> Iterator[KafkaConsumer]:
     consumer = KafkaConsumer(
         *topics,
         bootstrap_servers=cluster.bootstrap_servers,
@@ -48,26 +48,26 @@ def member(cluster: chronik.Cluster, *topics: str, **options: Any) -> Iterator[K
         consumer.close()
 
 
-def read(consumer: KafkaConsumer) -> list[bytes]:
+def poll_once(consumer: KafkaConsumer) -> list[bytes]:
     """One poll, long enough to join in: kafka-python 3.0.12 loses a join that ends between two polls."""
     return [record.value for records in consumer.poll(timeout_ms=1_000).values() for record in records]
 
 
-def read_all(consumers: list[KafkaConsumer]) -> list[bytes]:
+def poll_concurrently(consumers: list[KafkaConsumer]) -> list[bytes]:
     """One poll of each at the same time: polled in turn, each can lose its join while the other polls, for ever."""
     with ThreadPoolExecutor(len(consumers)) as threads:
-        return [value for values in threads.map(read, consumers) for value in values]
+        return [value for values in threads.map(poll_once, consumers) for value in values]
 
 
-def read_until(consumers: list[KafkaConsumer], count: int) -> list[bytes]:
+def poll_until(consumers: list[KafkaConsumer], count: int) -> list[bytes]:
     """Polls until ``count`` records came."""
     values: list[bytes] = []
 
-    def enough() -> bool:
-        values.extend(read_all(consumers))
+    def has_enough_records() -> bool:
+        values.extend(poll_concurrently(consumers))
         return len(values) >= count
 
-    wait_for(enough, timeout=SECONDS)
+    wait_for(has_enough_records, timeout=TIMEOUT_SECONDS)
     return values
 
 
@@ -81,31 +81,31 @@ def committed_offset(cluster: chronik.Cluster, topic: str, node: chronik.Node | 
         consumer.close()
 
 
-def test_members_share_the_partitions_and_a_rebalance_loses_nothing(cluster: chronik.Cluster) -> None:
+def test_members_share_partitions_and_a_rebalance_loses_no_records(cluster: chronik.Cluster) -> None:
     cluster.create_topic("t", partitions=4, replication_factor=3)
     values = [b"%d" % number for number in range(40)]
     send(cluster, "t", values[:20], 4)
-    with member(cluster, "t") as first:
-        seen = read_until([first], 20)
+    with group_member(cluster, "t") as first:
+        seen = poll_until([first], 20)
         first.commit()
-        with member(cluster, "t") as second:
+        with group_member(cluster, "t") as second:
 
-            def both_have_some() -> bool:
-                seen.extend(read_all([first, second]))
+            def is_balanced() -> bool:
+                seen.extend(poll_concurrently([first, second]))
                 return len(first.assignment()) == 2 and len(second.assignment()) == 2
 
-            wait_for(both_have_some, timeout=SECONDS)
+            wait_for(is_balanced, timeout=TIMEOUT_SECONDS)
             send(cluster, "t", values[20:], 4)
-            seen.extend(read_until([first, second], 20))
+            seen.extend(poll_until([first, second], 20))
             assert sorted(seen) == sorted(values)
             assert first.assignment().isdisjoint(second.assignment())
 
 
-def test_commits_outlive_the_coordinator_and_are_the_same_at_every_node(cluster: chronik.Cluster) -> None:
+def test_committed_offsets_are_equal_on_all_nodes_and_survive_coordinator_failure(cluster: chronik.Cluster) -> None:
     cluster.create_topic("t", partitions=1, replication_factor=3)
     send(cluster, "t", [b"v"] * 30, 1)
     partition = TopicPartition("t", 0)
-    with member(cluster) as consumer:
+    with group_member(cluster) as consumer:
         consumer.assign([partition])
         for offset in range(1, 11):
             consumer.commit({partition: OffsetAndMetadata(offset, "", -1)})
@@ -120,25 +120,25 @@ def test_commits_outlive_the_coordinator_and_are_the_same_at_every_node(cluster:
     assert any(node.stats()["coordinators_opened"] > opened[node.id] for node in others), "another took over"
 
 
-def test_a_topic_created_anew_begins_without_the_offsets_of_the_deleted_one(cluster: chronik.Cluster) -> None:
+def test_recreated_topic_does_not_inherit_committed_offsets(cluster: chronik.Cluster) -> None:
     """At once, by name: offsets of deleted topics are cleared away later, and a quick suite falls into that while."""
-    for life in range(3):
+    for incarnation in range(3):
         cluster.create_topic("orders")
-        values = [b"%d-%d" % (life, number) for number in range(5 * (life + 1))]
+        values = [b"%d-%d" % (incarnation, number) for number in range(5 * (incarnation + 1))]
         send(cluster, "orders", values, partitions=1)
         assert committed_offset(cluster, "orders") is None
-        with member(cluster, "orders") as consumer:
-            assert read_until([consumer], len(values)) == values
+        with group_member(cluster, "orders") as consumer:
+            assert poll_until([consumer], len(values)) == values
             consumer.commit()
         assert committed_offset(cluster, "orders") == len(values)
         cluster.delete_topic("orders")
 
 
-def test_a_session_ends_when_the_clock_is_put_forward(cluster: chronik.Cluster) -> None:
+def test_session_expires_when_the_clock_is_advanced(cluster: chronik.Cluster) -> None:
     cluster.create_topic("t", partitions=2, replication_factor=3)
-    with member(cluster, "t", session_timeout_ms=60_000, heartbeat_interval_ms=10_000) as first:
-        wait_for(lambda: read(first) == [] and len(first.assignment()) == 2, timeout=SECONDS)
+    with group_member(cluster, "t", session_timeout_ms=60_000, heartbeat_interval_ms=10_000) as first:
+        wait_for(lambda: poll_once(first) == [] and len(first.assignment()) == 2, timeout=TIMEOUT_SECONDS)
         # It does not poll any more, and its heartbeat is seconds away: only the clock can take its partitions.
-        with member(cluster, "t", session_timeout_ms=600_000) as second:
+        with group_member(cluster, "t", session_timeout_ms=600_000) as second:
             cluster.advance(61)
-            wait_for(lambda: read(second) == [] and len(second.assignment()) == 2, timeout=SECONDS)
+            wait_for(lambda: poll_once(second) == [] and len(second.assignment()) == 2, timeout=TIMEOUT_SECONDS)

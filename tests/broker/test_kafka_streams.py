@@ -27,9 +27,9 @@ pytestmark = [
 
 
 @pytest.fixture
-def shop(chronik_cluster: chronik.Cluster, tmp_path: Path) -> Callable[[str], object]:
+def run_shop_instance(chronik_cluster: chronik.Cluster, tmp_path: Path) -> Callable[[str], object]:
     try:
-        command = streams("Shop").make()
+        command = streams("Shop").build()
     except ToolMissingError as missing:
         pytest.skip(str(missing))
 
@@ -47,7 +47,7 @@ def shop(chronik_cluster: chronik.Cluster, tmp_path: Path) -> Callable[[str], ob
     return run
 
 
-def test_processes_come_leave_and_die_and_every_order_counts_once(chronik_cluster, shop):
+def test_orders_are_counted_exactly_once_while_instances_join_stop_and_crash(chronik_cluster, run_shop_instance):
     servers = chronik_cluster.bootstrap_servers
     for topic in ("customers", "orders", "bills"):
         chronik_cluster.create_topic(topic, partitions=3)
@@ -64,22 +64,22 @@ def test_processes_come_leave_and_die_and_every_order_counts_once(chronik_cluste
     )
     counts: dict[bytes, int] = {}
 
-    def order_and_count(each: int) -> None:
+    def order_and_count(orders_per_customer: int) -> None:
         for order in range(ORDERS):
             producer.send("orders", value=b"%d" % (order % CUSTOMERS))
         producer.flush()
-        while sum(counts.values()) < each * CUSTOMERS:
+        while sum(counts.values()) < orders_per_customer * CUSTOMERS:
             bill = next(bills)
             counts[bill.key] = int(bill.value)
-        assert counts == {b"name %d" % customer: each for customer in range(CUSTOMERS)}
+        assert counts == {b"name %d" % customer: orders_per_customer for customer in range(CUSTOMERS)}
 
-    with shop("first") as first:
+    with run_shop_instance("first") as first:
         chronik_cluster.wait_for_members("shop", THREADS, timeout=60)
         order_and_count(10)
         with KafkaAdminClient(bootstrap_servers=servers) as admin:
-            kinds = {group["group_id"]: group["group_type"] for group in admin.list_groups()}
-        assert kinds["shop"] == "streams"
-        with shop("second") as second:
+            group_types = {group["group_id"]: group["group_type"] for group in admin.list_groups()}
+        assert group_types["shop"] == "streams"
+        with run_shop_instance("second") as second:
             chronik_cluster.wait_for_members("shop", 2 * THREADS, timeout=60)
             order_and_count(20)
             first.terminate()
@@ -89,7 +89,7 @@ def test_processes_come_leave_and_die_and_every_order_counts_once(chronik_cluste
             second.wait(60)
     # Longer than its session.
     chronik_cluster.advance(60)
-    with shop("third"):
+    with run_shop_instance("third"):
         order_and_count(40)
     producer.close()
     bills.close()

@@ -19,10 +19,10 @@ from tests.support.cli import run
 
 PRODUCE, FETCH, API_VERSIONS, WRITE_TXN_MARKERS, DESCRIBE_QUORUM, CONSUMER_GROUP_HEARTBEAT = 0, 1, 18, 27, 55, 68
 CORRUPT_MESSAGE, UNSUPPORTED_VERSION, INVALID_RECORD = 2, 35, 87
-SECONDS = 60
+TIMEOUT_SECONDS = 60
 
 
-def events(cluster, kind):
+def timeline_events(cluster, kind):
     return [event for event in map(json.loads, events_of(cluster).lines.splitlines()) if event["kind"] == kind]
 
 
@@ -39,8 +39,8 @@ def events(cluster, kind):
 )
 def test_api_versions_are_those_of_the_release(release, expected):
     with chronik.Cluster(1, kafka_version=release) as cluster, Connection(cluster.bootstrap_servers) as connection:
-        offered = connection.api_versions()
-    assert {key: offered.get(key) for key in expected} == expected
+        advertised = connection.api_versions()
+    assert {key: advertised.get(key) for key in expected} == expected
 
 
 @pytest.mark.parametrize(
@@ -58,18 +58,18 @@ def test_feature_levels_are_those_of_the_release(release, expected):
 
 
 @pytest.mark.parametrize(("api", "version"), [("Metadata", 8), ("ListPartitionReassignments", 0)])
-def test_a_request_above_the_limit_closes_the_connection_and_is_on_the_timeline(api, version):
+def test_request_newer_than_the_release_closes_the_connection_and_is_on_the_timeline(api, version):
     with chronik.Cluster(1, kafka_version="2.2") as cluster, Connection(cluster.bootstrap_servers) as connection:
         with pytest.raises(AddressError):
             connection.ask(api, version)
-        assert [mark["text"] for mark in events(cluster, "mark")] == ["clients see Kafka 2.2"]
-        (request,) = events(cluster, "request")
+        assert [mark["text"] for mark in timeline_events(cluster, "mark")] == ["clients see Kafka 2.2"]
+        (request,) = timeline_events(cluster, "request")
     assert f"Kafka 2.2 does not support {api} version {version}" in request["closed"]
 
 
 @pytest.mark.parametrize(("release", "highest"), [("2.3", []), ("2.4", [3])])
 @pytest.mark.parametrize("version", [4, 99])
-def test_api_versions_above_the_limit_tells_the_client_to_retry(release, highest, version):
+def test_api_versions_request_newer_than_the_release_returns_unsupported_version(release, highest, version):
     with chronik.Cluster(1, kafka_version=release) as cluster, Connection(cluster.bootstrap_servers) as connection:
         response = connection.finish("ApiVersions", 0, connection.send(API_VERSIONS, version, b"\0\1\1\0"))
         assert response["error_code"] == UNSUPPORTED_VERSION
@@ -103,10 +103,10 @@ def test_invalid_records_have_the_error_code_of_the_release(release, code):
         assert connection.produce("prices", [b"no key"]).error_code == code
 
 
-def with_kafka_python(servers):
+def kafka_python_round_trip(servers):
     producer = kafka.KafkaProducer(bootstrap_servers=servers, client_id="app")
     try:
-        producer.send("orders", b"paid").get(SECONDS)
+        producer.send("orders", b"paid").get(TIMEOUT_SECONDS)
     finally:
         producer.close()
     consumer = kafka.KafkaConsumer(
@@ -116,7 +116,7 @@ def with_kafka_python(servers):
         group_id="billing",
         auto_offset_reset="earliest",
         fetch_max_wait_ms=20,
-        consumer_timeout_ms=SECONDS * 1000,
+        consumer_timeout_ms=TIMEOUT_SECONDS * 1000,
     )
     try:
         value = next(consumer).value
@@ -126,26 +126,26 @@ def with_kafka_python(servers):
         consumer.close()
 
 
-def with_confluent_kafka(servers):
+def confluent_kafka_round_trip(servers):
     common = {"bootstrap.servers": servers, "client.id": "app"}
     producer = confluent_kafka.Producer(common | {"transactional.id": "shop"})
-    producer.init_transactions(SECONDS)
+    producer.init_transactions(TIMEOUT_SECONDS)
     producer.begin_transaction()
     producer.produce("orders", b"paid")
-    producer.commit_transaction(SECONDS)
+    producer.commit_transaction(TIMEOUT_SECONDS)
     consumer = confluent_kafka.Consumer(
         common | {"group.id": "billing", "auto.offset.reset": "earliest", "fetch.wait.max.ms": 20}
     )
     try:
         consumer.subscribe(["orders"])
-        value = consumer.poll(SECONDS).value()
+        value = consumer.poll(TIMEOUT_SECONDS).value()
         consumer.commit(asynchronous=False)
         return value
     finally:
         consumer.close()
 
 
-def with_aiokafka(servers):
+def aiokafka_round_trip(servers):
     async def round_trip():
         async with aiokafka.AIOKafkaProducer(bootstrap_servers=servers, client_id="app") as producer:
             await producer.send_and_wait("orders", b"paid")
@@ -161,23 +161,23 @@ def with_aiokafka(servers):
             await consumer.commit()
             return record.value
 
-    return asyncio.run(asyncio.wait_for(round_trip(), SECONDS))
+    return asyncio.run(asyncio.wait_for(round_trip(), TIMEOUT_SECONDS))
 
 
-@pytest.mark.parametrize("round_trip", [with_kafka_python, with_confluent_kafka, with_aiokafka])
+@pytest.mark.parametrize("round_trip", [kafka_python_round_trip, confluent_kafka_round_trip, aiokafka_round_trip])
 @pytest.mark.parametrize(("release", "fetch_version"), [("2.1", 10), ("2.8", 12)])
 def test_clients_negotiate_down_and_work(round_trip, release, fetch_version):
     with chronik.Cluster(3, kafka_version=release, topics=["orders"]) as cluster:
         with Connection(cluster.bootstrap_servers) as connection:
             assert connection.api_versions()[FETCH] == (4, fetch_version)
         assert round_trip(cluster.bootstrap_servers) == b"paid"
-        cluster.wait_for_group("billing", "orders", timeout=SECONDS)
-        requests = [request for request in events(cluster, "request") if request.get("client") == "app"]
+        cluster.wait_for_group("billing", "orders", timeout=TIMEOUT_SECONDS)
+        requests = [request for request in timeline_events(cluster, "request") if request.get("client") == "app"]
     assert max(request["version"] for request in requests if request["api"] == "Fetch") <= fetch_version
     assert not [request for request in requests if "does not support" in request.get("closed", "")]
 
 
-def test_the_limit_does_not_apply_between_nodes_or_to_the_cluster_itself():
+def test_version_limit_does_not_apply_between_nodes_or_to_cluster_methods():
     with chronik.Cluster(3, kafka_version="2.1") as cluster:
         cluster.create_topic("orders", config={"retention.ms": 3_600_000})
         follower = cluster.followers("orders")[0]
@@ -185,8 +185,8 @@ def test_the_limit_does_not_apply_between_nodes_or_to_the_cluster_itself():
         with Connection(follower.pinned_bootstrap_servers) as connection:
             assert connection.produce("orders", [b"paid"]).error_code == 0
         cluster.leader("orders").kill()
-        wait_for(lambda: fetch_at(follower, "orders", 0).values == [b"paid"], SECONDS)
-        wait_for(lambda: list_offsets_at(follower, "orders").offset == 1, SECONDS)
+        wait_for(lambda: fetch_at(follower, "orders", 0).values == [b"paid"], TIMEOUT_SECONDS)
+        wait_for(lambda: list_offsets_at(follower, "orders").offset == 1, TIMEOUT_SECONDS)
         cluster.produce("orders", "shipped")
         assert [record.text for record in cluster.records("orders")] == ["paid", "shipped"]
 
@@ -194,7 +194,7 @@ def test_the_limit_does_not_apply_between_nodes_or_to_the_cluster_itself():
 def test_histories_work_on_the_oldest_release_with_authentication():
     with chronik.Cluster(3, kafka_version="2.1", security="SASL_PLAINTEXT") as cluster:
         with cluster.history("orders") as history:
-            wait_for(lambda: cluster.stats()["fetches_served_as_follower"] > 0, SECONDS)
+            wait_for(lambda: cluster.stats()["fetches_served_as_follower"] > 0, TIMEOUT_SECONDS)
         history.check()
 
 

@@ -14,7 +14,7 @@ ESTABLISHED, KEEPALIVE_TIMER = "01", "02"
 pytestmark = pytest.mark.skipif(not SOCKETS.exists(), reason="only Linux shows the timers of sockets")
 
 
-def is_kept_alive(port: int) -> bool:
+def has_keepalive_timer(port: int) -> bool:
     """Whether a connection that was accepted at the port has the timer running."""
     sockets = (line.split() for line in SOCKETS.read_text().splitlines()[1:])
     return any(
@@ -23,8 +23,8 @@ def is_kept_alive(port: int) -> bool:
     )
 
 
-def test_connections_of_clients_and_of_peers_are_kept_alive(processes):
+def test_client_and_peer_connections_use_tcp_keepalive(processes):
     with Connection(processes.addresses[1]) as connection:
         connection.metadata([])
-        wait_for(lambda: is_kept_alive(int(processes.addresses[1].rpartition(":")[2])), 10, "a client's timer")
-    wait_for(lambda: is_kept_alive(processes.peer_port(1)), 10, "a peer's timer")
+        wait_for(lambda: has_keepalive_timer(int(processes.addresses[1].rpartition(":")[2])), 10, "a client's timer")
+    wait_for(lambda: has_keepalive_timer(processes.peer_port(1)), 10, "a peer's timer")

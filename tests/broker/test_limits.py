@@ -17,14 +17,14 @@ def commit(node, group, partitions, metadata):
 
     codes = []
 
-    def attempt():
+    def try_commit():
         connection.ask("FindCoordinator", 2, key=group)
         response = connection.ask("OffsetCommit", 7, group_id=group, topics=[{"name": "t", "partitions": offsets}])
         codes.append(response["topics"][0]["partitions"][0]["error_code"])
         return codes[-1] not in COORDINATOR_ERRORS
 
     with Connection(node.bootstrap_servers, timeout=60) as connection:
-        wait_for(attempt, 60)
+        wait_for(try_commit, 60)
     return codes[-1]
 
 
@@ -54,7 +54,7 @@ def test_a_follower_gets_a_snapshot_in_chunks_over_tcp():
 
 
 @pytest.mark.extended(reason="commits 128 MiB of offsets")
-def test_offsets_are_rejected_at_the_limit_and_the_rest_survive_a_restart(tmp_path):
+def test_commits_beyond_the_state_limit_are_rejected_and_the_rest_survive_a_restart(tmp_path):
     config = {"offsets.topic.num.partitions": 1, "offsets.topic.segment.bytes": 125 << 20}
     with chronik.Cluster(1, data_dir=tmp_path, config=config) as cluster:
         cluster.create_topic("t", partitions=200)

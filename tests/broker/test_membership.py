@@ -8,27 +8,27 @@ import pytest
 
 import chronik
 from chronik.testing import Connection
-from tests.support.cli import data
-from tests.support.idempotent import IdempotentSends
+from tests.support.cli import run_json
+from tests.support.idempotent import BackgroundProducer
 from tests.support.readers import read_with_kafka_python
-from tests.support.web import Web
+from tests.support.web import WebClient
 
 TOPIC = "t"
 
 
-def test_nodes_come_and_go_and_a_producer_notices_nothing():
+def test_adding_and_removing_nodes_causes_no_producer_errors():
     with chronik.Cluster(3) as cluster:
         cluster.create_topic(TOPIC, partitions=1, replication_factor=3)
         # The first node stays, so that the producer can find the others by it.
         first = cluster.nodes[0]
-        with IdempotentSends(first.bootstrap_servers, TOPIC) as sends:
+        with BackgroundProducer(first.bootstrap_servers, TOPIC) as sends:
             cluster.wait_for(lambda: len(sends.acknowledged()) >= 50, 30)
             joined = cluster.add_node(rack="elsewhere")
             assert joined in cluster.nodes
             assert (joined.rack, joined.has_vote) == ("elsewhere", True)
-            leaver = next(node for node in (cluster.leader(TOPIC), *cluster.followers(TOPIC)) if node != first)
-            cluster.remove_node(leaver)
-            assert leaver not in cluster.nodes
+            removed = next(node for node in (cluster.leader(TOPIC), *cluster.followers(TOPIC)) if node != first)
+            cluster.remove_node(removed)
+            assert removed not in cluster.nodes
             goal = len(sends.acknowledged()) + 50
             cluster.wait_for(lambda: len(sends.acknowledged()) >= goal, 30)
             values = sends.finish()
@@ -37,7 +37,7 @@ def test_nodes_come_and_go_and_a_producer_notices_nothing():
             assert read_with_kafka_python(node.pinned_bootstrap_servers, TOPIC, len(values)) == values
 
 
-def test_a_wiped_node_that_is_admitted_again_stands_in_for_another():
+def test_readmitted_wiped_node_counts_toward_the_majority():
     with chronik.Cluster(3) as cluster:
         cluster.create_topic(TOPIC, partitions=1, replication_factor=3)
         wiped, other = cluster.followers(TOPIC)
@@ -52,7 +52,7 @@ def test_a_wiped_node_that_is_admitted_again_stands_in_for_another():
         assert read_with_kafka_python(wiped.pinned_bootstrap_servers, TOPIC, 1) == [b"held by two of three"]
 
 
-def test_a_removal_that_would_cost_the_majority_is_rejected():
+def test_removal_that_would_leave_no_live_majority_is_rejected():
     with chronik.Cluster(3) as cluster:
         cluster.create_topic(TOPIC)
         cluster.node(3).kill()
@@ -70,8 +70,8 @@ def test_partitions_are_under_replicated_until_a_removed_node_is_replaced():
             assert connection.ask("FindCoordinator", 1, key="group")["error_code"] == 0
 
         def under_replicated() -> tuple[int, int]:
-            rows = data(cluster, "topics list --internal")
-            in_web_ui = Web(cluster.http_url).api("cluster")["under_replicated_partitions"]
+            rows = run_json(cluster, "topics list --internal")
+            in_web_ui = WebClient(cluster.http_url).api("cluster")["under_replicated_partitions"]
             return sum(row["under_replicated"] for row in rows), in_web_ui
 
         cluster.node(3).kill()
@@ -94,7 +94,7 @@ def test_a_removal_that_waits_for_a_dead_node_is_logged_and_can_be_cancelled():
         with pytest.raises(chronik.KafkaError, match="was cancelled"):
             removal.result()
         cluster.wait_for(
-            lambda: sorted(data(cluster, "topics describe t")["partitions"][0]["replicas"]) == [1, 2, 3], 30
+            lambda: sorted(run_json(cluster, "topics describe t")["partitions"][0]["replicas"]) == [1, 2, 3], 30
         )
 
 

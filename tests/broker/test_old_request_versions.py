@@ -8,7 +8,7 @@ import chronik
 from chronik import _chronik
 from chronik.testing import Connection, encode_batch, wait_for
 
-SECONDS = 60
+TIMEOUT_SECONDS = 60
 
 
 @pytest.fixture(scope="module")
@@ -19,7 +19,7 @@ def cluster():
 
 @pytest.fixture
 def connection(cluster):
-    with Connection(cluster.bootstrap_servers, timeout=SECONDS) as connection:
+    with Connection(cluster.bootstrap_servers, timeout=TIMEOUT_SECONDS) as connection:
         yield connection
 
 
@@ -33,20 +33,20 @@ def start_producer(connection, transactional_id):
         response.update(connection.ask("InitProducerId", 1, **fields))
         return response["error_code"] == 0
 
-    wait_for(is_initialized, SECONDS)
+    wait_for(is_initialized, TIMEOUT_SECONDS)
     return {"transactional_id": transactional_id} | {name: response[name] for name in ("producer_id", "producer_epoch")}
 
 
 @pytest.mark.parametrize(("version", "error"), [(1, "INVALID_PRODUCER_EPOCH"), (2, "PRODUCER_FENCED")])
 @pytest.mark.parametrize(("api", "fields"), [("EndTxn", {}), ("AddOffsetsToTxn", {"group_id": "billing"})])
-def test_a_fenced_producer(connection, api, fields, version, error):
+def test_fenced_producer_error_depends_on_the_request_version(connection, api, fields, version, error):
     fenced = start_producer(connection, "shop")
     start_producer(connection, "shop")
     assert _chronik.error_name(connection.ask(api, version, **fenced, **fields)["error_code"]) == error
 
 
 @pytest.mark.parametrize(("version", "error"), [(3, "INVALID_TXN_STATE"), (4, "TRANSACTION_ABORTABLE")])
-def test_offsets_that_were_not_added_to_the_transaction(connection, version, error):
+def test_txn_offset_commit_error_without_add_offsets_depends_on_the_request_version(connection, version, error):
     producer = start_producer(connection, "copier")
     topics = [{"name": "orders", "partitions": [{"committed_offset": 1}]}]
 
@@ -55,12 +55,12 @@ def test_offsets_that_were_not_added_to_the_transaction(connection, version, err
         (topic,) = connection.ask("TxnOffsetCommit", version, group_id="billing", topics=topics, **producer)["topics"]
         return _chronik.error_name(topic["partitions"][0]["error_code"])
 
-    wait_for(lambda: "COORDINATOR" not in commit(), SECONDS)
+    wait_for(lambda: "COORDINATOR" not in commit(), TIMEOUT_SECONDS)
     assert commit() == error
 
 
 @pytest.mark.parametrize(("version", "error"), [(3, "NOT_LEADER_OR_FOLLOWER"), (4, "KAFKA_STORAGE_ERROR")])
-def test_a_storage_error_in_produce(cluster, connection, version, error):
+def test_produce_storage_error_depends_on_the_request_version(cluster, connection, version, error):
     topics = [{"name": "orders", "partition_data": [{"records": encode_batch([b"paid"])}]}]
     with cluster.intercept(api="Produce", error="KAFKA_STORAGE_ERROR"):
         (topic,) = connection.ask("Produce", version, acks=-1, timeout_ms=60_000, topic_data=topics)["responses"]
@@ -68,7 +68,7 @@ def test_a_storage_error_in_produce(cluster, connection, version, error):
 
 
 @pytest.mark.parametrize(("version", "error"), [(5, "NOT_LEADER_OR_FOLLOWER"), (6, "KAFKA_STORAGE_ERROR")])
-def test_a_storage_error_in_fetch(cluster, connection, version, error):
+def test_fetch_storage_error_depends_on_the_request_version(cluster, connection, version, error):
     topics = [{"topic": "orders", "partitions": [{"partition_max_bytes": 1000}]}]
     with cluster.intercept(api="Fetch", error="KAFKA_STORAGE_ERROR"):
         (topic,) = connection.ask("Fetch", version, topics=topics)["responses"]

@@ -8,12 +8,12 @@ import pytest
 from confluent_kafka import Producer
 
 import chronik
-from tests.support.readers import read_with_kafka_python, values_at
+from tests.support.readers import read_all_values, read_with_kafka_python
 
-LIVES = 3
+TOPIC_INCARNATIONS = 3
 
 
-def producer(cluster: chronik.Cluster, **options: str) -> Producer:
+def create_producer(cluster: chronik.Cluster, **options: str) -> Producer:
     return Producer({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0, **options})
 
 
@@ -29,26 +29,26 @@ def cluster(chronik_cluster_factory: Callable[..., chronik.Cluster]) -> chronik.
     return chronik_cluster_factory(3)
 
 
-def test_an_idempotent_producer_outlives_its_topic(cluster: chronik.Cluster) -> None:
-    session = producer(cluster, **{"enable.idempotence": "true"})
-    for life in range(LIVES):
+def test_idempotent_producer_keeps_working_after_its_topic_is_recreated(cluster: chronik.Cluster) -> None:
+    long_lived = create_producer(cluster, **{"enable.idempotence": "true"})
+    for incarnation in range(TOPIC_INCARNATIONS):
         cluster.create_topic("t")
         for value in (b"a", b"b"):
-            send(session, value)
-        assert values_at(cluster.leader("t").pinned_bootstrap_servers, "t") == [b"a", b"b"], life
+            send(long_lived, value)
+        assert read_all_values(cluster.leader("t").pinned_bootstrap_servers, "t") == [b"a", b"b"], incarnation
         cluster.delete_topic("t")
 
 
-def test_a_transactional_producer_outlives_its_topic(cluster: chronik.Cluster) -> None:
-    session = producer(cluster, **{"transactional.id": "session"})
-    session.init_transactions(20)
-    for life in range(LIVES):
+def test_transactional_producer_keeps_working_after_its_topic_is_recreated(cluster: chronik.Cluster) -> None:
+    long_lived = create_producer(cluster, **{"transactional.id": "session"})
+    long_lived.init_transactions(20)
+    for incarnation in range(TOPIC_INCARNATIONS):
         cluster.create_topic("t")
-        values = [b"a%d" % life, b"b%d" % life]
-        session.begin_transaction()
+        values = [b"a%d" % incarnation, b"b%d" % incarnation]
+        long_lived.begin_transaction()
         for value in values:
-            send(session, value)
-        session.commit_transaction(20)
+            send(long_lived, value)
+        long_lived.commit_transaction(20)
         # The records become visible to this reader only when the commit marker reaches the new topic.
         address = cluster.leader("t").pinned_bootstrap_servers
         assert read_with_kafka_python(address, "t", len(values), isolation_level="read_committed") == values
@@ -56,17 +56,15 @@ def test_a_transactional_producer_outlives_its_topic(cluster: chronik.Cluster) -
 
 
 @pytest.mark.parametrize("put_back", ["reset", "restore"])
-def test_producers_from_before_and_after_a_state_was_put_back_are_told_apart(
-    cluster: chronik.Cluster, put_back: str
-) -> None:
+def test_producer_ids_are_not_reused_after_reset_or_restore(cluster: chronik.Cluster, rollback: str) -> None:
     """With one id for both, the second value of one would be taken for a repetition of the other's."""
-    first = cluster.snapshot()
+    empty_snapshot = cluster.snapshot()
     cluster.create_topic("t")
-    old = producer(cluster, **{"enable.idempotence": "true"})
+    old = create_producer(cluster, **{"enable.idempotence": "true"})
     send(old, b"before")
-    cluster.reset() if put_back == "reset" else cluster.restore(first)
+    cluster.reset() if rollback == "reset" else cluster.restore(empty_snapshot)
     cluster.create_topic("t")
-    new = producer(cluster, **{"enable.idempotence": "true"})
+    new = create_producer(cluster, **{"enable.idempotence": "true"})
     for sender, value in ((new, b"a"), (old, b"b"), (new, b"c"), (old, b"d")):
         send(sender, value)
-    assert values_at(cluster.leader("t").pinned_bootstrap_servers, "t") == [b"a", b"b", b"c", b"d"]
+    assert read_all_values(cluster.leader("t").pinned_bootstrap_servers, "t") == [b"a", b"b", b"c", b"d"]

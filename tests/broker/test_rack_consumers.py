@@ -21,7 +21,7 @@ from kafka import KafkaConsumer, TopicPartition
 
 import chronik
 from chronik.testing import Connection, fetch_at, wait_for
-from tests.support.replicas import RETRIABLE, Rises
+from tests.support.replicas import RETRIABLE, CounterDeltas
 
 # Shorter than the timers by which the clients would recover on their own; the first is a request timeout of 30 s.
 PROGRESS_SECONDS = 25.0
@@ -88,16 +88,16 @@ def aiokafka(cluster: chronik.Cluster, rack: str, topic: str) -> Generator[Poll]
 def write(cluster: chronik.Cluster, topic: str, values: list[bytes]) -> None:
     for value in values:
 
-        def is_written(value: bytes = value) -> bool:
+        def try_produce(value: bytes = value) -> bool:
             with Connection(cluster.leader(topic).bootstrap_servers, timeout=5) as connection:
                 return connection.produce(topic, [value]).error_code == 0
 
-        wait_for(is_written, 10)
+        wait_for(try_produce, 10)
 
 
-def assert_reads_on(cluster: chronik.Cluster, topic: str, poll: Poll, fault: Callable[[], None]) -> None:
+def assert_consumer_continues(cluster: chronik.Cluster, topic: str, poll: Poll, fault: Callable[[], None]) -> None:
     follower = cluster.followers(topic)[0]
-    rises = Rises([follower])
+    deltas = CounterDeltas([follower])
     before = [b"before-%d" % number for number in range(10)]
     after = [b"after-%d" % number for number in range(10)]
     values: list[bytes] = []
@@ -108,7 +108,7 @@ def assert_reads_on(cluster: chronik.Cluster, topic: str, poll: Poll, fault: Cal
 
     write(cluster, topic, before)
     wait_for(lambda: has_read(len(before)), 15)
-    assert rises.of(follower, "fetches_served_as_follower") > 0
+    assert deltas.of(follower, "fetches_served_as_follower") > 0
     fault()
     write(cluster, topic, after)
     wait_for(lambda: has_read(len(before + after)), PROGRESS_SECONDS, "progress after the fault")
@@ -130,47 +130,49 @@ FAULTS = {
 def test_a_consumer_with_a_rack_continues_after_a_fault(chronik_cluster, topic, client, fault):
     leader, follower = chronik_cluster.leader(topic), chronik_cluster.followers(topic)[0]
     with client(chronik_cluster, follower.rack, topic) as poll:
-        assert_reads_on(chronik_cluster, topic, poll, lambda: FAULTS[fault](chronik_cluster, leader, follower))
+        assert_consumer_continues(
+            chronik_cluster, topic, poll, lambda: FAULTS[fault](chronik_cluster, leader, follower)
+        )
 
 
-def test_a_frozen_follower_costs_no_more_than_the_clients_request_timeout(chronik_cluster, topic):
+def test_consumer_leaves_a_frozen_follower_after_its_request_timeout(chronik_cluster, topic):
     """Its sockets stay open, so only the client's own timeout tells it; ours is made short here."""
     follower = chronik_cluster.followers(topic)[0]
     with kafka_python(chronik_cluster, follower.rack, topic, request_timeout_ms=1500, fetch_max_wait_ms=200) as poll:
-        assert_reads_on(chronik_cluster, topic, poll, follower.freeze)
+        assert_consumer_continues(chronik_cluster, topic, poll, follower.freeze)
 
 
 @pytest.mark.parametrize("client", [kafka_python, confluent, aiokafka], ids=lambda client: client.__name__)
-def test_a_restarted_follower_is_read_from_again(chronik_cluster, topic, client):
+def test_restarted_follower_serves_rack_consumers_again(chronik_cluster, topic, client):
     follower = chronik_cluster.followers(topic)[0]
     follower.kill()
     follower.restart()
-    rises = Rises([follower])
+    deltas = CounterDeltas([follower])
     with client(chronik_cluster, follower.rack, topic) as poll:
         write(chronik_cluster, topic, [b"again"])
         values: list[bytes] = []
         wait_for(lambda: values.extend(poll()) or values == [b"again"], 10)
         # The leader may have answered that one, before it heard from the follower again.
-        wait_for(lambda: values.extend(poll()) or rises.of(follower, "fetches_served_as_follower") > 0, 10)
+        wait_for(lambda: values.extend(poll()) or deltas.of(follower, "fetches_served_as_follower") > 0, 10)
     assert values == [b"again"]
 
 
-def test_a_follower_that_cannot_prove_the_end_sends_a_rack_aware_client_back_to_the_leader(chronik_cluster, topic):
+def test_follower_redirects_rack_aware_client_to_leader_when_read_gate_fails(chronik_cluster, topic):
     """Instead of an error, which would keep kafka-python there; the answer claims nothing about the end."""
     leader, follower = chronik_cluster.leader(topic), chronik_cluster.followers(topic)[0]
     write(chronik_cluster, topic, [b"a"])
     assert fetch_at(follower, topic, rack=follower.rack).values == [b"a"]
     chronik_cluster.cut(leader, follower)
-    sent_back = fetch_at(follower, topic, 1, rack=follower.rack, wait_ms=250)
-    assert (sent_back.error_code, sent_back.preferred_read_replica, sent_back.values) == (0, leader.id, [])
-    watermarks = (sent_back.high_watermark, sent_back.last_stable_offset, sent_back.log_start_offset)
+    redirect = fetch_at(follower, topic, 1, rack=follower.rack, wait_ms=250)
+    assert (redirect.error_code, redirect.preferred_read_replica, redirect.values) == (0, leader.id, [])
+    watermarks = (redirect.high_watermark, redirect.last_stable_offset, redirect.log_start_offset)
     assert watermarks == (-1, -1, -1)
     assert fetch_at(follower, topic, 1, wait_ms=250).error_code in RETRIABLE
     write(chronik_cluster, topic, [b"b"])
     assert fetch_at(leader, topic, 1, rack=follower.rack).values == [b"b"]
 
 
-def test_librdkafka_sees_no_false_end_at_a_follower_that_is_cut_off(chronik_cluster, topic):
+def test_librdkafka_sees_no_false_eof_when_its_follower_is_cut_off_from_the_leader(chronik_cluster, topic):
     leader, follower = chronik_cluster.leader(topic), chronik_cluster.followers(topic)[0]
     write(chronik_cluster, topic, [b"a"])
     consumer = ConfluentConsumer(

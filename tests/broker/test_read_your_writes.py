@@ -12,15 +12,15 @@ import pytest
 import chronik
 from chronik.errors import HistoryError
 from chronik.testing import Connection, FetchResult, History, fetch_at
-from tests.support.replicas import RETRIABLE, Replicas, Rises, checked_history
+from tests.support.replicas import RETRIABLE, CounterDeltas, Replicas, checked_history
 
-DISTURBANCES = 6
+FAULT_ROUNDS = 6
 
 
-def loop(replicas: Replicas, history: History, loops: int) -> None:
+def produce_and_read_at_every_replica(replicas: Replicas, history: History, loops: int) -> None:
     """Produce, then at once Fetch and ListOffsets at each replica, one after the other; all of it recorded."""
-    writer = replicas.recorded(replicas.leader, history)
-    readers = [replicas.recorded(node, history) for node in replicas.nodes]
+    writer = replicas.recorded_connection(replicas.leader, history)
+    readers = [replicas.recorded_connection(node, history) for node in replicas.nodes]
     for number in range(loops):
         written = writer.produce(replicas.topic, [b"value-%d" % number])
         assert written.error_code == 0
@@ -33,20 +33,20 @@ def loop(replicas: Replicas, history: History, loops: int) -> None:
     "loops", [500, pytest.param(10_000, marks=pytest.mark.extended(reason="sends 70,000 requests in sequence"))]
 )
 def test_every_write_is_read_immediately_at_every_replica(chronik_cluster, replicas: Replicas, loops: int):
-    rises, history = Rises(chronik_cluster.nodes), History()
-    loop(replicas, history, loops)
+    deltas, history = CounterDeltas(chronik_cluster.nodes), History()
+    produce_and_read_at_every_replica(replicas, history, loops)
     verdict = history.check()
     assert verdict.events == loops * (1 + 2 * len(replicas.nodes))
     for node in replicas.nodes:
-        assert rises.of(node, "read_gate_rounds") >= loops
-        assert rises.of(node, "read_gate_timeouts") == 0
+        assert deltas.of(node, "read_gate_rounds") >= loops
+        assert deltas.of(node, "read_gate_timeouts") == 0
     for follower in replicas.followers:
-        assert rises.of(follower, "fetches_served_as_follower") == loops
-    assert rises.of(replicas.leader, "fetches_served_as_leader") == loops
+        assert deltas.of(follower, "fetches_served_as_follower") == loops
+    assert deltas.of(replicas.leader, "fetches_served_as_leader") == loops
 
 
 @pytest.mark.parametrize("transport", ["inproc", "tcp"])
-def test_reads_stay_true_with_writes_from_many_connections(chronik_cluster_factory, transport):
+def test_reads_are_linearizable_with_writes_from_many_connections(chronik_cluster_factory, transport):
     cluster = chronik_cluster_factory(3, transport=transport)
     cluster.create_topic("busy")
     with checked_history(cluster, "busy") as history:
@@ -54,16 +54,16 @@ def test_reads_stay_true_with_writes_from_many_connections(chronik_cluster_facto
         history.wait_for_writes(500)
 
 
-def test_reads_stay_true_while_leadership_moves(chronik_cluster, topic):
+def test_reads_are_linearizable_during_leadership_transfers(chronik_cluster, topic):
     with checked_history(chronik_cluster, topic) as history:
-        for _ in range(DISTURBANCES):
+        for _ in range(FAULT_ROUNDS):
             for node in chronik_cluster.nodes:
                 chronik_cluster.transfer_leader(topic, 0, node)
                 history.wait_for_writes(20)
                 history.wait_for_reads(20, chronik_cluster.nodes)
 
 
-def test_reads_stay_true_while_a_follower_lags(chronik_cluster, topic):
+def test_reads_are_linearizable_while_a_follower_lags(chronik_cluster, topic):
     leader, follower = chronik_cluster.leader(topic), chronik_cluster.followers(topic)[0]
     with checked_history(chronik_cluster, topic) as history:
         chronik_cluster.delay(leader, follower, 30)
@@ -74,9 +74,9 @@ def test_reads_stay_true_while_a_follower_lags(chronik_cluster, topic):
 
 
 @pytest.mark.parametrize("direction", ["from-leader", "to-leader"])
-def test_reads_stay_true_while_links_are_cut_one_way(chronik_cluster, topic, direction):
+def test_reads_are_linearizable_while_links_are_cut_one_way(chronik_cluster, topic, direction):
     with checked_history(chronik_cluster, topic) as history:
-        for _ in range(DISTURBANCES):
+        for _ in range(FAULT_ROUNDS):
             leader = chronik_cluster.leader(topic)
             follower = next(node for node in chronik_cluster.followers(topic))
             pair = (leader, follower) if direction == "from-leader" else (follower, leader)
@@ -86,7 +86,7 @@ def test_reads_stay_true_while_links_are_cut_one_way(chronik_cluster, topic, dir
             history.wait_for_reads(10, chronik_cluster.nodes)
 
 
-def test_reads_stay_true_while_messages_are_lost(chronik_cluster, topic):
+def test_reads_are_linearizable_while_messages_are_lost(chronik_cluster, topic):
     nodes = chronik_cluster.nodes
     with checked_history(chronik_cluster, topic) as history:
         for a, b in ((0, 1), (1, 2), (0, 2)):
@@ -97,9 +97,9 @@ def test_reads_stay_true_while_messages_are_lost(chronik_cluster, topic):
         history.wait_for_reads(50, nodes)
 
 
-def test_reads_stay_true_while_the_leader_is_isolated(chronik_cluster, topic):
+def test_reads_are_linearizable_while_the_leader_is_isolated(chronik_cluster, topic):
     with checked_history(chronik_cluster, topic) as history:
-        for _ in range(DISTURBANCES):
+        for _ in range(FAULT_ROUNDS):
             leader = chronik_cluster.leader(topic)
             errors_before = history.refusals(leader)
             chronik_cluster.isolate(leader)
@@ -110,10 +110,10 @@ def test_reads_stay_true_while_the_leader_is_isolated(chronik_cluster, topic):
             history.wait_for_reads(10, chronik_cluster.nodes)
 
 
-def test_reads_stay_true_while_a_node_is_frozen(chronik_cluster, topic):
+def test_reads_are_linearizable_while_the_leader_is_frozen(chronik_cluster, topic):
     """The frozen leader wakes up with old reads in its queue and must not answer them from the past."""
     with checked_history(chronik_cluster, topic) as history:
-        for _ in range(DISTURBANCES // 2):
+        for _ in range(FAULT_ROUNDS // 2):
             leader = chronik_cluster.leader(topic)
             leader.freeze()
             others = [node for node in chronik_cluster.nodes if node != leader]
@@ -123,14 +123,14 @@ def test_reads_stay_true_while_a_node_is_frozen(chronik_cluster, topic):
             history.wait_for_reads(10, chronik_cluster.nodes)
 
 
-def test_a_leader_that_was_frozen_answers_no_queued_read_from_the_past(chronik_cluster, topic):
+def test_thawed_leader_returns_no_stale_data_for_queued_fetches(chronik_cluster, topic):
     """Reads sent while it sleeps, after others have acknowledged more: answered when it wakes, not from its past."""
-    for _ in range(DISTURBANCES):
+    for _ in range(FAULT_ROUNDS):
         old = chronik_cluster.leader(topic)
-        assert stale_answers_after_a_freeze(chronik_cluster, topic, old) == []
+        assert stale_responses_after_freeze(chronik_cluster, topic, old) == []
 
 
-def stale_answers_after_a_freeze(cluster: chronik.Cluster, topic: str, old: chronik.Node) -> list[FetchResult]:
+def stale_responses_after_freeze(cluster: chronik.Cluster, topic: str, old: chronik.Node) -> list[FetchResult]:
     connections = [Connection(old.bootstrap_servers, timeout=15) for _ in range(20)]
     try:
         for connection in connections:
@@ -154,7 +154,7 @@ def stale_answers_after_a_freeze(cluster: chronik.Cluster, topic: str, old: chro
     ]
 
 
-def test_a_deposed_leader_that_is_cut_off_answers_a_retriable_error(chronik_cluster, topic, replicas: Replicas):
+def test_isolated_deposed_leader_returns_a_retriable_error(chronik_cluster, topic, replicas: Replicas):
     old = replicas.leader
     assert replicas.at(old).produce(topic, [b"before"]).error_code == 0
     chronik_cluster.isolate(old)
@@ -175,7 +175,7 @@ def test_a_deposed_leader_that_is_cut_off_answers_a_retriable_error(chronik_clus
     chronik_cluster.wait_for(lambda: replicas.at(old).fetch(topic, written.base_offset).values == [b"after"])
 
 
-def test_a_follower_cut_off_from_the_leader_never_says_nothing_new(chronik_cluster, topic, replicas: Replicas):
+def test_isolated_follower_returns_an_error_instead_of_an_empty_response(chronik_cluster, topic, replicas: Replicas):
     """Cut from the leader only: it cannot pass the gate, so it must refuse."""
     leader, follower = replicas.leader, replicas.followers[0]
     assert replicas.at(leader).produce(topic, [b"one"]).error_code == 0
@@ -191,15 +191,15 @@ def test_a_follower_cut_off_from_the_leader_never_says_nothing_new(chronik_clust
 
 def test_a_parked_fetch_at_a_follower_is_woken_by_the_write(chronik_cluster, topic, replicas: Replicas):
     follower = replicas.followers[0]
-    rises = Rises([follower])
+    deltas = CounterDeltas([follower])
     with ThreadPoolExecutor(1) as pool:
         parked = pool.submit(fetch_at, follower, topic, 0, wait_ms=20_000, timeout=25)
-        chronik_cluster.wait_for(lambda: rises.of(follower, "read_gate_rounds") > 0)
+        chronik_cluster.wait_for(lambda: deltas.of(follower, "read_gate_rounds") > 0)
         assert replicas.at(replicas.leader).produce(topic, [b"wake"]).error_code == 0
         assert parked.result(timeout=5).values == [b"wake"]
 
 
-def test_an_empty_answer_at_the_end_comes_with_the_true_end(chronik_cluster, topic, replicas: Replicas):
+def test_empty_fetch_at_the_log_end_returns_the_current_high_watermark(chronik_cluster, topic, replicas: Replicas):
     assert replicas.at(replicas.leader).produce(topic, [b"a", b"b"]).error_code == 0
     for node in replicas.nodes:
         response = replicas.at(node).fetch(topic, 2, max_wait_ms=0)
@@ -208,7 +208,7 @@ def test_an_empty_answer_at_the_end_comes_with_the_true_end(chronik_cluster, top
         assert replicas.at(node).fetch(topic, 3).error_code == 1
 
 
-def test_a_thousand_fetches_at_the_tail_share_two_rounds(chronik_cluster, topic, replicas: Replicas):
+def test_a_thousand_fetches_at_the_log_end_share_two_read_index_rounds(chronik_cluster, topic, replicas: Replicas):
     """1,000 fetches at once cost two rounds beyond those in flight: the first starts one, all others share the next.
 
     They really arrive at once, however slow this process is: a frozen node reads none of them until it thaws.
@@ -223,17 +223,17 @@ def test_a_thousand_fetches_at_the_tail_share_two_rounds(chronik_cluster, topic,
     try:
         for connection in connections:
             connection.api_versions()
-        rises = Rises([follower])
+        deltas = CounterDeltas([follower])
         follower.freeze()
         sent = [send_fetch(connection, topic, 1) for connection in connections]
-        assert rises.of(follower, "read_gate_waits") == 0
+        assert deltas.of(follower, "read_gate_waits") == 0
         follower.thaw()
-        chronik_cluster.wait_for(lambda: rises.of(follower, "read_gate_waits") >= len(connections), 20)
+        chronik_cluster.wait_for(lambda: deltas.of(follower, "read_gate_waits") >= len(connections), 20)
         assert replicas.at(replicas.leader).produce(topic, [b"second"]).error_code == 0
         for connection, correlation in zip(connections, sent, strict=True):
             assert receive_fetch(connection, correlation).values == [b"second"]
-        assert rises.of(follower, "fetches_served_as_follower") == len(connections)
-        assert 1 <= rises.of(follower, "read_gate_rounds") <= 3
+        assert deltas.of(follower, "fetches_served_as_follower") == len(connections)
+        assert 1 <= deltas.of(follower, "read_gate_rounds") <= 3
     finally:
         for connection in connections:
             connection.close()
@@ -254,21 +254,21 @@ def receive_fetch(connection: Connection, correlation: int) -> FetchResult:
 
 
 @pytest.mark.filterwarnings("ignore::chronik.ChronikWarning")
-def test_control_without_the_gate_the_loop_finds_stale_reads(chronik_cluster_factory):
+def test_control_without_read_gate_the_checker_finds_stale_reads(chronik_cluster_factory):
     cluster = chronik_cluster_factory(3, config={"chronik.test.gate": "off"})
     cluster.create_topic("control")
     with Replicas(cluster, "control") as replicas:
-        rises, history = Rises(cluster.nodes), History()
+        deltas, history = CounterDeltas(cluster.nodes), History()
         for follower in replicas.followers:
             cluster.delay(replicas.leader, follower, 2)
-        loop(replicas, history, 100)
+        produce_and_read_at_every_replica(replicas, history, 100)
         with pytest.raises(HistoryError, match="stale-read"):
             history.check()
-        assert all(rises.of(node, "read_gate_rounds") == 0 for node in cluster.nodes)
+        assert all(deltas.of(node, "read_gate_rounds") == 0 for node in cluster.nodes)
 
 
 @pytest.mark.filterwarnings("ignore::chronik.ChronikWarning")
-def test_control_without_the_gate_a_deposed_leader_lies(chronik_cluster_factory):
+def test_control_without_read_gate_a_deposed_leader_returns_a_stale_empty_response(chronik_cluster_factory):
     cluster = chronik_cluster_factory(3, config={"chronik.test.gate": "off"})
     cluster.create_topic("control")
     with Replicas(cluster, "control") as replicas:
@@ -281,27 +281,27 @@ def test_control_without_the_gate_a_deposed_leader_lies(chronik_cluster_factory)
 
 
 @pytest.mark.filterwarnings("ignore::chronik.ChronikWarning")
-def test_control_without_the_gate_a_leader_that_was_frozen_answers_from_its_past(chronik_cluster_factory):
+def test_control_without_read_gate_a_thawed_leader_returns_stale_data(chronik_cluster_factory):
     cluster = chronik_cluster_factory(3, config={"chronik.test.gate": "off"})
     cluster.create_topic("control")
-    assert stale_answers_after_a_freeze(cluster, "control", cluster.leader("control")) != []
+    assert stale_responses_after_freeze(cluster, "control", cluster.leader("control")) != []
 
 
 @pytest.mark.parametrize("consistency", ["local", "tail"])
-def test_weaker_modes_are_explicit_and_pass_no_needless_gate(chronik_cluster, chronik_topic, consistency):
+def test_weaker_read_consistency_modes_skip_the_read_gate_where_allowed(chronik_cluster, chronik_topic, consistency):
     chronik_cluster.create_topic(chronik_topic, config={"chronik.read.consistency": consistency})
     with Replicas(chronik_cluster, chronik_topic) as replicas:
         assert replicas.at(replicas.leader).produce(chronik_topic, [b"a"]).error_code == 0
         follower = replicas.followers[0]
         chronik_cluster.wait_for(lambda: replicas.at(follower).fetch(chronik_topic).values == [b"a"])
-        rises = Rises([follower])
+        deltas = CounterDeltas([follower])
         assert replicas.at(follower).fetch(chronik_topic, 0).values == [b"a"]
-        assert rises.of(follower, "read_gate_rounds") == 0
+        assert deltas.of(follower, "read_gate_rounds") == 0
         assert replicas.at(follower).fetch(chronik_topic, 1, max_wait_ms=0).values == []
-        assert (rises.of(follower, "read_gate_rounds") > 0) == (consistency == "tail")
+        assert (deltas.of(follower, "read_gate_rounds") > 0) == (consistency == "tail")
 
 
-def test_control_followers_refuse_when_follower_reads_are_off(chronik_cluster_factory, monkeypatch):
+def test_control_followers_reject_fetches_when_follower_reads_are_disabled(chronik_cluster_factory, monkeypatch):
     monkeypatch.setenv("CHRONIK_FETCH_FROM_FOLLOWERS", "false")
     cluster = chronik_cluster_factory(3)
     cluster.create_topic("refused")
@@ -309,17 +309,17 @@ def test_control_followers_refuse_when_follower_reads_are_off(chronik_cluster_fa
         assert replicas.at(replicas.leader).produce("refused", [b"a"]).error_code == 0
         assert replicas.at(replicas.leader).fetch("refused", rack="rack-2").values == [b"a"]
         for follower in replicas.followers:
-            rises = Rises([follower])
+            deltas = CounterDeltas([follower])
             assert replicas.at(follower).fetch("refused").error_code == 6
-            assert rises.of(follower, "fetches_served_as_follower") == 0
+            assert deltas.of(follower, "fetches_served_as_follower") == 0
 
 
-def test_the_gate_gives_up_after_its_cap(chronik_cluster_factory):
+def test_read_gate_times_out_after_the_configured_maximum_wait(chronik_cluster_factory):
     cluster = chronik_cluster_factory(3, config={"chronik.fetch.follower.max.wait.ms": 300})
     cluster.create_topic("capped")
     with Replicas(cluster, "capped") as replicas:
         follower = replicas.followers[0]
         cluster.isolate(follower)
-        rises = Rises([follower])
+        deltas = CounterDeltas([follower])
         assert replicas.at(follower).fetch("capped", max_wait_ms=60_000).error_code in RETRIABLE
-        assert rises.of(follower, "read_gate_timeouts") > 0
+        assert deltas.of(follower, "read_gate_timeouts") > 0

@@ -28,7 +28,7 @@ def cluster(request):
         yield cluster
 
 
-def by_confluent(settings):
+def produce_with_confluent(settings):
     producer = confluent_kafka.Producer(settings)
     failures = []
     producer.produce("orders", b"v", on_delivery=lambda error, _: failures.append(error))
@@ -36,13 +36,13 @@ def by_confluent(settings):
     assert failures == [None]
 
 
-def by_kafka_python(settings):
+def produce_with_kafka_python(settings):
     producer = kafka.KafkaProducer(**settings)
     producer.send("orders", b"v").get(TIMEOUT)
     producer.close()
 
 
-def by_aiokafka(settings):
+def produce_with_aiokafka(settings):
     async def send():
         producer = aiokafka.AIOKafkaProducer(**settings)
         await producer.start()
@@ -52,13 +52,17 @@ def by_aiokafka(settings):
     asyncio.run(send())
 
 
-CLIENTS = {"confluent-kafka": by_confluent, "kafka-python": by_kafka_python, "aiokafka": by_aiokafka}
+CLIENTS = {
+    "confluent-kafka": produce_with_confluent,
+    "kafka-python": produce_with_kafka_python,
+    "aiokafka": produce_with_aiokafka,
+}
 
 
 @pytest.mark.parametrize("client", CLIENTS)
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 @pytest.mark.parametrize("user", USERS)
-def test_every_client_logs_in_by_every_mechanism(cluster, client, mechanism, user):
+def test_every_client_authenticates_with_every_mechanism(cluster, client, mechanism, user):
     CLIENTS[client](cluster.client_config(user, client, mechanism=mechanism))
 
 
@@ -74,7 +78,7 @@ def connection_error(settings):
     pytest.fail("the client was not told that it is refused")
 
 
-def test_a_node_says_how_it_talks(cluster):
+def test_listeners_config_shows_the_security_protocol(cluster):
     settings = cluster.client_config("alice")
     node = confluent_kafka.admin.ConfigResource("broker", "1")
     client = confluent_kafka.admin.AdminClient(settings)
@@ -82,57 +86,57 @@ def test_a_node_says_how_it_talks(cluster):
     assert described.result(TIMEOUT)["listeners"].value.startswith(f"{settings['security.protocol']}://")
 
 
-def test_a_changed_password_is_refused_with_the_old_one(cluster):
+def test_old_password_is_rejected_after_a_password_change(cluster):
     cluster.set_password("carol", "first")
     before = cluster.client_config("carol")
-    by_confluent(before)
+    produce_with_confluent(before)
     cluster.set_password("carol", "second")
     assert "uthentication" in connection_error(before)
-    by_confluent(cluster.client_config("carol"))
+    produce_with_confluent(cluster.client_config("carol"))
     cluster.set_password("carol", None)
     with pytest.raises(chronik.InvalidValueError, match="'carol' has no password"):
         cluster.client_config("carol")
 
 
-def test_a_token_counts_until_it_expires(cluster):
+def test_token_is_accepted_unless_it_is_expired_or_has_a_bad_signature(cluster):
     def with_token(token):
         return cluster.client_config("alice", mechanism="OAUTHBEARER", token=token)
 
-    by_confluent(with_token(cluster.token("alice", lifetime=60)))
+    produce_with_confluent(with_token(cluster.token("alice", lifetime=60)))
     assert "has expired" in connection_error(with_token(cluster.token("alice", lifetime=-60)))
     assert "the signature does not match any key" in connection_error(with_token(cluster.token("alice") + "AAAA"))
 
 
-def test_who_does_not_log_in_is_served_nothing(cluster):
+def test_unauthenticated_client_cannot_connect(cluster):
     with pytest.raises((kafka.errors.KafkaError, ValueError)):
         kafka.KafkaProducer(bootstrap_servers=cluster.bootstrap_servers, api_version_auto_timeout_ms=2000)
 
 
 @pytest.mark.parametrize("certificate", ["expired", "wrong-host"])
-def test_nodes_that_show_a_bad_certificate_are_not_trusted(certificate):
+def test_client_rejects_a_broker_with_an_invalid_certificate(certificate):
     with chronik.Cluster(1, security="SASL_SSL", users=USERS) as cluster:
         cluster.use_certificate(certificate)
         assert "certificate" in connection_error(cluster.client_config("alice"))
         cluster.use_certificate("valid")
         cluster.create_topic("orders")
-        by_confluent(cluster.client_config("alice"))
+        produce_with_confluent(cluster.client_config("alice"))
 
 
-def test_a_client_is_who_its_certificate_says():
+def test_client_certificate_determines_the_principal():
     acls = [chronik.Acl("alice", "write", topic="orders")]
     with chronik.Cluster(1, security="SSL", acls=acls) as cluster:
         cluster.create_topic("orders")
         for client, produce in CLIENTS.items():
             produce(cluster.client_config("alice", client))
         with pytest.raises(kafka.errors.TopicAuthorizationFailedError):
-            by_kafka_python(cluster.client_config("bob", "kafka-python"))
+            produce_with_kafka_python(cluster.client_config("bob", "kafka-python"))
         assert connection_error(cluster.client_config("alice", certificate="expired"))
         assert connection_error(cluster.client_config("alice", certificate="revoked"))
         cluster.wait_for(lambda: "Revoked" in str(cluster.nodes[0].logs()))
 
 
-def test_clients_that_check_refuse_a_revoked_certificate():
-    def shake_hands():
+def test_clients_that_check_revocation_reject_a_revoked_broker_certificate():
+    def perform_handshake():
         (node,) = cluster.nodes
         with socket.create_connection((node.host, node.port), TIMEOUT) as plain:
             context.wrap_socket(plain, server_hostname=node.host).close()
@@ -141,16 +145,16 @@ def test_clients_that_check_refuse_a_revoked_certificate():
         settings = cluster.client_config("alice", check_revocation=True)
         context = cluster.client_config("alice", "aiokafka", check_revocation=True)["ssl_context"]
         context.verify_flags |= ssl.VERIFY_X509_STRICT  # the default since Python 3.13
-        by_confluent(settings)
-        shake_hands()
+        produce_with_confluent(settings)
+        perform_handshake()
         cluster.use_certificate("revoked")
         assert "certificate" in connection_error(settings)
         with pytest.raises(ssl.SSLCertVerificationError, match="revoked"):
-            shake_hands()
+            perform_handshake()
     assert not Path(settings["ssl.crl.location"]).parent.exists()
 
 
-def test_rights_begin_and_end_while_clients_run():
+def test_acls_are_enforced_and_their_removal_affects_running_clients():
     acls = [
         chronik.Acl("alice", "write", topic="orders"),
         chronik.Acl("bob", "read", topic="ord*"),
@@ -158,10 +162,10 @@ def test_rights_begin_and_end_while_clients_run():
     ]
     with chronik.Cluster(3, security="SASL_PLAINTEXT", users=USERS, acls=acls) as cluster:
         cluster.create_topic("orders")
-        by_confluent(cluster.client_config("alice"))
+        produce_with_confluent(cluster.client_config("alice"))
         # Without the right to write anywhere it gets no producer id.
         with pytest.raises(kafka.errors.KafkaError, match="ClusterAuthorizationFailed"):
-            by_kafka_python(cluster.client_config("bob", "kafka-python"))
+            produce_with_kafka_python(cluster.client_config("bob", "kafka-python"))
         consumer = confluent_kafka.Consumer(
             cluster.client_config("bob") | {"group.id": "g", "auto.offset.reset": "earliest"}
         )
@@ -190,12 +194,12 @@ def test_rights_begin_and_end_while_clients_run():
         ),
     ],
 )
-def test_mistakes_say_what_to_write(options, message):
+def test_invalid_security_options_raise_descriptive_errors(options, message):
     with pytest.raises((chronik.InvalidValueError, chronik.InvalidTypeError), match=message):
         chronik.Cluster(1, **options).start()
 
 
-def test_an_empty_list_of_entries_allows_nothing():
+def test_empty_acl_list_denies_access():
     with chronik.Cluster(1, security="SASL_PLAINTEXT", users=USERS, acls=[]) as cluster:
         cluster.create_topic("orders")
         settings = cluster.client_config("alice", "kafka-python")
@@ -205,10 +209,10 @@ def test_an_empty_list_of_entries_allows_nothing():
         ):
             producer.send("orders", b"refused").get(TIMEOUT)
         cluster.add_acls([chronik.Acl("alice", "write", topic="orders")])
-        by_kafka_python(settings)
+        produce_with_kafka_python(settings)
 
 
-def test_an_entry_is_about_one_thing():
+def test_acl_requires_exactly_one_resource():
     with pytest.raises(chronik.InvalidValueError, match="exactly one resource"):
         chronik.Acl("alice", "read")
     with pytest.raises(chronik.InvalidValueError, match="exactly one resource"):
@@ -216,7 +220,7 @@ def test_an_entry_is_about_one_thing():
 
 
 @pytest.mark.parametrize("security", ["SASL_SSL", "SASL_PLAINTEXT", "SSL"])
-def test_waits_and_histories_work_at_a_secured_cluster(security):
+def test_waits_and_histories_work_on_a_secured_cluster(security):
     users = {} if security == "SSL" else USERS
     acls = [chronik.Acl("alice", "all", topic="orders"), chronik.Acl("alice", "read", group="g")]
     with chronik.Cluster(3, security=security, users=users, acls=acls) as cluster:
@@ -225,7 +229,7 @@ def test_waits_and_histories_work_at_a_secured_cluster(security):
         history.check()
         cluster.create_topic("orders")
         settings = cluster.client_config("alice")
-        by_confluent(settings)
+        produce_with_confluent(settings)
         consumer = confluent_kafka.Consumer(settings | {"group.id": "g", "auto.offset.reset": "earliest"})
         consumer.subscribe(["orders"])
         assert consumer.poll(TIMEOUT).value() == b"v"

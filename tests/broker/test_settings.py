@@ -35,7 +35,7 @@ def is_served(client: socket.socket) -> bool:
         return False
 
 
-def neighbours() -> int:
+def find_consecutive_ports() -> int:
     """The first of two free ports that follow each other."""
     first, second = free_ports(2)
     while second != first + 1:
@@ -43,8 +43,8 @@ def neighbours() -> int:
     return first
 
 
-def test_clients_are_told_the_addresses_of_the_listener_they_came_through():
-    port = neighbours()
+def test_metadata_advertises_the_listener_that_the_client_connected_to():
+    port = find_consecutive_ports()
     listeners = {"listeners": f"APP://127.0.0.1:{port}", "advertised.listeners": f"APP://localhost:{port}"}
     with chronik.Cluster(2, config=listeners) as cluster:
         cluster.create_topic("orders", partitions=4)
@@ -66,7 +66,7 @@ def test_clients_are_told_the_addresses_of_the_listener_they_came_through():
         consumer.close()
 
 
-def test_each_server_lists_its_listeners_in_any_order(tmp_path: Path):
+def test_servers_may_list_their_listeners_in_different_orders(tmp_path: Path):
     ports = free_ports(6)
     network, host, raft = ports[:2], ports[2:4], ports[4:]
     peers = [f'[[peers]]\nid = {id + 1}\naddr = "127.0.0.1:{network[id]}"\nraft_port = {raft[id]}\n' for id in (0, 1)]
@@ -107,12 +107,12 @@ def advertised_ports(port: int) -> set[int]:
         ({"listeners": "A://127.0.0.1:29092,B://127.0.0.1:29093"}, "choose ports that are further apart"),
     ],
 )
-def test_a_listener_that_cannot_be_says_why(config, expected):
+def test_invalid_listener_config_is_rejected_with_a_reason(config, expected):
     with pytest.raises(ChronikError, match=expected):
         chronik.Cluster(2, config=config).start()
 
 
-def test_an_address_has_no_more_connections_than_it_may():
+def test_max_connections_per_ip_is_enforced():
     with chronik.Cluster(1, config={"max.connections.per.ip": 2}) as cluster:
         clients = [connect(cluster) for _ in range(2)]
         assert all(map(is_served, clients))
@@ -120,12 +120,12 @@ def test_an_address_has_no_more_connections_than_it_may():
             assert not is_served(third)
         clients.pop().close()
         cluster.wait_for(lambda: cluster.stats()["connections_open"] == 1)
-        with connect(cluster) as next_one:
-            assert is_served(next_one)
+        with connect(cluster) as next_client:
+            assert is_served(next_client)
         clients.pop().close()
 
 
-def test_a_client_waits_where_all_connections_are_taken():
+def test_client_waits_when_max_connections_is_reached():
     with chronik.Cluster(1, config={"max.connections": 1}) as cluster:
         first, second = connect(cluster), connect(cluster)
         assert is_served(first)
@@ -138,7 +138,7 @@ def test_a_client_waits_where_all_connections_are_taken():
         second.close()
 
 
-def test_a_silent_connection_is_closed_in_time():
+def test_idle_connection_is_closed_after_connections_max_idle_ms():
     with chronik.Cluster(1, config={"connections.max.idle.ms": 300}) as cluster, connect(cluster) as client:
         assert is_served(client)
         # The default is ten minutes, so without the setting `recv` would raise TimeoutError.
@@ -147,7 +147,7 @@ def test_a_silent_connection_is_closed_in_time():
             pass
 
 
-def test_a_request_may_be_as_large_as_the_setting_says():
+def test_request_above_socket_request_max_bytes_closes_the_connection():
     with chronik.Cluster(1, config={"socket.request.max.bytes": 1_000}) as cluster:
         with connect(cluster) as client:
             assert is_served(client)
@@ -156,7 +156,7 @@ def test_a_request_may_be_as_large_as_the_setting_says():
             assert client.recv(1) == b""
 
 
-def test_a_fetch_is_no_larger_than_the_broker_lets_it_be():
+def test_fetch_response_is_limited_by_broker_fetch_max_bytes():
     with chronik.Cluster(1, config={"fetch.max.bytes": 2_000}) as cluster:
         cluster.create_topic("t")
         with Connection(cluster.bootstrap_servers) as connection:
@@ -165,7 +165,7 @@ def test_a_fetch_is_no_larger_than_the_broker_lets_it_be():
             assert 0 < len(connection.fetch("t", 0).data) <= 2_000
 
 
-def test_compaction_begins_as_soon_as_the_setting_says():
+def test_short_log_cleaner_backoff_starts_compaction_promptly():
     topic = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0.01, "internal.segment.bytes": 1_000}
     with chronik.Cluster(1, config={"log.cleaner.backoff.ms": 100}) as cluster:
         cluster.create_topic("t", config=topic)

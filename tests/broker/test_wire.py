@@ -11,19 +11,19 @@ import pytest
 
 import chronik
 from chronik.testing import Connection, FetchPartition, encode_batch
-from tests.support.replicas import Replicas, Rises
+from tests.support.replicas import CounterDeltas, Replicas
 
 API_VERSIONS = 18
 
 
-def test_answers_leave_in_request_order_although_a_later_one_is_ready_first(chronik_cluster, topic, replicas):
+def test_responses_are_sent_in_request_order_even_if_a_later_one_is_ready_first(chronik_cluster, topic, replicas):
     connection = replicas.at(replicas.leader)
     requested = {"topic": topic, "partitions": [{"partition_max_bytes": 1000}]}
-    begun = time.monotonic()
+    start_time = time.monotonic()
     first = connection.start("Fetch", 11, topics=[requested], max_wait_ms=400, min_bytes=1)
     second = connection.start("Metadata", 7, topics=[{"name": topic}])
     assert connection.finish("Fetch", 11, first)["responses"][0]["partitions"][0]["error_code"] == 0
-    assert time.monotonic() - begun > 0.3
+    assert time.monotonic() - start_time > 0.3
     assert connection.finish("Metadata", 7, second)["topics"][0]["name"] == topic
 
 
@@ -34,7 +34,7 @@ def test_pipelined_produces_keep_their_order(chronik_cluster, topic, replicas: R
     assert offsets == list(range(100))
 
 
-def test_a_produce_without_acks_has_no_answer(chronik_cluster, topic, replicas: Replicas):
+def test_produce_with_acks_0_gets_no_response(chronik_cluster, topic, replicas: Replicas):
     connection = replicas.at(replicas.leader)
     connection.produce(topic, [b"silent"], acks=0)
     # The next answer on the connection is that of the next request: `receive` checks the correlation id.
@@ -42,19 +42,19 @@ def test_a_produce_without_acks_has_no_answer(chronik_cluster, topic, replicas: 
     chronik_cluster.wait_for(lambda: connection.fetch(topic).values == [b"silent"])
 
 
-def test_a_produce_without_acks_to_a_follower_closes_the_connection(chronik_cluster, topic, replicas: Replicas):
+def test_produce_with_acks_0_to_a_follower_closes_the_connection(chronik_cluster, topic, replicas: Replicas):
     with Connection(replicas.followers[0].bootstrap_servers, timeout=10) as connection:
         connection.produce(topic, [b"lost"], acks=0)
         assert connection.socket.recv(1) == b""
 
 
-def test_api_versions_in_an_unknown_version_answers_in_version_0(chronik_cluster: chronik.Cluster):
+def test_api_versions_request_with_unknown_version_gets_a_version_0_response(chronik_cluster: chronik.Cluster):
     with Connection(chronik_cluster.nodes[0].bootstrap_servers) as connection:
         response = connection.finish("ApiVersions", 0, connection.send(API_VERSIONS, 99, b"anything"))
         assert response["error_code"] == 35
         # The connection is still good.
-        (offered,) = response["api_keys"]
-        assert offered in connection.ask("ApiVersions", 0)["api_keys"]
+        (advertised,) = response["api_keys"]
+        assert advertised in connection.ask("ApiVersions", 0)["api_keys"]
 
 
 def test_empty_records_are_never_null(chronik_cluster, topic, replicas: Replicas):
@@ -63,23 +63,21 @@ def test_empty_records_are_never_null(chronik_cluster, topic, replicas: Replicas
         assert not replicas.at(node).fetch(topic, 99, max_wait_ms=0).data_was_null
 
 
-def test_a_leader_hints_at_the_follower_in_the_clients_rack_and_a_follower_never_hints(
-    chronik_cluster, topic, replicas: Replicas
-):
+def test_only_the_leader_names_a_preferred_read_replica_in_the_clients_rack(chronik_cluster, topic, replicas: Replicas):
     assert replicas.at(replicas.leader).produce(topic, [b"a"]).error_code == 0
     for follower in replicas.followers:
-        rises = Rises([replicas.leader])
+        deltas = CounterDeltas([replicas.leader])
         hint = replicas.at(replicas.leader).fetch(topic, rack=follower.rack, max_wait_ms=10_000)
         assert (hint.error_code, hint.preferred_read_replica, hint.values) == (0, follower.id, [])
-        assert rises.of(replicas.leader, "preferred_replica_hints") == 1
-        assert rises.of(replicas.leader, "fetches_served_as_leader") == 0
+        assert deltas.of(replicas.leader, "preferred_replica_hints") == 1
+        assert deltas.of(replicas.leader, "fetches_served_as_leader") == 0
         served = replicas.at(follower).fetch(topic, rack=follower.rack)
         assert (served.preferred_read_replica, served.values) == (-1, [b"a"])
-    own = replicas.at(replicas.leader).fetch(topic, rack=replicas.leader.rack)
-    assert (own.preferred_read_replica, own.values) == (-1, [b"a"])
+    at_leader = replicas.at(replicas.leader).fetch(topic, rack=replicas.leader.rack)
+    assert (at_leader.preferred_read_replica, at_leader.values) == (-1, [b"a"])
 
 
-def test_no_hint_to_a_dead_follower(chronik_cluster, topic, replicas: Replicas):
+def test_dead_follower_is_not_a_preferred_read_replica(chronik_cluster, topic, replicas: Replicas):
     follower = replicas.followers[0]
     assert replicas.at(replicas.leader).produce(topic, [b"a"]).error_code == 0
     follower.kill()
@@ -88,7 +86,7 @@ def test_no_hint_to_a_dead_follower(chronik_cluster, topic, replicas: Replicas):
         chronik_cluster.wait_for(lambda: follower.id not in {b.node_id for b in connection.metadata().brokers})
 
 
-def test_at_least_one_batch_comes_back_whatever_the_limit_and_limits_hold_above(chronik_cluster, topic, replicas):
+def test_fetch_respects_max_bytes_but_returns_at_least_one_batch(chronik_cluster, topic, replicas):
     connection = replicas.at(replicas.leader)
     for _ in range(3):
         assert connection.produce(topic, [b"x" * 10_000]).error_code == 0
@@ -103,13 +101,15 @@ def test_a_fetch_inside_a_batch_returns_the_whole_batch(chronik_cluster, topic, 
         assert [record.offset for record in replicas.at(node).fetch(topic, 1).records] == [0, 1, 2]
 
 
-def test_the_producers_bytes_come_back_but_for_offset_and_epoch(chronik_cluster, topic, replicas: Replicas):
+def test_fetched_batch_equals_the_produced_batch_except_for_offset_and_epoch(
+    chronik_cluster, topic, replicas: Replicas
+):
     sent = encode_batch([b"value"], key=b"key")
     assert replicas.at(replicas.leader).produce(topic, batch=sent).error_code == 0
     for node in replicas.nodes:
-        got = replicas.at(node).fetch(topic).data
-        assert got[16:] == sent[16:]
-        assert struct.unpack(">i", got[12:16])[0] >= 1
+        fetched = replicas.at(node).fetch(topic).data
+        assert fetched[16:] == sent[16:]
+        assert struct.unpack(">i", fetched[12:16])[0] >= 1
 
 
 def test_list_offsets_by_time_finds_the_record(chronik_cluster, topic, replicas: Replicas):
@@ -124,7 +124,7 @@ def test_list_offsets_by_time_finds_the_record(chronik_cluster, topic, replicas:
         assert (connection.list_offsets(topic, -2).offset, connection.list_offsets(topic, -1).offset) == (0, 3)
 
 
-def test_a_short_limit_starves_no_partition(chronik_cluster, chronik_topic):
+def test_multi_partition_fetch_returns_records_of_every_partition(chronik_cluster, chronik_topic):
     chronik_cluster.create_topic(chronik_topic, partitions=3)
     node = chronik_cluster.nodes[0]
     for partition in range(3):
@@ -136,7 +136,7 @@ def test_a_short_limit_starves_no_partition(chronik_cluster, chronik_topic):
     assert {response.partition for response in responses if response.values} == {0, 1, 2}
 
 
-def test_unknown_topics_and_partitions_are_named_as_such(chronik_cluster, topic, replicas: Replicas):
+def test_missing_topic_or_partition_returns_unknown_topic_or_partition(chronik_cluster, topic, replicas: Replicas):
     for node in replicas.nodes:
         connection = replicas.at(node)
         assert connection.fetch("no-such-topic").error_code == 3
@@ -144,7 +144,7 @@ def test_unknown_topics_and_partitions_are_named_as_such(chronik_cluster, topic,
         assert connection.fetch(topic, partition=7).error_code == 3
 
 
-def test_fetch_creates_no_topic_and_metadata_only_when_asked(chronik_cluster, chronik_topic):
+def test_topic_is_auto_created_only_by_a_metadata_request_that_allows_it(chronik_cluster, chronik_topic):
     with Connection(chronik_cluster.nodes[0].bootstrap_servers) as connection:
         assert connection.fetch(chronik_topic).error_code == 3
         assert connection.metadata([chronik_topic]).topics[0].error_code == 3
@@ -154,7 +154,7 @@ def test_fetch_creates_no_topic_and_metadata_only_when_asked(chronik_cluster, ch
         chronik_cluster.wait_for(lambda: connection.metadata([chronik_topic]).topics[0].error_code == 0)
 
 
-def test_a_deleted_topic_is_gone_at_every_node_and_its_successor_is_empty(chronik_cluster, topic, replicas: Replicas):
+def test_deleted_topic_is_gone_on_every_node_and_is_empty_when_recreated(chronik_cluster, topic, replicas: Replicas):
     assert replicas.at(replicas.leader).produce(topic, [b"old"]).error_code == 0
     chronik_cluster.delete_topic(topic)
     for node in replicas.nodes:
@@ -165,7 +165,7 @@ def test_a_deleted_topic_is_gone_at_every_node_and_its_successor_is_empty(chroni
         assert (response.error_code, response.high_watermark, response.values) == (0, 0, [])
 
 
-def test_a_created_topic_is_known_to_every_node_with_its_leader(chronik_cluster: chronik.Cluster):
+def test_every_node_knows_a_new_topic_and_its_leaders_when_creation_returns(chronik_cluster: chronik.Cluster):
     connections = [Connection(node.bootstrap_servers) for node in chronik_cluster.nodes]
     for number in range(30):
         chronik_cluster.create_topic(f"known-{number}", partitions=2)
@@ -181,7 +181,7 @@ def test_a_created_topic_is_known_to_every_node_with_its_leader(chronik_cluster:
         connection.close()
 
 
-def test_find_coordinator_tells_the_truth(chronik_cluster: chronik.Cluster):
+def test_every_node_returns_the_same_coordinator_with_its_correct_address(chronik_cluster: chronik.Cluster):
     """Every node names the same coordinator, with the address it has."""
     found = set()
     for node in chronik_cluster.nodes:
@@ -193,7 +193,7 @@ def test_find_coordinator_tells_the_truth(chronik_cluster: chronik.Cluster):
     assert f"{host}:{port}" == chronik_cluster.node(coordinator).bootstrap_servers
 
 
-def test_every_offered_version_of_a_request_is_answered(chronik_cluster: chronik.Cluster, topic: str):
+def test_every_advertised_metadata_version_is_served(chronik_cluster: chronik.Cluster, topic: str):
     """Version tables, headers and layouts agree, from the oldest form to the newest."""
     with Connection(chronik_cluster.nodes[0].bootstrap_servers) as connection:
         low, high = connection.api_versions()[3]
@@ -203,13 +203,13 @@ def test_every_offered_version_of_a_request_is_answered(chronik_cluster: chronik
             assert {broker["node_id"] for broker in response["brokers"]} == {node.id for node in chronik_cluster.nodes}
 
 
-def test_an_answer_can_be_read_by_hand(chronik_cluster: chronik.Cluster):
+def test_raw_response_can_be_decoded_field_by_field(chronik_cluster: chronik.Cluster):
     with Connection(chronik_cluster.nodes[0].bootstrap_servers) as connection:
         reader = connection.call(API_VERSIONS, 0, b"")
         assert reader.int16() == 0
-        offered = reader.array(lambda r: (r.int16(), (r.int16(), r.int16())))
+        advertised = reader.array(lambda r: (r.int16(), (r.int16(), r.int16())))
         assert reader.remaining == 0
-        assert dict(offered) == connection.api_versions()
+        assert dict(advertised) == connection.api_versions()
 
 
 @pytest.mark.parametrize(
@@ -226,7 +226,7 @@ def test_an_answer_can_be_read_by_hand(chronik_cluster: chronik.Cluster):
         ("FindCoordinator", 0, {"key": "k" * 40_000}, ValueError, "length 40000 is above the maximum of 32767"),
     ],
 )
-def test_a_request_that_cannot_be_is_refused_by_name(
+def test_connection_rejects_an_invalid_request_before_sending_it(
     chronik_cluster: chronik.Cluster, api: str, version: int, fields: dict[str, Any], error: type[Exception], text: str
 ):
     with Connection(chronik_cluster.nodes[0].bootstrap_servers) as connection:

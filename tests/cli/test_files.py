@@ -8,14 +8,14 @@ import json
 import pytest
 
 from chronik._formats import limits
-from tests.support.cli import data, run
+from tests.support.cli import run, run_json
 
 pytestmark = pytest.mark.chronik(nodes=1)
 
 ROWS = [{"id": "007", "city": "Köln, Süd"}, {"id": "8", "city": 'The "Hub"'}]
 CSV = 'id,city\n007,"Köln, Süd"\n8,"The ""Hub"""\n'
 JSONL = "".join(json.dumps(row, ensure_ascii=False) + "\n" for row in ROWS)
-SAVED = {
+ENCODERS = {
     "plain": lambda text: text.encode(),
     "utf-8-bom": lambda text: text.encode("utf-8-sig"),
     "utf-16-crlf": lambda text: text.replace("\n", "\r\n").encode("utf-16"),
@@ -27,16 +27,16 @@ SAVED = {
 }
 
 
-def loaded(cluster, how: str, content: bytes) -> list[tuple[str, object]]:
-    run(cluster, f"produce t --key-field id {how}", input=content)
+def load_and_consume(cluster, options: str, content: bytes) -> list[tuple[str, object]]:
+    run(cluster, f"produce t --key-field id {options}", input=content)
     return [(record["key"], json.loads(record["value"])) for record in run(cluster, "consume t --json").objects]
 
 
 @pytest.mark.parametrize("text", [CSV, JSONL], ids=["csv", "jsonl"])
-@pytest.mark.parametrize("saved", SAVED)
-def test_encodings_and_line_ends_load_however_the_input_is_cut(chronik_cluster, monkeypatch, text, saved):
+@pytest.mark.parametrize("saved", ENCODERS)
+def test_encodings_and_line_endings_load_when_read_one_byte_at_a_time(chronik_cluster, monkeypatch, text, encoder):
     monkeypatch.setattr(limits, "READ_BYTES", 1)
-    assert loaded(chronik_cluster, "", SAVED[saved](text)) == [(row["id"], row) for row in ROWS]
+    assert load_and_consume(chronik_cluster, "", ENCODERS[encoder](text)) == [(row["id"], row) for row in ROWS]
 
 
 @pytest.mark.parametrize(
@@ -51,8 +51,8 @@ def test_encodings_and_line_ends_load_however_the_input_is_cut(chronik_cluster, 
         ("--columns id,city", CSV.partition("\n")[2].encode()),
     ],
 )
-def test_what_spreadsheets_save_loads(chronik_cluster, how, content):
-    assert loaded(chronik_cluster, how, content) == [(row["id"], row) for row in ROWS]
+def test_csv_dialects_of_spreadsheets_are_loaded(chronik_cluster, options, content):
+    assert load_and_consume(chronik_cluster, options, content) == [(row["id"], row) for row in ROWS]
 
 
 @pytest.mark.parametrize(
@@ -76,23 +76,25 @@ def test_what_spreadsheets_save_loads(chronik_cluster, how, content):
     ],
     ids=lambda value: "" if isinstance(value, bytes) else value,
 )
-def test_a_bad_file_is_refused_whole(chronik_cluster, tmp_path, monkeypatch, name, how, content, message):
+def test_malformed_file_is_rejected_before_anything_is_written(
+    chronik_cluster, tmp_path, monkeypatch, name, options, content, message
+):
     monkeypatch.setattr(limits, "RECORD_BYTES_MAX", 500)
     (tmp_path / name).write_bytes(content)
-    assert f"{name}, {message}" in run(chronik_cluster, f"produce t {how}", tmp_path / name, code=1).errors
-    assert data(chronik_cluster, "topics") == []
+    assert f"{name}, {message}" in run(chronik_cluster, f"produce t {options}", tmp_path / name, code=1).errors
+    assert run_json(chronik_cluster, "topics") == []
 
 
-def test_key_time_and_headers_come_from_fields_and_options(chronik_cluster):
+def test_key_timestamp_and_headers_come_from_fields_and_options(chronik_cluster):
     line = '{"customer": {"id": 7}, "at": "2020-01-01T00:00:00Z",  "price": 1.10}'
     chronik_cluster.create_topic("t", config={"retention.ms": "-1"})
     run(chronik_cluster, "produce t --key-field customer.id --timestamp-field at -H a=b=c", input=line.encode())
-    record = data(chronik_cluster, "consume t")
+    record = run_json(chronik_cluster, "consume t")
     assert (record["key"], record["value"], record["timestamp"]) == ("7", line, 1_577_836_800_000)
     assert record["headers"] == [{"name": "a", "value": "b=c"}]
 
 
-def test_lines_and_raw_files_stay_as_they_are(chronik_cluster):
+def test_lines_and_raw_input_are_produced_unchanged(chronik_cluster):
     assert "looks like a header row" in run(chronik_cluster, "produce t", input=b"id,city\n\n a\rb \r\n").errors
     run(chronik_cluster, "produce t --keep-empty", input=b"\n")
     run(chronik_cluster, "produce t --format raw -k k", input=b"\xff\0\r\n")

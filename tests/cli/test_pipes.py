@@ -12,7 +12,7 @@ import pytest
 
 SCRIPTS = Path(sys.executable).parent
 # What shells show for a program that could not go on for want of a reader.
-UNREAD = 141
+EXIT_BROKEN_PIPE = 141
 
 # With their exit codes, whichever of the outputs is closed.
 COMMANDS = {
@@ -25,7 +25,7 @@ COMMANDS = {
 
 
 @pytest.fixture
-def unread() -> Iterator[int]:
+def closed_pipe() -> Iterator[int]:
     """A pipe that nobody reads."""
     reader, writer = os.pipe()
     os.close(reader)
@@ -44,13 +44,13 @@ def run(line: str, *, stdout: int = subprocess.PIPE, stderr: int = subprocess.PI
 
 
 @pytest.mark.parametrize("line", COMMANDS)
-def test_a_command_ends_quietly_and_its_exit_code_says_how(line: str, unread: int):
-    code, _, errors = run(line, stdout=unread)
+def test_closed_pipe_causes_no_traceback_and_keeps_the_exit_code(line: str, closed_pipe: int):
+    code, _, errors = run(line, stdout=closed_pipe)
     assert code == COMMANDS[line]
     assert "Traceback" not in errors
     assert "broken invariant" not in errors
-    assert run(line, stderr=unread)[0] == COMMANDS[line]
+    assert run(line, stderr=closed_pipe)[0] == COMMANDS[line]
 
 
-def test_a_cluster_ends_when_nobody_reads_its_addresses(unread: int):
-    assert run("chronik cluster --nodes 1", stdout=unread) == (UNREAD, "", "")
+def test_cluster_command_exits_when_its_stdout_is_closed(closed_pipe: int):
+    assert run("chronik cluster --nodes 1", stdout=closed_pipe) == (EXIT_BROKEN_PIPE, "", "")

@@ -15,7 +15,7 @@ import pytest
 from chronik._cli import arguments
 from chronik._cli.run_command import cluster_options
 from tests.support.cli import CHRONIK, ENVIRONMENT
-from tests.support.ports import free_ports, listens
+from tests.support.ports import free_ports, is_listening
 
 UNITTEST_MODULE = """
 import os, unittest
@@ -60,7 +60,7 @@ def test_a_unittest_module_runs_without_edits(tmp_path):
     done = run(*options, "--", sys.executable, "-m", "unittest", cwd=tmp_path)
     assert (done.returncode, "Ran 1 test" in done.stderr) == (0, True), done.stderr
     assert "chronik: warning: KAFKA_HEAP_OPTS has no effect" in done.stderr
-    assert not listens(port)
+    assert not is_listening(port)
 
 
 def test_a_shell_script_reaches_the_cluster_and_sets_the_exit_status():
@@ -77,7 +77,7 @@ def test_a_shell_script_reaches_the_cluster_and_sets_the_exit_status():
     assert (done.returncode, done.stderr, response, servers.count(","), argument) == (5, "", "ping", 1, "--help")
 
 
-def test_a_command_that_is_killed_gives_the_status_that_a_shell_would():
+def test_command_killed_by_a_signal_gives_status_128_plus_the_signal_number():
     done = run("--port", "auto", "sh", "-c", 'test -n "$KAFKA_BOOTSTRAP_SERVERS" && kill -PIPE $$')
     assert done.returncode == 128 + signal.SIGPIPE
 

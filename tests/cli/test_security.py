@@ -13,7 +13,7 @@ SECRET = 'hunter2 "é\\,='
 WITH_SASL = pytest.mark.chronik(nodes=1, security="SASL_SSL", users={"alice": SECRET})
 
 
-def attempt(folder: Path, properties: dict[str, str], line: str = "topics create orders") -> str:
+def run_with_properties(folder: Path, properties: dict[str, str], line: str = "topics create orders") -> str:
     """All that a command prints, with these properties in a file as Windows saves it."""
     lines = ["# of an application", "linger.ms : 5"]
     for name, value in properties.items():
@@ -36,37 +36,39 @@ def attempt(folder: Path, properties: dict[str, str], line: str = "topics create
     ("client", "mechanism"),
     [("java", "PLAIN"), ("confluent-kafka", "SCRAM-SHA-256"), ("java", "SCRAM-SHA-512"), ("java", "OAUTHBEARER")],
 )
-def test_a_login_works_with_the_right_secret_only(chronik_cluster, tmp_path, client, mechanism):
+def test_authentication_succeeds_only_with_valid_credentials(chronik_cluster, tmp_path, client, mechanism):
     properties = chronik_cluster.client_config("alice", client, mechanism=mechanism)
-    assert attempt(tmp_path, properties) == "created topic orders\n"
+    assert run_with_properties(tmp_path, properties) == "created topic orders\n"
     wrong = {"sasl.password": "hunter22", "sasl.oauthbearer.token": chronik_cluster.token("alice", lifetime=-600)}
-    assert "SASL_AUTHENTICATION_FAILED" in attempt(tmp_path, properties | wrong)
+    assert "SASL_AUTHENTICATION_FAILED" in run_with_properties(tmp_path, properties | wrong)
 
 
 @WITH_SASL
-def test_the_brokers_certificate_is_checked(chronik_cluster, tmp_path):
+def test_broker_certificate_is_verified(chronik_cluster, tmp_path):
     properties = chronik_cluster.client_config("alice", check_revocation=True)
-    assert "security.protocol (now PLAINTEXT)" in attempt(tmp_path, properties | {"security.protocol": "PLAINTEXT"})
+    assert "security.protocol (now PLAINTEXT)" in run_with_properties(
+        tmp_path, properties | {"security.protocol": "PLAINTEXT"}
+    )
     for kind in ("revoked", "wrong-host"):
         chronik_cluster.use_certificate(kind)
-        assert "is not trusted" in attempt(tmp_path, properties)
-    assert "created" in attempt(tmp_path, properties | {"ssl.endpoint.identification.algorithm": ""})
+        assert "is not trusted" in run_with_properties(tmp_path, properties)
+    assert "created" in run_with_properties(tmp_path, properties | {"ssl.endpoint.identification.algorithm": ""})
 
 
 @pytest.mark.chronik(nodes=1, security="SASL_SSL", users={"alice": SECRET}, http=True)
-def test_the_same_login_serves_for_progress_over_https(chronik_cluster, tmp_path):
+def test_progress_query_over_https_uses_the_sasl_credentials(chronik_cluster, tmp_path):
     line = f"cluster describe --http {chronik_cluster.http_url}"
     for mechanism in ("OAUTHBEARER", "PLAIN"):
         properties = chronik_cluster.client_config("alice", "java", mechanism=mechanism)
-        assert attempt(tmp_path, properties, line) == "no background tasks\n"
-    assert "returned HTTP 401" in attempt(tmp_path, properties | {"sasl.password": "hunter22"}, line)
+        assert run_with_properties(tmp_path, properties, line) == "no background tasks\n"
+    assert "returned HTTP 401" in run_with_properties(tmp_path, properties | {"sasl.password": "hunter22"}, line)
 
 
 @pytest.mark.chronik(nodes=1, security="SSL", acls=[])
-def test_a_client_certificate_logs_in_and_missing_rights_are_named(chronik_cluster, tmp_path):
+def test_client_certificate_authenticates_and_authorization_errors_are_shown(chronik_cluster, tmp_path):
     properties = chronik_cluster.client_config("alice", "java")
-    assert "TOPIC_AUTHORIZATION_FAILED" in attempt(tmp_path, properties)
-    described = attempt(tmp_path, properties, "cluster describe")
+    assert "TOPIC_AUTHORIZATION_FAILED" in run_with_properties(tmp_path, properties)
+    described = run_with_properties(tmp_path, properties, "cluster describe")
     assert "sizes and progress: CLUSTER_AUTHORIZATION_FAILED" in described
     assert "rack-1" in described
 
@@ -81,7 +83,7 @@ def test_a_client_certificate_logs_in_and_missing_rights_are_named(chronik_clust
         ("-X security.protocol=SSL -X ssl.key.pem=hunter2", "is not PEM"),
     ],
 )
-def test_a_mistyped_secret_is_not_repeated(chronik_cluster, words, message):
+def test_error_about_a_mistyped_option_does_not_print_the_secret(chronik_cluster, words, message):
     errors = run(chronik_cluster, f"topics {words}", code=2).errors
     assert message in errors
     assert "hunter2" not in errors

@@ -25,7 +25,7 @@ from tests.support.cli import run
         ("groups reset billing --to-earliest", "use --to beginning"),
     ],
 )
-def test_an_unknown_word_gets_a_pointer(chronik_cluster, line, message):
+def test_unknown_command_or_option_gets_a_suggestion(chronik_cluster, line, message):
     (error,) = run(chronik_cluster, line, code=2).errors.splitlines()
     assert message in error
 

@@ -17,12 +17,12 @@ from pathlib import Path
 import pytest
 
 from chronik.testing import wait_for
-from tests.support.cli import CHRONIK, ENVIRONMENT, command_arguments, data, run
+from tests.support.cli import CHRONIK, ENVIRONMENT, command_arguments, run, run_json
 
 pytestmark = pytest.mark.chronik(nodes=1)
 
 # Shells edit lines only in their controlling terminal.
-TAKE_TERMINAL = (
+EXEC_WITH_CONTROLLING_TERMINAL = (
     "import fcntl, os, sys, termios; fcntl.ioctl(0, termios.TIOCSCTTY, 0); os.execvp(sys.argv[1], sys.argv[1:])"
 )
 
@@ -35,7 +35,7 @@ class Terminal:
     def type(self, text: str) -> None:
         os.write(self._descriptor, text.encode())
 
-    def until(self, text: str) -> str:
+    def read_until(self, text: str) -> str:
         """What is shown from the last call up to this text."""
 
         def is_shown() -> bool:
@@ -54,61 +54,68 @@ class Terminal:
 
 @contextlib.contextmanager
 def terminal(command: list[str], columns: int = 80, **variables: str) -> Iterator[Terminal]:
-    ours, theirs = os.openpty()
-    fcntl.ioctl(theirs, termios.TIOCSWINSZ, struct.pack("4H", 24, columns, 0, 0))
+    test_end, child_end = os.openpty()
+    fcntl.ioctl(child_end, termios.TIOCSWINSZ, struct.pack("4H", 24, columns, 0, 0))
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     with subprocess.Popen(
-        [sys.executable, "-S", "-c", TAKE_TERMINAL, *command],
-        stdin=theirs,
-        stdout=theirs,
-        stderr=theirs,
+        [sys.executable, "-S", "-c", EXEC_WITH_CONTROLLING_TERMINAL, *command],
+        stdin=child_end,
+        stdout=child_end,
+        stderr=child_end,
         env=ENVIRONMENT | {"TERM": "xterm", "PATH": path, "PYTHONUTF8": "1"} | variables,
         start_new_session=True,
     ) as process:
         try:
-            yield Terminal(ours)
+            yield Terminal(test_end)
         finally:
             process.kill()
-            os.close(ours)
-            os.close(theirs)
+            os.close(test_end)
+            os.close(child_end)
 
 
-def test_a_list_fits_a_terminal_and_is_whole_in_a_pipe(chronik_cluster):
+def test_table_is_truncated_in_a_terminal_but_not_in_a_pipe(chronik_cluster):
     name = f"orders-{'x' * 200}-v2"
     chronik_cluster.create_topic(name)
     with terminal(CHRONIK + command_arguments(chronik_cluster, "topics"), columns=50) as screen:
-        lines = screen.until("(1 more column with --json)").splitlines()
+        lines = screen.read_until("(1 more column with --json)").splitlines()
     assert max(map(len, lines)) == 50
     assert lines[1].startswith("orders-x...xxxxx-v2")
     assert run(chronik_cluster, "topics").lines[1].startswith(name)
 
 
 @pytest.mark.parametrize("how", ["", "--json", "-K :"])
-def test_no_control_character_of_a_record_reaches_a_terminal(chronik_cluster, how):
-    odd = "\x1b[2J\x07\x7f\x9b\u202e"
-    run(chronik_cluster, "produce t --format raw -k", odd, "-H", f"h={odd}", input=f"{odd}over".encode())
-    with terminal(CHRONIK + command_arguments(chronik_cluster, f"consume t {how}")) as screen:
-        shown = screen.until("over")
+def test_no_control_character_of_a_record_reaches_a_terminal(chronik_cluster, options):
+    control_characters = "\x1b[2J\x07\x7f\x9b\u202e"
+    run(
+        chronik_cluster,
+        "produce t --format raw -k",
+        control_characters,
+        "-H",
+        f"h={control_characters}",
+        input=f"{control_characters}over".encode(),
+    )
+    with terminal(CHRONIK + command_arguments(chronik_cluster, f"consume t {options}")) as screen:
+        shown = screen.read_until("over")
     assert shown.replace("\r\n", "").isprintable()
     assert "1b[2J" in shown
-    assert how or "node 1 (rack-1)" in shown
+    assert options or "node 1 (rack-1)" in shown
 
 
-def test_deleting_asks_first(chronik_cluster):
+def test_delete_asks_for_confirmation(chronik_cluster):
     chronik_cluster.create_topic("t")
     for typed, expected, remaining in (("\n", "nothing was deleted", 1), ("y\n", "deleted topic t", 0)):
         with terminal(CHRONIK + command_arguments(chronik_cluster, "topics delete t")) as screen:
-            screen.until("[y/N]")
+            screen.read_until("[y/N]")
             screen.type(typed)
-            screen.until(expected)
-        assert len(data(chronik_cluster, "topics")) == remaining
+            screen.read_until(expected)
+        assert len(run_json(chronik_cluster, "topics")) == remaining
 
 
-def test_a_slow_load_shows_a_bar(chronik_cluster, tmp_path):
+def test_slow_produce_shows_a_progress_bar(chronik_cluster, tmp_path):
     (tmp_path / "lines").write_text("a\nb\n")
     command = CHRONIK + command_arguments(chronik_cluster, "produce t", tmp_path / "lines")
     with chronik_cluster.intercept(api="Produce", delay=0.6), terminal(command) as screen:
-        assert "####] 100% 2 records" in screen.until("wrote 2 records")
+        assert "####] 100% 2 records" in screen.read_until("wrote 2 records")
 
 
 SHELLS = {
@@ -136,4 +143,4 @@ def test_tab_completes_commands_options_names_and_files(chronik_cluster, tmp_pat
             ("chronik groups describe app:\t", "group app:a b;c (classic)"),
         ):
             screen.type(f"{line}\n")
-            screen.until(expected)
+            screen.read_until(expected)

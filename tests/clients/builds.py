@@ -19,7 +19,7 @@ from tests.support.locks import locked
 from tests.support.paths import ROOT
 
 HERE = Path(__file__).resolve().parent
-MADE = ROOT / "target" / "clients"
+BUILD_DIR = ROOT / "target" / "clients"
 
 
 class ToolMissingError(Exception):
@@ -36,35 +36,35 @@ class Recipe:
     steps: tuple[tuple[str, ...], ...] = ()
     environment: dict[str, str] = field(default_factory=dict)
 
-    def make(self) -> list[str]:
+    def build(self) -> list[str]:
         """Makes the program unless it is there; how to call it."""
         for tool in self.tools:
             if shutil.which(tool) is None:
                 raise ToolMissingError(f"{tool} is not installed")
         if self.steps:
             with locked(self.language):
-                self._make()
+                self._build_if_outdated()
         return list(self.command)
 
-    def _make(self) -> None:
-        stamp = MADE / self.language / ".made-of"
-        sources = self._fingerprint()
-        if stamp.is_file() and stamp.read_text() == sources:
+    def _build_if_outdated(self) -> None:
+        stamp = BUILD_DIR / self.language / ".made-of"
+        fingerprint = self._fingerprint()
+        if stamp.is_file() and stamp.read_text() == fingerprint:
             return
-        shutil.copytree(HERE / self.language, MADE / self.language, dirs_exist_ok=True)
+        shutil.copytree(HERE / self.language, BUILD_DIR / self.language, dirs_exist_ok=True)
         for step in self.steps:
-            done = subprocess.run(
+            result = subprocess.run(
                 step,
-                cwd=MADE / self.language,
+                cwd=BUILD_DIR / self.language,
                 env=os.environ | self.environment,
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
                 text=True,
                 check=False,
             )
-            if done.returncode != 0:
-                raise RuntimeError(f"{' '.join(step)} failed\n{done.stdout[-4000:]}{done.stderr[-4000:]}")
-        stamp.write_text(sources)
+            if result.returncode != 0:
+                raise RuntimeError(f"{' '.join(step)} failed\n{result.stdout[-4000:]}{result.stderr[-4000:]}")
+        stamp.write_text(fingerprint)
 
     def _fingerprint(self) -> str:
         digest = hashlib.sha256(repr(self.steps).encode())
@@ -88,7 +88,7 @@ def old_kafka_python(version: str) -> Recipe:
 
 def java(group_protocol: str = "classic") -> Recipe:
     """The program of the Java client, tuned to start soon."""
-    folder = MADE / "java"
+    folder = BUILD_DIR / "java"
     return Recipe(
         command=(
             *("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto"),
@@ -110,7 +110,7 @@ def streams(application: str = "Billing") -> Recipe:
     return Recipe(
         command=(
             *("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"),
-            *("-cp", f"{MADE / 'streams' / 'billing.jar'}:{MADE / 'streams' / 'lib' / '*'}", application),
+            *("-cp", f"{BUILD_DIR / 'streams' / 'billing.jar'}:{BUILD_DIR / 'streams' / 'lib' / '*'}", application),
         ),
         language="streams",
         tools=("java", "javac", "mvn"),
@@ -125,7 +125,7 @@ def streams(application: str = "Billing") -> Recipe:
 def go(name: str) -> Recipe:
     """A program in Go."""
     return Recipe(
-        command=(str(MADE / "go" / "bin" / name),),
+        command=(str(BUILD_DIR / "go" / "bin" / name),),
         language="go",
         tools=("go",),
         steps=(("go", "build", "-o", "bin/", "./franz", "./sarama"),),
@@ -135,7 +135,7 @@ def go(name: str) -> Recipe:
 def kafkajs() -> Recipe:
     """The program of kafkajs."""
     return Recipe(
-        command=("node", str(MADE / "kafkajs" / "client.js")),
+        command=("node", str(BUILD_DIR / "kafkajs" / "client.js")),
         language="kafkajs",
         tools=("node", "npm"),
         steps=(("npm", "ci", "--no-audit", "--no-fund"),),
@@ -149,7 +149,7 @@ def has_openssl() -> bool:
 
 def rust(name: str) -> Recipe:
     """A program in Rust."""
-    folder = MADE / "rust"
+    folder = BUILD_DIR / "rust"
     features = ("--features", "openssl") if has_openssl() else ()
     return Recipe(
         command=(str(folder / "target" / "debug" / name),),
@@ -161,20 +161,20 @@ def rust(name: str) -> Recipe:
     )
 
 
-FOREIGN = (go("franz"), kafkajs(), java(), rust("with_rdkafka"))
+NON_PYTHON_RECIPES = (go("franz"), kafkajs(), java(), rust("with_rdkafka"))
 
 
 def main() -> None:
     """Makes all programs at the same time; says which are skipped and why."""
     with ThreadPoolExecutor() as pool:
-        for recipe, skipped in zip(FOREIGN, pool.map(_skipped, FOREIGN), strict=True):
-            if skipped:
-                print(f"skipped: the clients in {recipe.language}, because {skipped}")
+        for recipe, skip_reason in zip(NON_PYTHON_RECIPES, pool.map(_try_build, NON_PYTHON_RECIPES), strict=True):
+            if skip_reason:
+                print(f"skipped: the clients in {recipe.language}, because {skip_reason}")
 
 
-def _skipped(recipe: Recipe) -> str:
+def _try_build(recipe: Recipe) -> str:
     try:
-        recipe.make()
+        recipe.build()
     except ToolMissingError as missing:
         return str(missing)
     return ""

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import chronik
 
-BY_TOKEN = "OAUTHBEARER"
-MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", BY_TOKEN)
+TOKEN_MECHANISM = "OAUTHBEARER"
+MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", TOKEN_MECHANISM)
 
 
 def write_json(file: Path, cluster: chronik.Cluster, user: str, **options: str) -> None:
@@ -26,7 +26,7 @@ def write_properties(file: Path, cluster: chronik.Cluster, user: str, **options:
     file.write_text("".join(f"{name}={json.dumps(value)[1:-1]}\n" for name, value in settings.items()))
 
 
-def missigned_token(cluster: chronik.Cluster, user: str) -> str:
+def token_with_wrong_signature(cluster: chronik.Cluster, user: str) -> str:
     """A token with the signature of another. Unlike one that has expired, only the cluster can tell."""
     claims, _ = cluster.token(user).rsplit(".", 1)
     _, signature = cluster.token(f"not-{user}").rsplit(".", 1)

@@ -60,8 +60,8 @@ class Program:
             stderr=self._stderr,
             text=True,
         )
-        self._listener = threading.Thread(target=self._listen, daemon=True)
-        self._listener.start()
+        self._reader_thread = threading.Thread(target=self._read_events, daemon=True)
+        self._reader_thread.start()
 
     def __enter__(self) -> Program:
         return self
@@ -71,20 +71,20 @@ class Program:
     ) -> None:
         self._process.kill()
         self._process.wait()
-        self._listener.join()
+        self._reader_thread.join()
         self._errors = self._read_errors()
         for stream in (self._process.stdin, self._process.stdout, self._stderr):
             if stream is not None:
                 stream.close()
 
-    def wait_for(self, holds: Callable[[], bool], seconds: float, description: str, *others: Program) -> None:
+    def wait_for(self, condition: Callable[[], bool], seconds: float, description: str, *others: Program) -> None:
         """Listens to this program and others until something holds of what they said."""
         deadline = time.monotonic() + seconds
         programs = [self, *others]
         while True:
             for program in programs:
-                program._take()
-            if holds():
+                program._collect_events()
+            if condition():
                 return
             if time.monotonic() > deadline:
                 diagnostics = "\n".join(program._diagnostics() for program in programs)
@@ -98,29 +98,29 @@ class Program:
         try:
             status = self._process.wait(seconds)
         except subprocess.TimeoutExpired:
-            self._take()
+            self._collect_events()
             raise AssertionError(f"not done after {seconds:.0f} s\n{self._diagnostics()}") from None
-        self._listener.join()
-        self._take()
+        self._reader_thread.join()
+        self._collect_events()
         assert status == 0, f"status {status}\n{self._diagnostics()}"
         return self.events
 
-    def named(self, event: str) -> list[Event]:
+    def events_named(self, event: str) -> list[Event]:
         """The events of one name, of those taken so far."""
         return [reported for reported in self.events if reported["event"] == event]
 
     @property
     def partitions(self) -> list[int]:
         """What is assigned to this member now."""
-        assigned = self.named("assigned")
+        assigned = self.events_named("assigned")
         return sorted(assigned[-1]["partitions"]) if assigned else []
 
     @property
     def values(self) -> list[str]:
         """The values of the records read so far."""
-        return [record["value"] for record in self.named("record")]
+        return [record["value"] for record in self.events_named("record")]
 
-    def _listen(self) -> None:
+    def _read_events(self) -> None:
         assert self._process.stdout is not None
         for line in self._process.stdout:
             try:
@@ -128,7 +128,7 @@ class Program:
             except json.JSONDecodeError:
                 self._pending_events.put({"event": "noise", "line": line})
 
-    def _take(self) -> None:
+    def _collect_events(self) -> None:
         while not self._pending_events.empty():
             self.events.append(self._pending_events.get())
 

@@ -14,10 +14,10 @@ import pytest
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 
 import chronik
-from tests.support.replicas import Rises
+from tests.support.replicas import CounterDeltas
 
 from .builds import Recipe, ToolMissingError
-from .client_settings import BY_TOKEN, MECHANISMS, missigned_token, write_json
+from .client_settings import MECHANISMS, TOKEN_MECHANISM, token_with_wrong_signature, write_json
 from .program import Event, Program, run
 
 JOIN_SECONDS = 30.0
@@ -26,10 +26,10 @@ JOIN_SECONDS = 30.0
 RECORD_LOCK_MS = 15_000
 PARTITIONS = 4
 # In groups of KIP-848 the broker says how often members report, by default every five seconds.
-QUICK_HEARTBEATS = pytest.mark.chronik(
+FAST_HEARTBEATS = pytest.mark.chronik(
     config={"group.consumer.min.heartbeat.interval.ms": 100, "group.consumer.heartbeat.interval.ms": 200}
 )
-GROUP_TOPIC_PARTITIONS = {"partitions": PARTITIONS, "replication_factor": 3}
+GROUP_TOPIC_OPTIONS = {"partitions": PARTITIONS, "replication_factor": 3}
 # A password with what JAAS and SCRAM give a meaning to.
 USERS = {"alice": 'a "se\\cret", =;', "bob": "another"}
 # Each user has the topics and groups that begin with its name. All see every topic, so that it is the write that fails.
@@ -54,9 +54,9 @@ class Client:
     command: list[str]
 
     @pytest.fixture(autouse=True)
-    def _has_its_program(self) -> None:
+    def _build_program(self) -> None:
         try:
-            self.command = self.recipe.make()
+            self.command = self.recipe.build()
         except ToolMissingError as missing:
             pytest.skip(str(missing))
 
@@ -70,119 +70,122 @@ class Client:
 
     def produce(self, cluster: chronik.Cluster, topic: str, values: list[str], partitions: int = 1) -> list[Event]:
         """Writes values round the partitions; each acknowledged by all in-sync replicas."""
-        said = self.run(cluster, "produce", topic=topic, partitions=partitions, values=",".join(values))
-        produced = [(event["event"], event["partition"]) for event in said]
+        events = self.run(cluster, "produce", topic=topic, partitions=partitions, values=",".join(values))
+        produced = [(event["event"], event["partition"]) for event in events]
         assert produced == [("produced", number % partitions) for number in range(len(values))]
-        return said
+        return events
 
     def read(self, cluster: chronik.Cluster, topic: str, count: int, **arguments: object) -> list[str]:
         """The first values of partition 0, read without a group."""
         return [record["value"] for record in self.run(cluster, "read", topic=topic, count=count, **arguments)]
 
 
-class Writes(Client):
+class ProduceConsume(Client):
     """Writes with `acks=all` and reads back."""
 
-    def test_what_is_written_is_read(self, chronik_cluster, topic):
+    def test_produced_records_are_consumed_in_order(self, chronik_cluster, topic):
         values = [f"value-{number}" for number in range(10)]
         assert [event["offset"] for event in self.produce(chronik_cluster, topic, values)] == list(range(10))
         records = self.run(chronik_cluster, "read", topic=topic, count=10)
         assert [(record["offset"], record["value"]) for record in records] == list(enumerate(values))
 
 
-class Pinned(Client):
+class PinnedFollowerReads(Client):
     """Reads at the follower whose pinned address it was given, for clients that know no racks."""
 
-    def test_reads_are_served_by_the_follower_whose_pinned_address_it_has(self, chronik_cluster, topic):
+    def test_follower_serves_reads_at_its_pinned_address(self, chronik_cluster, topic):
         self.produce(chronik_cluster, topic, ["a", "b"])
         leader, follower = chronik_cluster.leader(topic), chronik_cluster.followers(topic)[0]
-        rises = Rises([leader, follower])
+        deltas = CounterDeltas([leader, follower])
         address = follower.pinned_bootstrap_servers
         assert self.read(chronik_cluster, topic, 2, bootstrap=address) == ["a", "b"]
-        assert_the_follower_served(rises, leader, follower)
+        assert_served_by_follower(deltas, leader, follower)
 
 
-class Racks(Client):
+class RackFollowerReads(Client):
     """Follows its rack to a follower (KIP-392)."""
 
-    def test_a_consumer_with_a_rack_is_served_by_the_follower_there(self, chronik_cluster, topic):
+    def test_follower_in_the_consumers_rack_serves_reads(self, chronik_cluster, topic):
         self.produce(chronik_cluster, topic, ["a", "b"])
         leader, follower = chronik_cluster.leader(topic), chronik_cluster.followers(topic)[0]
-        rises = Rises([leader, follower])
+        deltas = CounterDeltas([leader, follower])
         assert self.read(chronik_cluster, topic, 2, rack=follower.rack) == ["a", "b"]
-        assert rises.of(leader, "preferred_replica_hints") > 0
-        assert_the_follower_served(rises, leader, follower)
+        assert deltas.of(leader, "preferred_replica_hints") > 0
+        assert_served_by_follower(deltas, leader, follower)
 
 
-class Groups(Client):
+class ConsumerGroups(Client):
     """Reads in a group that grows, shrinks and comes back."""
 
-    def test_a_group_reads_every_record_once_while_members_come_and_go(self, chronik_cluster, chronik_topic):
+    def test_group_consumes_every_record_once_across_rebalances(self, chronik_cluster, chronik_topic):
         """Everything is committed before a member comes or goes, so nothing may be read twice."""
         cluster, topic = chronik_cluster, chronik_topic
-        cluster.create_topic(topic, **GROUP_TOPIC_PARTITIONS)
-        batches = Batches(self, cluster, topic)
+        cluster.create_topic(topic, **GROUP_TOPIC_OPTIONS)
+        checker = ConsumerGroupChecker(self, cluster, topic)
         member = {"topic": topic, "group": f"{topic}-group"}
         with self.start(cluster, "member", **member) as first:
-            batches.write(40)
+            checker.write(40)
             first.wait_for(lambda: first.partitions == [0, 1, 2, 3], JOIN_SECONDS, "the whole topic")
-            batches.are_read_by(first)
+            checker.wait_until_consumed(first)
             with self.start(cluster, "member", **member) as second:
-                first.wait_for(lambda: is_shared(first, second), JOIN_SECONDS, "two partitions each", second)
-                batches.write(40)
-                batches.are_read_by(first, second)
+                first.wait_for(lambda: is_evenly_assigned(first, second), JOIN_SECONDS, "two partitions each", second)
+                checker.write(40)
+                checker.wait_until_consumed(first, second)
                 first.finish()
                 second.wait_for(lambda: second.partitions == [0, 1, 2, 3], JOIN_SECONDS, "the partitions of the other")
-                batches.write(20)
-                batches.are_read_by(first, second)
+                checker.write(20)
+                checker.wait_until_consumed(first, second)
                 second.finish()
-        batches.write(8)
+        checker.write(8)
         with self.start(cluster, "member", **member) as third:
-            batches.are_read_by(first, second, third)
+            checker.wait_until_consumed(first, second, third)
             assert len(third.values) == 8
             third.finish()
 
 
-class Shares(Client):
+class ShareGroups(Client):
     """Reads in a share group: several members of one partition, and every record with one of them at a time."""
 
-    def test_members_share_the_records_and_a_released_one_comes_again(self, chronik_cluster, chronik_topic):
+    def test_members_share_records_and_released_records_are_redelivered(self, chronik_cluster, chronik_topic):
         cluster, topic = chronik_cluster, chronik_topic
-        cluster.create_topic(topic, **GROUP_TOPIC_PARTITIONS)
-        shared = Shared(self, cluster, topic)
-        member = {"topic": topic, "group": shared.group}
-        giver = {**member, "release": "3"}
-        with self.start(cluster, "share", **giver) as first, self.start(cluster, "share", **giver) as second:
+        cluster.create_topic(topic, **GROUP_TOPIC_OPTIONS)
+        checker = ShareGroupChecker(self, cluster, topic)
+        member = {"topic": topic, "group": checker.group}
+        releasing_member = {**member, "release": "3"}
+        with (
+            self.start(cluster, "share", **releasing_member) as first,
+            self.start(cluster, "share", **releasing_member) as second,
+        ):
             for _ in range(20):
-                shared.write(20)
-                shared.are_accepted_by(first, second)
-                if first.values and second.values and shared.released(first, second):
+                checker.write(20)
+                checker.wait_until_accepted(first, second)
+                if first.values and second.values and checker.released(first, second):
                     break
             assert first.values, "it has had records"
             assert second.values, "it has had records"
-            assert shared.released(first, second), "some were given back"
-            shared.came_again(first, second)
+            assert checker.released(first, second), "some were given back"
+            checker.assert_redelivered(first, second)
             first.finish()
-            shared.write(20)
-            shared.are_accepted_by(first, second)
+            checker.write(20)
+            checker.wait_until_accepted(first, second)
             second.finish()
-        shared.write(8)
+        checker.write(8)
         with self.start(cluster, "share", **member) as third:
-            shared.are_accepted_by(first, second, third)
+            checker.wait_until_accepted(first, second, third)
             assert len(third.values) == 8, "what was accepted does not come again"
             third.finish()
 
-    def test_what_was_accepted_survives_the_leader(self, chronik_cluster, chronik_topic):
+    def test_accepted_records_are_not_redelivered_after_leader_failover(self, chronik_cluster, chronik_topic):
         cluster, topic = chronik_cluster, chronik_topic
         cluster.create_topic(topic, partitions=1, replication_factor=3)
-        shared = Shared(self, cluster, topic, partitions=1)
-        with self.start(cluster, "share", topic=topic, group=shared.group) as member:
-            shared.write(20)
-            shared.are_accepted_by(member)
+        checker = ShareGroupChecker(self, cluster, topic, partitions=1)
+        with self.start(cluster, "share", topic=topic, group=checker.group) as member:
+            checker.write(20)
+            checker.wait_until_accepted(member)
             leader = cluster.leader(topic, 0)
             leader.kill()
-            shared.write(20)
-            shared.are_accepted_by(member)
+            checker.write(20)
+            checker.wait_until_accepted(member)
             leader.restart()
             member.finish()
 
@@ -200,10 +203,10 @@ class Transactions(Client):
         assert everything == kept + dropped + last
 
 
-class Copies(Client):
+class ExactlyOnceCopy(Client):
     """Reads, writes and commits its offsets in one transaction."""
 
-    def test_a_copy_is_exact_and_an_aborted_one_leaves_nothing(self, chronik_cluster, topic):
+    def test_copy_is_exactly_once_and_aborted_copy_has_no_effect(self, chronik_cluster, topic):
         cluster, target = chronik_cluster, f"{topic}-copy"
         cluster.create_topic(target, partitions=1, replication_factor=3)
         values = [f"value-{number}" for number in range(6)]
@@ -218,14 +221,14 @@ class Copies(Client):
         assert self.read(cluster, target, len(values) + 1, isolation="read_committed") == [*values, "next"]
 
 
-class Administers(Client):
+class TopicAdmin(Client):
     """Creates, lists, alters and deletes a topic by the client's own means; its file names the steps it has."""
 
     steps: tuple[str, ...] = ("create", "list", "configs", "alter", "partitions", "delete")
 
     def test_a_topic_is_created_listed_altered_and_deleted(self, chronik_cluster, chronik_topic):
         topic = chronik_topic
-        said = self.run(chronik_cluster, "admin", topic=topic)
+        events = self.run(chronik_cluster, "admin", topic=topic)
         expected: dict[str, list[dict[str, Any]]] = {
             "create": [{"event": "created"}],
             "list": [{"event": "listed", "found": True}],
@@ -234,10 +237,10 @@ class Administers(Client):
             "partitions": [{"event": "grown"}, {"event": "partitions", "count": 4}],
             "delete": [{"event": "deleted"}, {"event": "listed", "found": False}],
         }
-        assert said == [event for step in self.steps for event in expected[step]]
+        assert events == [event for step in self.steps for event in expected[step]]
 
 
-class Secured(Client):
+class SecuredClient(Client):
     """What scenarios with users need. One run of a program tries all their logins, since a JVM is slow to start."""
 
     write_settings = staticmethod(write_json)
@@ -246,18 +249,18 @@ class Secured(Client):
         """With its settings in the folder each topic is written and read, or refused in words that fit the pattern."""
         for topic in expected_errors:
             cluster.create_topic(topic, partitions=1, replication_factor=3)
-        said = iter(self.run(cluster, "login", folder=folder, topics=",".join(expected_errors)))
+        events = iter(self.run(cluster, "login", folder=folder, topics=",".join(expected_errors)))
         for topic, expected_error in expected_errors.items():
-            first = next(said)
+            first = next(events)
             if expected_error is None:
                 assert first == {"event": "produced", "partition": 0, "offset": 0}, (topic, first)
-                assert next(said) == {"event": "record", "partition": 0, "offset": 0, "value": topic}
+                assert next(events) == {"event": "record", "partition": 0, "offset": 0, "value": topic}
             else:
                 assert first["event"] == "refused", (topic, first)
                 assert re.search(expected_error, first["error"]), (topic, first)
 
 
-class LogsIn(Secured):
+class SaslAuth(SecuredClient):
     """Logs in over TLS by every mechanism of SASL."""
 
     password_error = AUTHENTICATION_ERROR
@@ -265,12 +268,12 @@ class LogsIn(Secured):
     token_error = AUTHENTICATION_ERROR
 
     @pytest.mark.chronik(security="SASL_SSL", users=USERS, acls=ACLS, config=FAST_AUTHENTICATION_FAILURE)
-    def test_a_login_gives_the_rights_of_its_user_and_a_wrong_one_is_refused(self, chronik_cluster, tmp_path):
+    def test_sasl_applies_user_acls_and_rejects_wrong_credentials(self, chronik_cluster, tmp_path):
         cluster, expected_errors = chronik_cluster, {}
         cluster.set_password("alice", "wrong")
         for mechanism in MECHANISMS:
             topic = f"alice-{mechanism}-wrong"
-            token = {"token": missigned_token(cluster, "alice")} if mechanism == BY_TOKEN else {}
+            token = {"token": token_with_wrong_signature(cluster, "alice")} if mechanism == TOKEN_MECHANISM else {}
             self.write_settings(tmp_path / topic, cluster, "alice", mechanism=mechanism, **token)
             expected_errors[topic] = self.token_error if token else self.password_error
         cluster.set_password("alice", USERS["alice"])
@@ -281,18 +284,18 @@ class LogsIn(Secured):
         self.assert_access(cluster, tmp_path, expected_errors)
 
 
-class Certified(Secured):
+class CertificateAuth(SecuredClient):
     """Is the user that its certificate names."""
 
     @pytest.mark.chronik(security="SSL", acls=ACLS)
-    def test_a_certificate_gives_the_rights_of_its_user(self, chronik_cluster, tmp_path):
+    def test_client_certificate_applies_user_acls(self, chronik_cluster, tmp_path):
         expected_errors = {"alice-orders": None, "bob-orders": AUTHORIZATION_ERROR}
         for topic in expected_errors:
             self.write_settings(tmp_path / topic, chronik_cluster, "alice")
         self.assert_access(chronik_cluster, tmp_path, expected_errors)
 
 
-class Batches:
+class ConsumerGroupChecker:
     """Records written to a topic, and the check that a group read each of them exactly once."""
 
     def __init__(self, client: Client, cluster: chronik.Cluster, topic: str) -> None:
@@ -304,19 +307,19 @@ class Batches:
         self._client.produce(self._cluster, self._topic, values, PARTITIONS)
         self._written += values
 
-    def are_read_by(self, *members: Program) -> None:
+    def wait_until_consumed(self, *members: Program) -> None:
         """Waits until the members together have read and committed everything; nothing twice."""
 
-        def are_read() -> bool:
+        def is_all_consumed() -> bool:
             return sum(len(member.values) for member in members) >= len(self._written) and all(
                 member.events[-1]["event"] != "record" for member in members if member.events
             )
 
-        members[0].wait_for(are_read, JOIN_SECONDS, f"{len(self._written)} records", *members[1:])
+        members[0].wait_for(is_all_consumed, JOIN_SECONDS, f"{len(self._written)} records", *members[1:])
         assert sorted(value for member in members for value in member.values) == sorted(self._written)
 
 
-class Shared:
+class ShareGroupChecker:
     """Records written to a topic, and the check that a share group accepted each of them exactly once."""
 
     def __init__(self, client: Client, cluster: chronik.Cluster, topic: str, partitions: int = PARTITIONS) -> None:
@@ -337,41 +340,48 @@ class Shared:
         self._client.produce(self._cluster, self._topic, values, self._partitions)
         self._written += values
 
-    def are_accepted_by(self, *members: Program) -> None:
+    def wait_until_accepted(self, *members: Program) -> None:
         """Waits until the members together have accepted everything, and it counts; nothing twice."""
 
         def accepted() -> list[str]:
-            return [event["value"] for member in members for event in member.named("record") if event["accepted"]]
+            return [
+                event["value"] for member in members for event in member.events_named("record") if event["accepted"]
+            ]
 
-        def are_accepted() -> bool:
+        def is_all_accepted() -> bool:
             return len(accepted()) >= len(self._written) and all(
                 member.events[-1]["event"] != "record" for member in members if member.events
             )
 
-        members[0].wait_for(are_accepted, JOIN_SECONDS, f"{len(self._written)} records", *members[1:])
+        members[0].wait_for(is_all_accepted, JOIN_SECONDS, f"{len(self._written)} records", *members[1:])
         assert sorted(accepted()) == sorted(self._written)
 
     def released(self, *members: Program) -> list[Event]:
         """What the members have said of records that they gave back."""
-        return [event for member in members for event in member.named("record") if not event["accepted"]]
+        return [event for member in members for event in member.events_named("record") if not event["accepted"]]
 
-    def came_again(self, *members: Program) -> None:
+    def assert_redelivered(self, *members: Program) -> None:
         """Every record that was given back was given back at its first delivery, and accepted at a later one."""
-        records = [event for member in members for event in member.named("record")]
+        records = [event for member in members for event in member.events_named("record")]
         accepted = {event["value"]: event["deliveries"] for event in records if event["accepted"]}
         for event in self.released(*members):
             assert event["deliveries"] == 1, event
             assert accepted[event["value"]] > 1, event
 
 
-def is_shared(first: Program, second: Program) -> bool:
+def is_evenly_assigned(first: Program, second: Program) -> bool:
     """True when two members have two partitions each, all four together."""
-    shares = (first.partitions, second.partitions)
-    return all(len(share) == 2 for share in shares) and sorted([*shares[0], *shares[1]]) == [0, 1, 2, 3]
+    assignments = (first.partitions, second.partitions)
+    return all(len(assignment) == 2 for assignment in assignments) and sorted([*assignments[0], *assignments[1]]) == [
+        0,
+        1,
+        2,
+        3,
+    ]
 
 
-def assert_the_follower_served(rises: Rises, leader: chronik.Node, follower: chronik.Node) -> None:
+def assert_served_by_follower(deltas: CounterDeltas, leader: chronik.Node, follower: chronik.Node) -> None:
     """The proof of a follower read: its counters rose, and the leader served no record to a consumer."""
-    assert rises.of(follower, "fetches_served_as_follower") > 0
-    assert rises.of(follower, "read_gate_rounds") > 0
-    assert rises.of(leader, "fetches_served_as_leader") == 0
+    assert deltas.of(follower, "fetches_served_as_follower") > 0
+    assert deltas.of(follower, "read_gate_rounds") > 0
+    assert deltas.of(leader, "fetches_served_as_leader") == 0

@@ -3,10 +3,28 @@
 from __future__ import annotations
 
 from .builds import python
-from .scenarios import Administers, Certified, Copies, Groups, LogsIn, Racks, Transactions, Writes
+from .scenarios import (
+    CertificateAuth,
+    ConsumerGroups,
+    ExactlyOnceCopy,
+    ProduceConsume,
+    RackFollowerReads,
+    SaslAuth,
+    TopicAdmin,
+    Transactions,
+)
 
 
-class TestAiokafka(Writes, Racks, Groups, Transactions, Copies, Administers, LogsIn, Certified):
+class TestAiokafka(
+    ProduceConsume,
+    RackFollowerReads,
+    ConsumerGroups,
+    Transactions,
+    ExactlyOnceCopy,
+    TopicAdmin,
+    SaslAuth,
+    CertificateAuth,
+):
     name, version = "aiokafka", "0.14.0"
     recipe = python("with_aiokafka.py")
     token_error = "Unable to bootstrap"

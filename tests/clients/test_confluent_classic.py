@@ -3,9 +3,27 @@
 from __future__ import annotations
 
 from .builds import python
-from .scenarios import Administers, Certified, Copies, Groups, LogsIn, Racks, Transactions, Writes
+from .scenarios import (
+    CertificateAuth,
+    ConsumerGroups,
+    ExactlyOnceCopy,
+    ProduceConsume,
+    RackFollowerReads,
+    SaslAuth,
+    TopicAdmin,
+    Transactions,
+)
 
 
-class TestConfluentClassic(Writes, Racks, Groups, Transactions, Copies, Administers, LogsIn, Certified):
+class TestConfluentClassic(
+    ProduceConsume,
+    RackFollowerReads,
+    ConsumerGroups,
+    Transactions,
+    ExactlyOnceCopy,
+    TopicAdmin,
+    SaslAuth,
+    CertificateAuth,
+):
     name, version = "confluent-kafka", "2.16.1"
     recipe = python("with_confluent.py")

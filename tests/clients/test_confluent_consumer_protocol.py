@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from .builds import python
-from .scenarios import QUICK_HEARTBEATS, Copies, Groups, Shares
+from .scenarios import FAST_HEARTBEATS, ConsumerGroups, ExactlyOnceCopy, ShareGroups
 
 
-@QUICK_HEARTBEATS
-class TestConfluentConsumerProtocol(Groups, Copies, Shares):
+@FAST_HEARTBEATS
+class TestConfluentConsumerProtocol(ConsumerGroups, ExactlyOnceCopy, ShareGroups):
     name, version = "confluent-kafka, KIP-848", "2.16.1"
     recipe = python("with_confluent.py", GROUP_PROTOCOL="consumer")

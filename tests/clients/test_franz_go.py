@@ -5,7 +5,17 @@ from __future__ import annotations
 import pytest
 
 from .builds import go
-from .scenarios import Administers, Certified, Copies, Groups, LogsIn, Racks, Shares, Transactions, Writes
+from .scenarios import (
+    CertificateAuth,
+    ConsumerGroups,
+    ExactlyOnceCopy,
+    ProduceConsume,
+    RackFollowerReads,
+    SaslAuth,
+    ShareGroups,
+    TopicAdmin,
+    Transactions,
+)
 
 pytestmark = [
     pytest.mark.extended(reason="needs Go"),
@@ -13,7 +23,17 @@ pytestmark = [
 ]
 
 
-class TestFranzGo(Writes, Racks, Groups, Transactions, Copies, Administers, Shares, LogsIn, Certified):
+class TestFranzGo(
+    ProduceConsume,
+    RackFollowerReads,
+    ConsumerGroups,
+    Transactions,
+    ExactlyOnceCopy,
+    TopicAdmin,
+    ShareGroups,
+    SaslAuth,
+    CertificateAuth,
+):
     name, version = "franz-go", "1.22.2"
     recipe = go("franz")
     token_error = "unexpected data in oauth response"

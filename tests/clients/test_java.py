@@ -7,16 +7,16 @@ import pytest
 from .builds import java
 from .client_settings import write_properties
 from .scenarios import (
-    QUICK_HEARTBEATS,
-    Administers,
-    Certified,
-    Copies,
-    Groups,
-    LogsIn,
-    Racks,
-    Shares,
+    FAST_HEARTBEATS,
+    CertificateAuth,
+    ConsumerGroups,
+    ExactlyOnceCopy,
+    ProduceConsume,
+    RackFollowerReads,
+    SaslAuth,
+    ShareGroups,
+    TopicAdmin,
     Transactions,
-    Writes,
 )
 
 pytestmark = [
@@ -25,13 +25,22 @@ pytestmark = [
 ]
 
 
-class TestJava(Writes, Racks, Groups, Transactions, Copies, Administers, LogsIn, Certified):
+class TestJava(
+    ProduceConsume,
+    RackFollowerReads,
+    ConsumerGroups,
+    Transactions,
+    ExactlyOnceCopy,
+    TopicAdmin,
+    SaslAuth,
+    CertificateAuth,
+):
     name, version = "Java kafka-clients", "4.3.1"
     recipe = java()
     write_settings = staticmethod(write_properties)
 
 
-@QUICK_HEARTBEATS
-class TestJavaConsumerProtocol(Groups, Copies, Shares):
+@FAST_HEARTBEATS
+class TestJavaConsumerProtocol(ConsumerGroups, ExactlyOnceCopy, ShareGroups):
     name, version = "Java kafka-clients, KIP-848", "4.3.1"
     recipe = java("consumer")

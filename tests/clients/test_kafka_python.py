@@ -3,10 +3,29 @@
 from __future__ import annotations
 
 from .builds import python
-from .scenarios import AUTHENTICATION_ERROR, Administers, Certified, Copies, Groups, LogsIn, Racks, Transactions, Writes
+from .scenarios import (
+    AUTHENTICATION_ERROR,
+    CertificateAuth,
+    ConsumerGroups,
+    ExactlyOnceCopy,
+    ProduceConsume,
+    RackFollowerReads,
+    SaslAuth,
+    TopicAdmin,
+    Transactions,
+)
 
 
-class TestKafkaPython(Writes, Racks, Groups, Transactions, Copies, Administers, LogsIn, Certified):
+class TestKafkaPython(
+    ProduceConsume,
+    RackFollowerReads,
+    ConsumerGroups,
+    Transactions,
+    ExactlyOnceCopy,
+    TopicAdmin,
+    SaslAuth,
+    CertificateAuth,
+):
     name, version = "kafka-python", "3.0.12"
     recipe = python("with_kafka_python.py")
     # This version drops an answer that it reads together with the end of the connection.

@@ -3,9 +3,27 @@
 from __future__ import annotations
 
 from .builds import old_kafka_python
-from .scenarios import Administers, Certified, Copies, Groups, LogsIn, Pinned, Transactions, Writes
+from .scenarios import (
+    CertificateAuth,
+    ConsumerGroups,
+    ExactlyOnceCopy,
+    PinnedFollowerReads,
+    ProduceConsume,
+    SaslAuth,
+    TopicAdmin,
+    Transactions,
+)
 
 
-class TestKafkaPython2(Writes, Pinned, Groups, Transactions, Copies, Administers, LogsIn, Certified):
+class TestKafkaPython2(
+    ProduceConsume,
+    PinnedFollowerReads,
+    ConsumerGroups,
+    Transactions,
+    ExactlyOnceCopy,
+    TopicAdmin,
+    SaslAuth,
+    CertificateAuth,
+):
     name, version = "kafka-python", "2.2.21"
     recipe = old_kafka_python(version)

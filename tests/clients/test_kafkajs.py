@@ -5,7 +5,16 @@ from __future__ import annotations
 import pytest
 
 from .builds import kafkajs
-from .scenarios import Administers, Certified, Copies, Groups, LogsIn, Racks, Transactions, Writes
+from .scenarios import (
+    CertificateAuth,
+    ConsumerGroups,
+    ExactlyOnceCopy,
+    ProduceConsume,
+    RackFollowerReads,
+    SaslAuth,
+    TopicAdmin,
+    Transactions,
+)
 
 pytestmark = [
     pytest.mark.extended(reason="needs Node.js"),
@@ -13,7 +22,16 @@ pytestmark = [
 ]
 
 
-class TestKafkajs(Writes, Racks, Groups, Transactions, Copies, Administers, LogsIn, Certified):
+class TestKafkajs(
+    ProduceConsume,
+    RackFollowerReads,
+    ConsumerGroups,
+    Transactions,
+    ExactlyOnceCopy,
+    TopicAdmin,
+    SaslAuth,
+    CertificateAuth,
+):
     name, version = "kafkajs", "2.2.4"
     recipe = kafkajs()
     token_error = "Closed connection"

@@ -5,7 +5,16 @@ from __future__ import annotations
 import pytest
 
 from .builds import has_openssl, rust
-from .scenarios import Administers, Certified, Copies, Groups, LogsIn, Racks, Transactions, Writes
+from .scenarios import (
+    CertificateAuth,
+    ConsumerGroups,
+    ExactlyOnceCopy,
+    ProduceConsume,
+    RackFollowerReads,
+    SaslAuth,
+    TopicAdmin,
+    Transactions,
+)
 
 pytestmark = [
     pytest.mark.extended(reason="downloads and compiles the client"),
@@ -13,11 +22,11 @@ pytestmark = [
 ]
 
 
-class TestRdkafka(Writes, Racks, Groups, Transactions, Copies, Administers):
+class TestRdkafka(ProduceConsume, RackFollowerReads, ConsumerGroups, Transactions, ExactlyOnceCopy, TopicAdmin):
     name, version = "rdkafka", "0.39.0"
     recipe = rust("with_rdkafka")
 
 
 @pytest.mark.skipif(not has_openssl(), reason="pkg-config or the headers of OpenSSL are not installed")
-class TestRdkafkaWithOpenssl(LogsIn, Certified):
+class TestRdkafkaWithOpenssl(SaslAuth, CertificateAuth):
     name, version, recipe = TestRdkafka.name, TestRdkafka.version, TestRdkafka.recipe

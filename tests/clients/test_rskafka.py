@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from .builds import rust
-from .scenarios import Administers, Certified, LogsIn, Pinned, Writes
+from .scenarios import CertificateAuth, PinnedFollowerReads, ProduceConsume, SaslAuth, TopicAdmin
 
 pytestmark = [
     pytest.mark.extended(reason="downloads and compiles the client"),
@@ -13,7 +13,7 @@ pytestmark = [
 ]
 
 
-class TestRskafka(Writes, Pinned, Administers, LogsIn, Certified):
+class TestRskafka(ProduceConsume, PinnedFollowerReads, TopicAdmin, SaslAuth, CertificateAuth):
     name, version = "rskafka", "0.6.0"
     recipe = rust("with_rskafka")
     steps = ("create", "list", "delete")

@@ -5,7 +5,16 @@ from __future__ import annotations
 import pytest
 
 from .builds import go
-from .scenarios import Administers, Certified, Copies, Groups, LogsIn, Racks, Transactions, Writes
+from .scenarios import (
+    CertificateAuth,
+    ConsumerGroups,
+    ExactlyOnceCopy,
+    ProduceConsume,
+    RackFollowerReads,
+    SaslAuth,
+    TopicAdmin,
+    Transactions,
+)
 
 pytestmark = [
     pytest.mark.extended(reason="needs Go"),
@@ -13,6 +22,15 @@ pytestmark = [
 ]
 
 
-class TestSarama(Writes, Racks, Groups, Transactions, Copies, Administers, LogsIn, Certified):
+class TestSarama(
+    ProduceConsume,
+    RackFollowerReads,
+    ConsumerGroups,
+    Transactions,
+    ExactlyOnceCopy,
+    TopicAdmin,
+    SaslAuth,
+    CertificateAuth,
+):
     name, version = "sarama", "1.61.1"
     recipe = go("sarama")

@@ -21,12 +21,12 @@ PINS = {
 MODULES = sorted(path.stem for path in CLIENTS.glob("test_*.py"))
 
 
-def test_the_page_of_clients_shows_the_table():
+def test_clients_page_contains_the_compatibility_table():
     assert TABLE in (ROOT / "docs" / "clients.md").read_text()
 
 
 @pytest.mark.parametrize("module", MODULES)
-def test_a_client_is_in_the_table_with_the_version_that_is_pinned(module):
+def test_table_lists_each_client_with_its_pinned_version(module):
     assert clients_of(module)
     for client in clients_of(module):
         assert f"| {client.name} | {client.version} |" in TABLE
@@ -35,6 +35,6 @@ def test_a_client_is_in_the_table_with_the_version_that_is_pinned(module):
 
 
 @pytest.mark.parametrize("suite", EXCEPTIONS)
-def test_every_exception_of_a_suite_is_told_with_its_reason(suite):
+def test_table_lists_every_excluded_test_with_its_reason(suite):
     for test, reason in EXCEPTIONS[suite].items():
         assert f"- {suite}, `{test}`: {reason}." in TABLE

@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.clients.builds import MADE, ToolMissingError, streams
-from tests.support.environments import link_chronik, python_with
-from tests.support.markdown import Block, blocks_of
+from tests.clients.builds import BUILD_DIR, ToolMissingError, streams
+from tests.support.environments import ensure_environment, link_chronik
+from tests.support.markdown import Block, code_blocks
 from tests.support.paths import DOCS, ROOT
 
 REQUIREMENTS = ROOT / "tests" / "frameworks.txt"
-EXAMPLES = [block for block in blocks_of(DOCS / "frameworks.md") if block.language == "python"]
+EXAMPLES = [block for block in code_blocks(DOCS / "frameworks.md") if block.language == "python"]
 CHRONIK_FRAME = re.compile(r"chronik/[\w/]+\.py:\d+: in ")
 
 pytestmark = [
@@ -28,23 +28,23 @@ pytestmark = [
 
 @pytest.mark.skipif(sys.version_info >= (3, 13), reason="bytewax is not there for Python 3.13 and newer")
 @pytest.mark.parametrize("block", EXAMPLES, ids=lambda block: block.heading)
-def test_an_application_of_a_framework_is_tested(block: Block, tmp_path: Path):
+def test_framework_example_passes(block: Block, tmp_path: Path):
     if block.heading == "Kafka Streams":
         try:
-            streams().make()
+            streams().build()
         except ToolMissingError as missing:
             pytest.skip(str(missing))
         for name in ("billing.jar", "lib"):
-            (tmp_path / name).symlink_to(MADE / "streams" / name)
+            (tmp_path / name).symlink_to(BUILD_DIR / "streams" / name)
     requirements = [line for line in REQUIREMENTS.read_text().splitlines() if not line.startswith("#")]
-    python = python_with(requirements, "frameworks")
+    python = ensure_environment(requirements, "frameworks")
     (tmp_path / "test_block.py").write_text(block.text)
     packages = link_chronik(tmp_path / "package")
-    done = run_example(python, tmp_path / "test_block.py", packages)
-    if is_a_race_outside_chronik(done.stdout):
-        warnings.warn(f"the example ran a second time after this:\n{done.stdout}", stacklevel=1)
-        done = run_example(python, tmp_path / "test_block.py", packages)
-    assert done.returncode == 0, done.stdout + done.stderr
+    result = run_example(python, tmp_path / "test_block.py", packages)
+    if is_a_race_outside_chronik(result.stdout):
+        warnings.warn(f"the example ran a second time after this:\n{result.stdout}", stacklevel=1)
+        result = run_example(python, tmp_path / "test_block.py", packages)
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
 def run_example(python: Path, example: Path, packages: Path) -> subprocess.CompletedProcess[str]:

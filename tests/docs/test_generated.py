@@ -9,7 +9,7 @@ import re
 import pytest
 
 import chronik
-from tests.support.markdown import blocks_of
+from tests.support.markdown import code_blocks
 from tests.tools.manual import api_reference, chart
 
 
@@ -45,7 +45,7 @@ def test_every_argument_is_documented(owner):
 
 
 def test_the_examples_are_python_and_use_methods_that_exist():
-    examples = [block for block in blocks_of(api_reference.PATH) if block.language == "python"]
+    examples = [block for block in code_blocks(api_reference.PATH) if block.language == "python"]
     used = {
         node.attr
         for block in examples

@@ -88,18 +88,18 @@ def evaluate(folder: str, expression: str) -> int:
     source = (ROOT / "rust" / f"chronik-{crate}" / "src" / module / "limits.rs").read_text()
     constants = dict(re.findall(r"const (\w+): \w+ =\s+([^;]+);", source))
 
-    def value(match: re.Match[str]) -> str:
-        other, name = match.groups()
-        if other is None and name in constants:
+    def resolve_constant(match: re.Match[str]) -> str:
+        other_crate, name = match.groups()
+        if other_crate is None and name in constants:
             return str(evaluate(folder, constants[name]))
         assert folder != "wire", f"no constant {name}"
-        return str(evaluate(other or "wire", name))
+        return str(evaluate(other_crate or "wire", name))
 
-    arithmetic = re.sub(r"(?:chronik_(\w+)::limits::)?\b([A-Z][A-Z_]+)", value, expression)
+    arithmetic = re.sub(r"(?:chronik_(\w+)::limits::)?\b([A-Z][A-Z_]+)", resolve_constant, expression)
     return int(eval(arithmetic.replace("/", "//")))
 
 
-def test_every_value_on_the_page_is_that_of_its_constant():
+def test_documented_limits_match_the_rust_constants():
     rows = re.findall(r"^\| (.+?) \| (\d[\d,]*) ?(\w*) \|", (ROOT / "docs/limits.md").read_text(), re.MULTILINE)
     documented = [(name, int(number.replace(",", "")) * UNITS[unit]) for name, number, unit in rows]
     assert documented == [(name, evaluate(*source.split(" ", 1))) for name, source in ROWS.items()]

@@ -29,9 +29,9 @@ from confluent_kafka.admin import AdminClient
 
 import chronik
 from chronik.testing import Connection, wait_for
-from tests.support.markdown import Block, blocks_of
+from tests.support.markdown import Block, code_blocks
 from tests.support.paths import DOCS, ROOT, rust_crates
-from tests.support.ports import free_ports, listens
+from tests.support.ports import free_ports, is_listening
 
 BIN = Path(sys.executable).parent
 README = ROOT / "README.md"
@@ -46,7 +46,7 @@ ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.sta
 }
 
 
-BLOCKS = [block for page in PAGES for block in blocks_of(page)]
+BLOCKS = [block for page in PAGES for block in code_blocks(page)]
 
 
 def prose(page: Path) -> str:
@@ -58,14 +58,14 @@ def inline_code(text: str) -> list[str]:
     return re.findall(r"`([^`\n]+)`", text)
 
 
-def marks_of(page: Path) -> list[pytest.MarkDecorator]:
+def page_marks(page: Path) -> list[pytest.MarkDecorator]:
     return [NEEDS_OPENSSL] if re.search(r"(^|`)openssl ", page.read_text(), re.MULTILINE) else []
 
 
-def blocks(language: str) -> pytest.MarkDecorator:
+def parametrize_blocks(language: str) -> pytest.MarkDecorator:
     chosen = [block for block in BLOCKS if block.language == language and block.page.name not in CHECKED_ELSEWHERE]
     return pytest.mark.parametrize(
-        "block", [pytest.param(block, marks=marks_of(block.page)) for block in chosen], ids=str
+        "block", [pytest.param(block, marks=page_marks(block.page)) for block in chosen], ids=str
     )
 
 
@@ -76,15 +76,15 @@ def run(command: Iterable[str | Path], folder: Path) -> subprocess.CompletedProc
 
 
 def run_python(script: Path, folder: Path, *, is_test: bool) -> None:
-    how = ["-m", "pytest", "-q", "-p", "no:cacheprovider"] if is_test else []
-    done = run([sys.executable, *how, script], folder)
-    assert done.returncode == 0, done.stdout + done.stderr
+    pytest_arguments = ["-m", "pytest", "-q", "-p", "no:cacheprovider"] if is_test else []
+    result = run([sys.executable, *pytest_arguments, script], folder)
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
 # Programs.
 
 
-@blocks("python")
+@parametrize_blocks("python")
 def test_a_python_block_runs(block: Block, tmp_path: Path):
     script = tmp_path / "test_block.py"
     script.write_text(block.text)
@@ -118,7 +118,7 @@ def test_the_site_navigation_lists_every_page():
     assert {page.name for page in PAGES[1:]} <= listed
 
 
-def test_there_is_something_to_run():
+def test_examples_and_code_blocks_are_discovered():
     assert len(EXAMPLES) >= 5
     # A `text` block shows output or a signature.
     assert {block.language for block in BLOCKS} - {"text"} == {"python", "sh", "toml"}, (
@@ -131,20 +131,20 @@ def test_there_is_something_to_run():
 
 
 @cache
-def help_of(*command: str) -> str:
-    done = run([*command, "--help"], ROOT)
-    assert done.returncode == 0, done.stderr
-    return done.stdout
+def help_text(*command: str) -> str:
+    result = run([*command, "--help"], ROOT)
+    assert result.returncode == 0, result.stderr
+    return result.stdout
 
 
 def assert_flags(words: list[str], *command: str) -> None:
-    known = set(re.findall(r"(?<![\w-])--?[a-zA-Z][\w-]*", help_of(*command)))
+    known = set(re.findall(r"(?<![\w-])--?[a-zA-Z][\w-]*", help_text(*command)))
     assert {word.partition("=")[0] for word in words if word.startswith("-")} <= known
 
 
 def check_server(words: list[str], folder: Path = ROOT) -> None:
-    done = run([*words, "--check"], folder)
-    assert (done.returncode, done.stderr) == (0, "")
+    result = run([*words, "--check"], folder)
+    assert (result.returncode, result.stderr) == (0, "")
 
 
 def check_make(words: list[str]) -> None:
@@ -187,8 +187,8 @@ def check_sudo(words: list[str]) -> None:
 
 
 def check_openssl(words: list[str]) -> None:
-    done = run([*words[:2], "-help"], ROOT)
-    assert {word for word in words if word.startswith("-")} <= set(re.findall(r"-[\w]+", done.stdout + done.stderr))
+    result = run([*words[:2], "-help"], ROOT)
+    assert {word for word in words if word.startswith("-")} <= set(re.findall(r"-[\w]+", result.stdout + result.stderr))
 
 
 CHECKS = {
@@ -211,7 +211,7 @@ CHECKS = {
 }
 
 
-def check(command: str) -> None:
+def check_command(command: str) -> None:
     """One command or several with pipes between them."""
     for part in command.removesuffix("&").split(" | "):
         words = shlex.split(part, comments=True)
@@ -219,31 +219,31 @@ def check(command: str) -> None:
         CHECKS[words[0]](words)
 
 
-@blocks("sh")
+@parametrize_blocks("sh")
 def test_the_commands_of_a_block_exist_with_their_flags(block: Block):
     assert block.commands()
     for command in block.commands():
-        check(command)
+        check_command(command)
 
 
-@pytest.mark.parametrize("page", [pytest.param(page, marks=marks_of(page), id=page.name) for page in PAGES])
+@pytest.mark.parametrize("page", [pytest.param(page, marks=page_marks(page), id=page.name) for page in PAGES])
 def test_commands_in_the_text_exist_with_their_flags(page: Path):
     for code in inline_code(prose(page)):
         if code.partition(" ")[0] in CHECKS and " " in code:
-            check(code)
+            check_command(code)
 
 
 def check_pytest_configuration(text: str, folder: Path) -> None:
     terminal = Terminal(folder, (9092, 9093, 9094))
-    local = terminal.translated(text).replace("0.0.0.0", "127.0.0.1").replace("29092", str(free_ports(1)[0]))
+    local = terminal.replace_ports(text).replace("0.0.0.0", "127.0.0.1").replace("29092", str(free_ports(1)[0]))
     (folder / "pyproject.toml").write_text(local)
     (folder / "test_it.py").write_text("def test_it(chronik_session_cluster): pass")
-    done = run([sys.executable, "-m", "pytest", "--strict-config", "-W", "error::UserWarning"], folder)
-    assert done.returncode == 0, done.stdout + done.stderr
+    result = run([sys.executable, "-m", "pytest", "--strict-config", "-W", "error::UserWarning"], folder)
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
-@blocks("toml")
-def test_a_configuration_is_taken_without_a_warning(block: Block, tmp_path: Path):
+@parametrize_blocks("toml")
+def test_toml_block_is_accepted_without_a_warning(block: Block, tmp_path: Path):
     if block.text.startswith("[tool.pytest"):
         check_pytest_configuration(block.text, tmp_path)
         return
@@ -265,12 +265,12 @@ class Terminal:
         self._folder = folder
         self._started: list[subprocess.Popen[bytes]] = []
 
-    def translated(self, text: str) -> str:
+    def replace_ports(self, text: str) -> str:
         return re.sub(r"\b\d{4}\b", lambda port: str(self.ports.get(int(port[0]), port[0])), text)
 
     def start(self, command: str, **environment: str) -> subprocess.Popen[bytes]:
         """Starts a command that does not end by itself; its output goes to a file."""
-        words = shlex.split(self.translated(command.removesuffix("&")))
+        words = shlex.split(self.replace_ports(command.removesuffix("&")))
         with self.output(len(self._started)).open("wb") as output:
             process = subprocess.Popen(
                 words, cwd=self._folder, env=ENVIRONMENT | environment, stdout=output, stderr=output
@@ -279,8 +279,8 @@ class Terminal:
         return process
 
     def run(self, command: str) -> None:
-        done = run(["bash", "-c", self.translated(command)], self._folder)
-        assert done.returncode == 0, done.stdout + done.stderr
+        result = run(["bash", "-c", self.replace_ports(command)], self._folder)
+        assert result.returncode == 0, result.stdout + result.stderr
 
     def output(self, number: int) -> Path:
         return self._folder / f"output-{number}"
@@ -293,9 +293,9 @@ class Terminal:
 
 @pytest.fixture
 def terminal(tmp_path: Path) -> Generator[Terminal]:
-    opened = Terminal(tmp_path, (9092, 9093, 9094, 9095, 5001, 5002, 5003, 5004))
-    yield opened
-    opened.close()
+    new_terminal = Terminal(tmp_path, (9092, 9093, 9094, 9095, 5001, 5002, 5003, 5004))
+    yield new_terminal
+    new_terminal.close()
 
 
 def commands_under(page: Path, heading: str) -> list[str]:
@@ -307,30 +307,30 @@ def commands_under(page: Path, heading: str) -> list[str]:
     ]
 
 
-def test_the_server_of_the_readme_takes_and_gives_a_record(terminal: Terminal):
+def test_readme_server_commands_produce_and_consume_a_record(terminal: Terminal):
     server, produce, consume = commands_under(README, "A server")
     port = terminal.ports[9092]
     terminal.start(server, CHRONIK_KAFKA_PORT=str(port))
-    wait_for(lambda: listens(port), 30)
+    wait_for(lambda: is_listening(port), 30)
     terminal.run(produce)
     terminal.start(consume)
     wait_for(lambda: "hello" in terminal.output(1).read_text(), 30)
 
 
-def test_three_nodes_start_and_others_join_and_leave(terminal: Terminal, tmp_path: Path):
+def test_documented_commands_start_three_nodes_then_add_and_remove_one(terminal: Terminal, tmp_path: Path):
     (tmp_path / "examples").mkdir()
     for path in (ROOT / "examples").glob("*.toml"):
-        (tmp_path / "examples" / path.name).write_text(terminal.translated(path.read_text()))
+        (tmp_path / "examples" / path.name).write_text(terminal.replace_ports(path.read_text()))
 
     def wait_for_nodes(*ids: int) -> None:
-        def are_there() -> bool:
+        def has_expected_brokers() -> bool:
             try:
                 with Connection(f"127.0.0.1:{terminal.ports[9092]}") as connection:
                     return {broker.node_id for broker in connection.metadata([]).brokers} == set(ids)
             except chronik.ChronikError:
                 return False
 
-        wait_for(are_there, 30, f"the nodes {ids} to be the cluster")
+        wait_for(has_expected_brokers, 30, f"the nodes {ids} to be the cluster")
 
     _, second, _ = [terminal.start(command) for command in commands_under(DOCS / "server.md", "Three nodes")]
     wait_for_nodes(1, 2, 3)
@@ -343,13 +343,13 @@ def test_three_nodes_start_and_others_join_and_leave(terminal: Terminal, tmp_pat
 
 
 @NEEDS_OPENSSL
-def test_the_certificates_of_the_security_page_serve_a_client(terminal: Terminal, tmp_path: Path):
+def test_client_connects_to_a_server_set_up_as_on_the_security_page(terminal: Terminal, tmp_path: Path):
     for command in commands_under(DOCS / "server-security.md", "Certificates"):
         terminal.run(command)
     (settings,) = [block for block in BLOCKS if (block.page.name, block.language) == ("server-security.md", "toml")]
-    (tmp_path / "node.toml").write_text(terminal.translated(settings.text))
+    (tmp_path / "node.toml").write_text(terminal.replace_ports(settings.text))
     terminal.start("chronik-server --config node.toml --data-dir data")
-    wait_for(lambda: listens(terminal.ports[9093]), 30)
+    wait_for(lambda: is_listening(terminal.ports[9093]), 30)
     client = {
         "bootstrap.servers": f"localhost:{terminal.ports[9093]}",
         "security.protocol": "SASL_SSL",
@@ -377,21 +377,21 @@ def anchors(page: Path) -> set[str]:
         *(pytest.param(ROOT / name, id=name) for name in DEVELOPER_PAGES),
     ],
 )
-def test_every_link_leads_somewhere(page: Path):
+def test_every_relative_link_and_anchor_resolves(page: Path):
     for target in re.findall(r"\]\(([^)\s]+)\)", prose(page)):
         if target.startswith("https://"):
             continue
         path, _, anchor = target.partition("#")
-        there = (page.parent / path).resolve() if path else page
-        assert there.exists(), target
-        assert not anchor or anchor in anchors(there), target
+        target_path = (page.parent / path).resolve() if path else page
+        assert target_path.exists(), target
+        assert not anchor or anchor in anchors(target_path), target
 
 
-def test_the_readme_leads_to_every_page():
+def test_readme_links_to_every_page():
     assert {f"docs/{page.name}" for page in PAGES[1:]} <= set(re.findall(r"\]\(([^)#]+)\)", README.read_text()))
 
 
-def test_every_row_of_the_promise_table_names_tests_that_exist():
+def test_every_guarantee_names_tests_that_exist():
     python = "\n".join(path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
     rust = "\n".join(path.read_text() for crate in rust_crates() for path in crate.glob("tests/**/*.rs"))
     rows = [line for line in (DOCS / "guarantees.md").read_text().splitlines() if re.match(r"\| P\d+ \|", line)]
@@ -404,9 +404,9 @@ def test_every_row_of_the_promise_table_names_tests_that_exist():
 
 
 def test_the_server_page_has_every_flag_and_variable():
-    used = help_of("chronik-server").partition("Accepted for old configurations")[0]
+    help_output = help_text("chronik-server").partition("Accepted for old configurations")[0]
     documented = set(inline_code((DOCS / "server.md").read_text()))
-    assert set(re.findall(r"--[a-z][\w-]*|\bCHRONIK_\w+|RUST_LOG", used)) - {"--help", "--version"} <= documented
+    assert set(re.findall(r"--[a-z][\w-]*|\bCHRONIK_\w+|RUST_LOG", help_output)) - {"--help", "--version"} <= documented
 
 
 def test_quoted_log_lines_are_in_the_sources():

@@ -11,7 +11,7 @@ from tests.support.rust_imports import Crate
 TEST_FILE = re.compile(r"tests/[\w/{},]+\.(?:rs|py)")
 
 
-def sources():
+def rust_sources():
     listed = subprocess.run(
         ["git", "ls-files", "rust/*.rs", ":!rust/vendor", ":!rust/raft-proto"],
         cwd=ROOT,
@@ -26,49 +26,49 @@ def sources():
     return files
 
 
-def spelled_out(name):
+def expand_braces(name):
     """`a/{b,c}.rs` names two files."""
     braces = re.search(r"\{([^}]*)\}", name)
-    return [name.replace(braces[0], one) for one in braces[1].split(",")] if braces else [name]
+    return [name.replace(braces[0], expanded) for expanded in braces[1].split(",")] if braces else [name]
 
 
 def test_headers_name_tests_that_exist():
-    missing, named = [], 0
-    for file in sources():
+    missing, reference_count = [], 0
+    for file in rust_sources():
         crate = next(folder for folder in file.parents if (folder / "Cargo.toml").is_file())
         header = " ".join(line for line in file.read_text().splitlines() if line.startswith("//!"))
-        for name in (one for found in TEST_FILE.findall(header) for one in spelled_out(found)):
-            named += 1
+        for name in (expanded for found in TEST_FILE.findall(header) for expanded in expand_braces(found)):
+            reference_count += 1
             if not (crate / name).is_file() and not (ROOT / name).is_file():
                 missing.append(f"{file.relative_to(ROOT)} names {name}")
-    assert named > 50, "the references are not found any more"
+    assert reference_count > 50, "the references are not found any more"
     assert not missing, "\n".join(missing)
 
 
 # Crates whose files import each other in one direction only.
-WITHOUT_CIRCLES = ["chronik-broker", "chronik-log", "chronik-replica"]
+ACYCLIC_CRATES = ["chronik-broker", "chronik-log", "chronik-replica"]
 # Types whose methods are spread over child modules, some of which also declare the type of one of its fields.
 SPLIT_TYPES = {"chronik-replica": ["Replica", "RaftMember"]}
 
 
-@pytest.mark.parametrize("crate", WITHOUT_CIRCLES)
-def test_imports_go_in_one_direction(crate):
+@pytest.mark.parametrize("crate", ACYCLIC_CRATES)
+def test_crate_has_no_import_cycles(crate):
     [folder] = [folder for folder in rust_crates() if folder.name == crate]
     files = Crate(folder / "src")
     assert sum(map(len, files.imports.values())) > len(files.imports), "the imports are not found any more"
-    cycles = files.circles(SPLIT_TYPES.get(crate, ()))
+    cycles = files.import_cycles(SPLIT_TYPES.get(crate, ()))
     assert not cycles, "these files import each other; move what they share into a file of its own"
 
 
-def test_a_circle_is_found(tmp_path):
+def test_import_cycle_is_detected(tmp_path):
     (tmp_path / "part").mkdir()
     (tmp_path / "lib.rs").write_text("mod part;\npub use part::Left;\n")
     (tmp_path / "part" / "mod.rs").write_text("mod left;\nmod right;\npub(crate) use left::Left;\n")
     (tmp_path / "part" / "left.rs").write_text("use super::right::{self, Right};\n")
     (tmp_path / "part" / "right.rs").write_text("use crate::part::{Left, other};\n")
-    assert Crate(tmp_path).circles() == [["part/left", "part/right"]]
+    assert Crate(tmp_path).import_cycles() == [["part/left", "part/right"]]
     (tmp_path / "part" / "right.rs").write_text("// use crate::part::Left;\n")
-    assert Crate(tmp_path).circles() == []
+    assert Crate(tmp_path).import_cycles() == []
 
 
 def test_only_children_that_continue_an_impl_may_import_their_parent(tmp_path):
@@ -80,9 +80,9 @@ def test_only_children_that_continue_an_impl_may_import_their_parent(tmp_path):
     (part / "left.rs").write_text(continuation)
     (part / "right.rs").write_text("use super::left::Left;\n" + continuation)
     cycle = [["part", "part/left", "part/right"]]
-    assert Crate(tmp_path).circles(["Whole"]) == []
-    assert Crate(tmp_path).circles() == cycle
+    assert Crate(tmp_path).import_cycles(["Whole"]) == []
+    assert Crate(tmp_path).import_cycles() == cycle
     (part / "left.rs").write_text("use super::right::Right;\n" + continuation)
-    assert Crate(tmp_path).circles(["Whole"]) == cycle
+    assert Crate(tmp_path).import_cycles(["Whole"]) == cycle
     (part / "left.rs").write_text("use super::Whole;\nfn take(whole: &Whole) {}\n")
-    assert Crate(tmp_path).circles(["Whole"]) == cycle
+    assert Crate(tmp_path).import_cycles(["Whole"]) == cycle

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.environments import link_chronik, python_with
+from tests.support.environments import ensure_environment, link_chronik
 
 REQUIREMENTS = Path(__file__).with_name("requirements.txt")
 # The faults that these tests cover are hangs.
@@ -21,7 +21,7 @@ class Project:
     def __init__(self, folder: Path) -> None:
         requirements = [line for line in REQUIREMENTS.read_text().splitlines() if not line.startswith("#")]
         self.folder = folder
-        self._python = python_with(requirements, "environments")
+        self._python = ensure_environment(requirements, "environments")
         self._variables = {
             name: value for name, value in os.environ.items() if not name.startswith(("PYTEST", "PYTHON"))
         } | {"PYTHONPATH": str(link_chronik(folder / ".package")), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
@@ -31,7 +31,7 @@ class Project:
             (self.folder / f"{name}.py").write_text(source)
 
     def python(self, *arguments: str, status: int = 0) -> str:
-        done = subprocess.run(
+        result = subprocess.run(
             [self._python, *arguments],
             cwd=self.folder,
             env=self._variables,
@@ -41,8 +41,8 @@ class Project:
             timeout=HANG_SECONDS,
             check=False,
         )
-        assert done.returncode == status, done.stdout
-        return done.stdout
+        assert result.returncode == status, result.stdout
+        return result.stdout
 
     def pytest(self, *arguments: str, under: tuple[str, ...] = (), status: int = 0) -> str:
         options = ["-q", "-p", "chronik.pytest_plugin", "-p", "no:cacheprovider", "--basetemp=.tmp"]

@@ -87,7 +87,7 @@ def test_fails(chronik_cluster):
 
 @pytest.mark.parametrize("library", PATCHES)
 @pytest.mark.parametrize("moment", ["before the import", "after the import", "after the start"])
-def test_a_program_runs_whenever_it_is_patched(project, library, moment):
+def test_program_runs_regardless_of_when_the_patch_is_applied(project, library, moment):
     patch = PATCHES[library]
     programs = {
         "before the import": patch + IMPORT + SCENARIO + RUN,

@@ -120,18 +120,18 @@ def test_pytest_socket_blocks_neither_the_helpers_nor_the_report(project):
     assert "INTERNALERROR" not in output
 
 
-def test_pytest_asyncio(project):
+def test_async_cluster_works_with_pytest_asyncio(project):
     project.write(test_async=WITH_PYTEST_ASYNCIO + ASYNC_TESTS)
     assert "3 passed" in project.pytest("-p", "pytest_asyncio.plugin")
 
 
 @pytest.mark.parametrize("backend", ["asyncio", "trio"])
-def test_anyio(project, backend):
+def test_async_cluster_works_with_anyio(project, backend):
     project.write(test_async=WITH_ANYIO + ASYNC_TESTS)
     assert "5 passed" in project.pytest("-p", "anyio.pytest_plugin", "-k", backend)
 
 
-def test_pytest_randomly_reorders_tests_and_reseeds_random(project):
+def test_fixtures_work_when_pytest_randomly_reorders_tests_and_reseeds_random(project):
     project.write(test_independent=INDEPENDENT_TESTS)
     orders = set()
     for seed in (1, 2):

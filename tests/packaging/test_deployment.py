@@ -26,31 +26,31 @@ from tests.support.ports import free_ports
 
 PACKAGING = ROOT / "packaging"
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
-STATIC = ROOT / "target" / "server" / "chronik-server"
-TOOLS_ONLY = {"PATH": os.environ["PATH"]}
+STATIC_BINARY = ROOT / "target" / "server" / "chronik-server"
+PATH_ONLY_ENVIRONMENT = {"PATH": os.environ["PATH"]}
 """No variable of whoever runs the tests reaches a server."""
 
 
 @pytest.fixture(scope="module")
-def program() -> Path:
+def binary() -> Path:
     """The server binary that cargo built most recently, in any profile."""
-    built = [path for path in TARGET.glob("*/chronik-server") if path != STATIC]
+    built = [path for path in TARGET.glob("*/chronik-server") if path != STATIC_BINARY]
     if not built:
         pytest.skip(f"there is no chronik-server under {TARGET}; `make test-rust` builds it")
     return max(built, key=lambda path: path.stat().st_mtime)
 
 
 @pytest.fixture
-def static_program() -> Path:
-    if not STATIC.exists():
+def static_binary() -> Path:
+    if not STATIC_BINARY.exists():
         pytest.skip("target/server/chronik-server is missing; packaging/build-server builds it")
     newest = max(path.stat().st_mtime for path in (ROOT / "rust").rglob("*.rs"))
-    if STATIC.stat().st_mtime < newest:
+    if STATIC_BINARY.stat().st_mtime < newest:
         pytest.skip("target/server/chronik-server is older than the sources; packaging/build-server builds it")
-    return STATIC
+    return STATIC_BINARY
 
 
-class Running:
+class BackgroundProcess:
     """A process whose output goes to a file."""
 
     def __init__(self, command: list[str | Path], environment: dict[str, str], log: Path) -> None:
@@ -71,8 +71,8 @@ class Running:
 
 
 @contextmanager
-def running(command: list[str | Path], environment: dict[str, str], log: Path) -> Iterator[Running]:
-    started = Running(command, environment, log)
+def run_in_background(command: list[str | Path], environment: dict[str, str], log: Path) -> Iterator[BackgroundProcess]:
+    started = BackgroundProcess(command, environment, log)
     try:
         yield started
     finally:
@@ -97,39 +97,39 @@ class Image(NamedTuple):
         stages = re.split(r"^(?=FROM )", text, flags=re.MULTILINE)
         return cls([(line.split()[0], line.partition(" ")[2].strip()) for line in stages[-1].splitlines() if line])
 
-    def one(self, name: str) -> str:
+    def instruction_value(self, name: str) -> str:
         [value] = [value for instruction, value in self.instructions if instruction == name]
         return value
 
     def environment(self) -> dict[str, str]:
-        return dict(setting.split("=", 1) for setting in shlex.split(self.one("ENV")))
+        return dict(setting.split("=", 1) for setting in shlex.split(self.instruction_value("ENV")))
 
     def user(self) -> int:
-        user, _, group = self.one("USER").partition(":")
+        user, _, group = self.instruction_value("USER").partition(":")
         assert user == group
         return int(user)
 
     def command(self, name: str) -> list[str]:
         """The words of a command in exec form: there is no shell in the image."""
-        words = re.search(r"\[.*\]$", self.one(name))
+        words = re.search(r"\[.*\]$", self.instruction_value(name))
         assert words, name
         return re.findall(r'"([^"]*)"', words[0])
 
-    def lay_out(self, root: Path, program: Path) -> None:
+    def populate_root(self, root: Path, binary: Path) -> None:
         """Carries out every COPY, and adds what an engine brings."""
-        built = {"/src/target/server/chronik-server": program, "/empty": None}
+        built = {"/src/target/server/chronik-server": binary, "/empty": None}
         built["/etc/ssl/certs/ca-certificates.crt"] = Path(os.devnull)  # no key set is downloaded here
         for value in (value for name, value in self.instructions if name == "COPY"):
             *options, source, destination = value.split()
-            there = root / destination.lstrip("/")
-            there.parent.mkdir(parents=True, exist_ok=True)
+            installed = root / destination.lstrip("/")
+            installed.parent.mkdir(parents=True, exist_ok=True)
             path = built[source] if "--from=build" in options else ROOT / source
             if path is None:
-                there.mkdir()
+                installed.mkdir()
             else:
-                shutil.copy(path, there)
+                shutil.copy(path, installed)
             for owner in (option.partition("=")[2] for option in options if option.startswith("--chown=")):
-                os.chown(there, *map(int, owner.split(":")))
+                os.chown(installed, *map(int, owner.split(":")))
         (root / "proc").mkdir()
         (root / "etc" / "hosts").write_text("127.0.0.1 node1\n")
 
@@ -137,12 +137,12 @@ class Image(NamedTuple):
 IMAGE = Image.read(PACKAGING / "Dockerfile")
 
 
-def copy_libraries(program: Path, root: Path) -> None:
+def copy_libraries(binary: Path, root: Path) -> None:
     """What a program needs that is not static."""
-    for library in re.findall(r"(/\S+) \(0x", run(["ldd", program], TOOLS_ONLY).stdout):
-        there = root / library.lstrip("/")
-        there.parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(library, there)
+    for library in re.findall(r"(/\S+) \(0x", run(["ldd", binary], PATH_ONLY_ENVIRONMENT).stdout):
+        installed = root / library.lstrip("/")
+        installed.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(library, installed)
 
 
 @pytest.fixture
@@ -161,28 +161,28 @@ class Container:
         self._user = [f"--setgid={IMAGE.user()}", f"--setuid={IMAGE.user()}"]
         self._environment = IMAGE.environment() | {"CHRONIK_KAFKA_PORT": str(port), "CHRONIK_BIND_ADDR": "node1"}
         isolated = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc=/proc", f"--root={root}", *self._user]
-        self.running = Running(
+        self.running = BackgroundProcess(
             [shutil.which("unshare") or "", *isolated[1:], *IMAGE.command("ENTRYPOINT")], self._environment, log
         )
 
-    def process_1(self) -> int:
+    def init_pid(self) -> int:
         """Its id as the machine sees it."""
         [child] = Path(f"/proc/{self.running.process.pid}/task/{self.running.process.pid}/children").read_text().split()
         return int(child)
 
-    def health(self) -> subprocess.CompletedProcess[str]:
-        inside = [shutil.which("nsenter") or "", f"--target={self.process_1()}", "--pid", "--mount", "--root"]
+    def run_health_check(self) -> subprocess.CompletedProcess[str]:
+        inside = [shutil.which("nsenter") or "", f"--target={self.init_pid()}", "--pid", "--mount", "--root"]
         return run([*inside, *self._user, *IMAGE.command("HEALTHCHECK")], self._environment)
 
 
 @pytest.fixture(params=["program", "static_program"])
 def container(request: pytest.FixtureRequest, namespaces: None, tmp_path: Path) -> Generator[Container]:
-    program: Path = request.getfixturevalue(request.param)
+    binary: Path = request.getfixturevalue(request.param)
     root = tmp_path / "root"
     root.mkdir()
-    IMAGE.lay_out(root, program)
+    IMAGE.populate_root(root, binary)
     if request.param == "program":
-        copy_libraries(program, root)
+        copy_libraries(binary, root)
     [port] = free_ports(1)
     # The way to the root directory of a test is closed to other users.
     os.chmod(root, 0o755)
@@ -194,22 +194,24 @@ def container(request: pytest.FixtureRequest, namespaces: None, tmp_path: Path) 
         started.running.close()
 
 
-@pytest.mark.parametrize("name", [IMAGE.one("STOPSIGNAL"), "SIGINT"])
+@pytest.mark.parametrize("name", [IMAGE.instruction_value("STOPSIGNAL"), "SIGINT"])
 @pytest.mark.extended(reason="needs root and unshare")
-def test_the_image_is_healthy_and_process_1_ends_in_order(container: Container, name: str):
-    checked = container.health()
+def test_the_image_is_healthy_and_pid_1_shuts_down_cleanly(container: Container, name: str):
+    checked = container.run_health_check()
     assert (checked.returncode, checked.stdout, checked.stderr) == (0, "node 1 is ready\n", "")
-    os.kill(container.process_1(), signal.Signals[name])
+    os.kill(container.init_pid(), signal.Signals[name])
     assert container.running.process.wait(15) == 0, container.running.log()
     assert f"{name} received, stopping node 1" in container.running.log()
     assert "node 1 has stopped" in container.running.log()
 
 
-def test_the_image_has_its_data_in_the_volume_and_listens_where_it_says(program: Path):
+def test_the_image_stores_data_in_its_volume_and_listens_on_its_exposed_port(binary: Path):
     environment = IMAGE.environment() | {"CHRONIK_CLUSTER_CONFIG": str(PACKAGING / "node.toml")}
-    table = run([program, "--check"], environment).stdout
-    assert re.search(rf"^data_dir +{IMAGE.one('VOLUME')} ", table, re.MULTILINE)
-    assert re.search(rf"^kafka listener +0\.0\.0\.0:{IMAGE.one('EXPOSE').split()[0]} ", table, re.MULTILINE)
+    table = run([binary, "--check"], environment).stdout
+    assert re.search(rf"^data_dir +{IMAGE.instruction_value('VOLUME')} ", table, re.MULTILINE)
+    assert re.search(
+        rf"^kafka listener +0\.0\.0\.0:{IMAGE.instruction_value('EXPOSE').split()[0]} ", table, re.MULTILINE
+    )
 
 
 # The compose file.
@@ -223,7 +225,7 @@ class Service(NamedTuple):
     """The port of the host that leads to its Kafka listener."""
 
 
-def services() -> dict[int, Service]:
+def compose_services() -> dict[int, Service]:
     text = re.sub(r"\$\{\w+:-([^}]*)\}", r"\1", (PACKAGING / "compose.yaml").read_text())
     text = re.sub(r"\$\{CHRONIK_RAFT_SECRET:\?[^}]*\}", "0123456789abcdef" * 4, text)
     common = dict(re.findall(r"^  (CHRONIK_\w+): (.+)$", text, re.MULTILINE))
@@ -234,8 +236,8 @@ def services() -> dict[int, Service]:
     return found
 
 
-def test_the_nodes_of_the_compose_file_become_healthy_together(program: Path, tmp_path: Path):
-    nodes = services()
+def test_the_nodes_of_the_compose_file_become_healthy_together(binary: Path, tmp_path: Path):
+    nodes = compose_services()
     assert list(nodes) == [1, 2, 3]
     assert all("CHRONIK_RAFT_SECRET" in service.environment for service in nodes.values())
     kafka, raft = (dict(zip(nodes, free_ports(len(nodes)), strict=True)) for _ in range(2))
@@ -258,25 +260,25 @@ def test_the_nodes_of_the_compose_file_become_healthy_together(program: Path, tm
         for id, service in nodes.items()
     }
 
-    def health(id: int) -> tuple[int, str]:
-        done = run([program, *IMAGE.command("HEALTHCHECK")[1:]], environments[id])
-        assert len((done.stdout + done.stderr).splitlines()) == 1, done
-        return done.returncode, done.stdout + done.stderr
+    def run_health_check(id: int) -> tuple[int, str]:
+        result = run([binary, *IMAGE.command("HEALTHCHECK")[1:]], environments[id])
+        assert len((result.stdout + result.stderr).splitlines()) == 1, result
+        return result.returncode, result.stdout + result.stderr
 
     with ExitStack() as stack:
 
-        def start(id: int) -> Running:
-            return stack.enter_context(running([program], environments[id], tmp_path / f"log{id}"))
+        def start(id: int) -> BackgroundProcess:
+            return stack.enter_context(run_in_background([binary], environments[id], tmp_path / f"log{id}"))
 
-        code, reason = health(1)
+        code, reason = run_health_check(1)
         assert (code, "refused" in reason) == (1, True), reason
         first = start(1)
         first.wait_for_line("is listening")
-        code, reason = health(1)
+        code, reason = run_health_check(1)
         assert (code, "a majority" in reason) == (1, True), reason
         for node in (first, start(2), start(3)):
             node.wait_for_line("is ready")
-        assert [health(id) for id in nodes] == [(0, f"node {id} is ready\n") for id in nodes]
+        assert [run_health_check(id) for id in nodes] == [(0, f"node {id} is ready\n") for id in nodes]
         with Connection(f"127.0.0.1:{kafka[2]}") as connection:
             brokers = connection.metadata([]).brokers
         assert {broker.node_id: (broker.host, broker.port) for broker in brokers} == {
@@ -290,28 +292,28 @@ UNIT = PACKAGING / "chronik-server.service"
 
 
 @pytest.mark.extended(reason="needs systemd")
-def test_systemd_takes_the_unit_without_a_complaint(tmp_path: Path):
+def test_systemd_accepts_the_unit_without_warnings(tmp_path: Path):
     units = Path("/usr/lib/systemd/system")
     if shutil.which("systemd-analyze") is None or not units.exists():
         pytest.skip("systemd is not installed")
     shutil.copytree(units, tmp_path / units.relative_to("/"), symlinks=True)
     shutil.copy(UNIT, tmp_path / units.relative_to("/"))
-    [program] = re.findall(r"^ExecStart=(\S+)", UNIT.read_text(), re.MULTILINE)
-    there = tmp_path / program.lstrip("/")
-    there.parent.mkdir(parents=True)
-    there.touch(0o755)
-    done = run(["systemd-analyze", "verify", f"--root={tmp_path}", UNIT.name], TOOLS_ONLY)
-    assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
+    [binary] = re.findall(r"^ExecStart=(\S+)", UNIT.read_text(), re.MULTILINE)
+    installed = tmp_path / binary.lstrip("/")
+    installed.parent.mkdir(parents=True)
+    installed.touch(0o755)
+    result = run(["systemd-analyze", "verify", f"--root={tmp_path}", UNIT.name], PATH_ONLY_ENVIRONMENT)
+    assert (result.returncode, result.stdout, result.stderr) == (0, "", "")
 
 
-def test_the_server_notifies_the_service_manager(program: Path, tmp_path: Path):
+def test_the_server_notifies_the_service_manager(binary: Path, tmp_path: Path):
     assert "\nType=notify\n" in UNIT.read_text()
     [port] = free_ports(1)
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(str(tmp_path / "notify"))
         manager.settimeout(30)
         environment = {"NOTIFY_SOCKET": str(tmp_path / "notify"), "CHRONIK_DATA_DIR": str(tmp_path / "data")}
-        with running([program, "--kafka-port", str(port)], environment, tmp_path / "log") as server:
+        with run_in_background([binary, "--kafka-port", str(port)], environment, tmp_path / "log") as server:
             assert manager.recv(4096).splitlines()[0] == b"READY=1"
             Connection(f"127.0.0.1:{port}").close()
             assert manager.recv(4096) == b"STATUS=ready"

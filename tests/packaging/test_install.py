@@ -15,7 +15,7 @@ from tests.support.paths import ROOT, rust_crates
 
 BIN = Path(sys.executable).parent
 # These tests check packaging, so they use the profile that builds fastest, and share the compiled dependencies.
-BUILD = {
+BUILD_ENVIRONMENT = {
     "MATURIN_PEP517_ARGS": "--profile demo",
     "CARGO_TARGET_DIR": str(ROOT / "target"),
     "PYO3_BUILD_EXTENSION_MODULE": "1",
@@ -29,16 +29,18 @@ def archive(tmp_path_factory) -> Path:
     return next(folder.glob("chronik-*.tar.gz"))
 
 
-def check_package(what: str) -> str:
+def check_package(source: str) -> str:
     """What `.ci/check-package` prints, which also tries every wheel of a release."""
-    command = ["bash", str(ROOT / ".ci" / "check-package"), what, sys.executable]
-    done = subprocess.run(command, env=os.environ | BUILD, capture_output=True, text=True, timeout=900, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+    command = ["bash", str(ROOT / ".ci" / "check-package"), source, sys.executable]
+    result = subprocess.run(
+        command, env=os.environ | BUILD_ENVIRONMENT, capture_output=True, text=True, timeout=900, check=False
+    )
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout
 
 
 @pytest.mark.extended(reason="builds the source archive")
-def test_the_source_archive_holds_every_crate_and_nothing_that_was_made(archive):
+def test_source_archive_contains_every_crate_and_no_build_artifacts(archive):
     with tarfile.open(archive) as files:
         names = {name.partition("/")[2] for name in files.getnames()}
     crates = {str((crate / "Cargo.toml").relative_to(ROOT)) for crate in rust_crates()}
@@ -57,70 +59,70 @@ def test_the_source_archive_installs_and_runs_the_demo(archive):
 @pytest.mark.timeout(900)
 @pytest.mark.skipif(not (ROOT / ".git").exists(), reason="this is no git repository")
 @pytest.mark.extended(reason="compiles and installs the package")
-def test_the_repositorys_address_installs_and_runs_the_demo():
+def test_git_url_installs_and_runs_the_demo():
     assert "verified: a follower served the reads" in check_package(f"git+file://{ROOT}")
 
 
-class Tools:
+class StubToolchain:
     """A PATH with stand-ins for the tools of a build, as they are on a machine that lacks something."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         for name in ("bash", "dirname", "sed", "uname"):
             (folder / name).symlink_to(shutil.which(name) or "")
-        self.program("cargo", "exit 99")
-        self.program("rustc", "echo 'rustc 1.95.0 (59807616e 2026-04-14)'")
-        self.program("cc", "exit 99")
+        self.add_stub("cargo", "exit 99")
+        self.add_stub("rustc", "echo 'rustc 1.95.0 (59807616e 2026-04-14)'")
+        self.add_stub("cc", "exit 99")
         self.environment = {"PATH": str(folder), "HOME": str(folder), "PYTHON": sys.executable}
 
-    def program(self, name: str, script: str) -> None:
+    def add_stub(self, name: str, script: str) -> None:
         (self.folder / name).write_text(f"#!/bin/sh\n{script}\n")
         (self.folder / name).chmod(0o755)
 
-    def complaints(self) -> list[str]:
+    def build_errors(self) -> list[str]:
         """What a build by pip says before it begins, or nothing."""
         command = [sys.executable, "-c", "import build_backend; build_backend.get_requires_for_build_wheel()"]
         environment = self.environment | {"PYTHONPATH": str(ROOT / "packaging")}
-        done = subprocess.run(command, env=environment, cwd=ROOT, capture_output=True, text=True, check=False)
-        assert (done.returncode != 0) == bool(done.stderr), done.stderr
-        return done.stderr.splitlines()
+        result = subprocess.run(command, env=environment, cwd=ROOT, capture_output=True, text=True, check=False)
+        assert (result.returncode != 0) == bool(result.stderr), result.stderr
+        return result.stderr.splitlines()
 
 
 @pytest.fixture
-def tools(tmp_path) -> Tools:
-    return Tools(tmp_path)
+def tools(tmp_path) -> StubToolchain:
+    return StubToolchain(tmp_path)
 
 
-def test_a_machine_with_all_tools_hears_nothing(tools):
-    assert tools.complaints() == []
+def test_complete_toolchain_reports_no_errors(tools):
+    assert tools.build_errors() == []
 
 
-def test_a_missing_compiler_is_one_line_with_the_command_that_gets_it(tools):
+def test_missing_c_compiler_is_reported_in_one_line_with_the_install_command(tools):
     (tools.folder / "cc").unlink()
-    [line] = tools.complaints()
+    [line] = tools.build_errors()
     assert line.startswith("missing: a C compiler")
     assert "install" in line
 
 
-def test_an_old_rust_is_one_line_with_the_command_that_renews_it(tools):
-    tools.program("rustc", "echo 'rustc 1.75.0 (82e1608df 2023-12-21)'")
-    [line] = tools.complaints()
+def test_outdated_rust_is_reported_in_one_line_with_the_update_command(tools):
+    tools.add_stub("rustc", "echo 'rustc 1.75.0 (82e1608df 2023-12-21)'")
+    [line] = tools.build_errors()
     assert line.startswith("missing: Rust 1.89 or newer; rustc 1.75.0")
     assert line.endswith("rustup update stable")
 
 
-def test_a_home_that_cannot_be_written_is_one_line_with_another_place(tools):
+def test_unwritable_cargo_home_is_reported_in_one_line_with_an_alternative(tools):
     tools.environment["CARGO_HOME"] = "/dev/null/cargo"
-    [line] = tools.complaints()
+    [line] = tools.build_errors()
     assert "/dev/null/cargo cannot be written: export CARGO_HOME=" in line
 
 
-def test_an_old_python_is_one_line_with_the_way_to_name_another(tools):
-    tools.program("python3.9", "if [ \"$1\" = --version ]; then echo 'Python 3.9.1'; else exit 1; fi")
+def test_outdated_python_is_reported_in_one_line_with_how_to_select_another(tools):
+    tools.add_stub("python3.9", "if [ \"$1\" = --version ]; then echo 'Python 3.9.1'; else exit 1; fi")
     command = ["bash", str(ROOT / ".ci" / "check-tools")]
     environment = tools.environment | {"PYTHON": "python3.9"}
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
-    assert done.returncode == 1
-    assert done.stderr == (
+    result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert result.returncode == 1
+    assert result.stderr == (
         "missing: Python 3.10 or newer; Python 3.9.1 is too old; name another: make PYTHON=python3.12\n"
     )

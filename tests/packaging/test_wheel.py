@@ -30,7 +30,7 @@ def test_one_small_wheel_serves_every_supported_python(wheel):
     assert Path(wheel.filename or "").stat().st_size <= WHEEL_BYTES_MAX
 
 
-def test_the_module_carries_no_symbol_table(wheel):
+def test_extension_module_has_no_symbol_table(wheel):
     # The names of an ELF file's sections stand together; the standard library knows this one too, without the zero.
     assert b"\0.symtab\0" not in wheel.read("chronik/_chronik.abi3.so")
 
@@ -45,9 +45,9 @@ def test_the_wheel_holds_the_package_and_nothing_else(wheel):
     assert rest == {"chronik/py.typed", "chronik/_chronik.pyi", "chronik/_chronik.abi3.so"}
 
 
-def test_the_wheel_gives_the_commands_and_the_plugin(wheel):
-    points = next(name for name in wheel.namelist() if name.endswith("entry_points.txt"))
-    text = wheel.read(points).decode()
+def test_wheel_declares_entry_points_for_the_commands_and_the_plugin(wheel):
+    entry_points = next(name for name in wheel.namelist() if name.endswith("entry_points.txt"))
+    text = wheel.read(entry_points).decode()
     for line in (
         "chronik=chronik.cli:main",
         "chronik-server=chronik.cli:server",

@@ -37,7 +37,7 @@ def inner(pytester: pytest.Pytester) -> pytest.Pytester:
     return pytester
 
 
-def test_the_cluster_is_shared_and_back_in_its_first_state(inner):
+def test_cluster_is_reused_and_reset_between_tests(inner):
     inner.makepyfile(
         """
         import kafka
@@ -83,7 +83,7 @@ def test_the_cluster_is_shared_and_back_in_its_first_state(inner):
     inner.runpytest_subprocess().assert_outcomes(passed=2)
 
 
-def test_no_fault_and_no_moved_clock_reaches_the_next_test(inner):
+def test_faults_and_an_advanced_clock_do_not_affect_the_next_test(inner):
     inner.makepyfile(
         """
         import time
@@ -107,7 +107,7 @@ def test_no_fault_and_no_moved_clock_reaches_the_next_test(inner):
     inner.runpytest_subprocess().assert_outcomes(passed=2)
 
 
-def test_a_consumer_that_outlives_its_test_does_not_reach_the_next_and_is_named(inner):
+def test_leaked_consumer_does_not_affect_the_next_test_and_is_reported(inner):
     inner.makepyfile(
         """
         import threading
@@ -147,7 +147,7 @@ def test_a_consumer_that_outlives_its_test_does_not_reach_the_next_and_is_named(
     )
 
 
-def test_a_client_that_a_fault_sent_away_does_not_come_back_to_the_next_test(inner):
+def test_next_test_gets_new_addresses_after_a_fault_that_disconnects_clients(inner):
     inner.makepyfile(
         """
         addresses = []
@@ -213,7 +213,7 @@ def test_a_port_is_free_for_the_next_test_with_other_options(inner):
     inner.runpytest_subprocess().assert_outcomes(passed=4)
 
 
-def test_topics_in_files_are_gone_for_the_next_test(inner, tmp_path):
+def test_topics_in_a_data_directory_are_deleted_before_the_next_test(inner, tmp_path):
     inner.makepyfile(
         f"""
         import pytest
@@ -252,7 +252,7 @@ def test_a_test_that_leaves_a_node_dead_does_not_disturb_the_next(inner):
     inner.runpytest_subprocess().assert_outcomes(passed=5)
 
 
-def test_the_marker_gives_options_and_topics_are_fresh(inner):
+def test_marker_and_factory_set_cluster_options_and_topic_names_are_unique(inner):
     inner.makepyfile(
         """
         import pytest
@@ -323,7 +323,7 @@ def application(chronik_session_cluster):
 """
 
 
-def test_one_cluster_lasts_for_the_session(inner):
+def test_session_cluster_is_shared_by_all_tests(inner):
     inner.makeconftest(
         APPLICATION
         + """
@@ -349,7 +349,7 @@ def chronik_session_options():
     inner.runpytest_subprocess("-n", "2").assert_outcomes(passed=2)
 
 
-def test_a_failing_test_shows_the_cluster_of_the_session(inner):
+def test_failure_report_shows_the_session_cluster(inner):
     inner.makeconftest(APPLICATION)
     inner.makepyfile(
         """
@@ -369,7 +369,7 @@ def test_a_failing_test_shows_the_cluster_of_the_session(inner):
     result.stdout.no_fnmatch_line("*killed*")
 
 
-FORGED_ERROR = """
+INJECTED_ERROR_LOG = """
 import pytest
 from chronik import LogLine
 from chronik._plugin import report
@@ -388,7 +388,7 @@ def forge(monkeypatch):
 
 
 def test_an_unlisted_error_in_a_nodes_log_fails_the_test(inner):
-    inner.makeconftest(FORGED_ERROR)
+    inner.makeconftest(INJECTED_ERROR_LOG)
     inner.makepyfile(
         """
         import pytest
@@ -409,8 +409,8 @@ def test_an_unlisted_error_in_a_nodes_log_fails_the_test(inner):
     result.stdout.fnmatch_lines(["*a node logged an ERROR:*", "*node 2: ERROR chronik_replica: segment 3 is damaged*"])
 
 
-def test_an_error_in_the_cluster_of_the_session_fails_one_test(inner):
-    inner.makeconftest(FORGED_ERROR)
+def test_error_logged_by_the_session_cluster_fails_only_one_test(inner):
+    inner.makeconftest(INJECTED_ERROR_LOG)
     inner.makepyfile(
         """
         import pytest
@@ -448,14 +448,14 @@ def test_an_error_in_the_cluster_of_the_session_fails_one_test(inner):
     inner.runpytest_subprocess().assert_outcomes(passed=1, failed=1)
 
 
-def test_errors_can_be_listed_in_the_configuration(inner):
-    inner.makeconftest(FORGED_ERROR)
+def test_allowed_errors_can_be_listed_in_the_ini_file(inner):
+    inner.makeconftest(INJECTED_ERROR_LOG)
     inner.makeini("[pytest]\nchronik_allowed_errors =\n    is damaged\n")
     inner.makepyfile("def test_listed(chronik_cluster): pass")
     inner.runpytest_subprocess().assert_outcomes(passed=1)
 
 
-def test_it_works_under_xdist(inner):
+def test_each_xdist_worker_gets_its_own_cluster(inner):
     inner.makepyfile(
         """
         import pytest
@@ -469,7 +469,7 @@ def test_it_works_under_xdist(inner):
     inner.runpytest_subprocess("-n", "4").assert_outcomes(passed=12)
 
 
-def test_the_same_tests_run_against_a_foreign_cluster(inner):
+def test_the_same_tests_run_against_an_external_cluster(inner):
     """Played by a chronik cluster of this process, reached by its address only."""
     inner.makepyfile(
         PASSING
@@ -507,18 +507,18 @@ def test_session(chronik_session_cluster):
     chronik_session_cluster.create_topic("of-the-session")
 """
     )
-    with chronik.Cluster(3) as foreign:
-        result = inner.runpytest_subprocess("--chronik-bootstrap", foreign.nodes[0].bootstrap_servers, "-rs")
+    with chronik.Cluster(3) as external:
+        result = inner.runpytest_subprocess("--chronik-bootstrap", external.nodes[0].bootstrap_servers, "-rs")
         result.assert_outcomes(passed=3, skipped=7)
-        leaders = runtime_of(foreign).running_engine().leaders()
-        assert [known.topic for known in leaders if not known.topic.startswith("__")] == []
+        leaders = runtime_of(external).running_engine().leaders()
+        assert [leader.topic for leader in leaders if not leader.topic.startswith("__")] == []
     result.stdout.fnmatch_lines(["*Node.kill needs chronik's in-process cluster*"])
-    with chronik.Cluster(1) as foreign:
-        result = inner.runpytest_subprocess("--chronik-bootstrap", foreign.bootstrap_servers, "-k", "test_session")
+    with chronik.Cluster(1) as external:
+        result = inner.runpytest_subprocess("--chronik-bootstrap", external.bootstrap_servers, "-k", "test_session")
         result.assert_outcomes(passed=1, deselected=9)
 
 
-def test_the_plugin_costs_little_where_it_is_not_used(inner):
+def test_unused_plugin_imports_almost_nothing(inner):
     """No cluster, no client and no event loop is imported by a run without chronik fixtures."""
     inner.makepyfile(
         """
@@ -535,7 +535,7 @@ def test_the_plugin_costs_little_where_it_is_not_used(inner):
     inner.runpytest_subprocess("-p", "no:xdist", "-p", "no:timeout").assert_outcomes(passed=1)
 
 
-def test_a_broken_extension_module_harms_no_run_that_does_not_need_it(inner, monkeypatch):
+def test_missing_extension_module_fails_only_the_tests_that_need_a_cluster(inner, monkeypatch):
     package = inner.mkdir("package")
     shutil.copytree(os.path.dirname(chronik.__file__), package / "chronik", ignore=shutil.ignore_patterns("*.so"))
     monkeypatch.setenv("PYTHONPATH", str(package))
@@ -553,7 +553,7 @@ def test_a_broken_extension_module_harms_no_run_that_does_not_need_it(inner, mon
     result.stdout.fnmatch_lines(["*_chronik*"])
 
 
-def test_a_project_may_have_used_our_names_before(inner):
+def test_project_can_define_its_own_chronik_marker_and_fixture(inner):
     inner.makeini("[pytest]\nmarkers =\n    chronik: tests of the chronicle\n")
     inner.makepyfile(
         """
@@ -569,11 +569,11 @@ def test_a_project_may_have_used_our_names_before(inner):
         """
     )
     inner.runpytest_subprocess("--strict-markers").assert_outcomes(passed=1)
-    with chronik.Cluster(1) as foreign:
-        inner.runpytest_subprocess("--chronik-bootstrap", foreign.bootstrap_servers).assert_outcomes(passed=1)
+    with chronik.Cluster(1) as external:
+        inner.runpytest_subprocess("--chronik-bootstrap", external.bootstrap_servers).assert_outcomes(passed=1)
 
 
-def test_wrong_markers_say_so(inner):
+def test_invalid_marker_arguments_are_reported(inner):
     inner.makepyfile(
         """
         import pytest
@@ -597,26 +597,26 @@ def test_wrong_markers_say_so(inner):
 
 
 @pytest.mark.parametrize("command", [["chronik"], ["-m", "chronik"]])
-def test_the_command_runs_a_cluster_until_it_is_told_to_stop(command):
+def test_cluster_command_runs_until_sigterm(command):
     import signal
 
     name = os.path.join(os.path.dirname(sys.executable), "chronik")
     line = [name] if command == ["chronik"] else [sys.executable, *command]
-    with subprocess.Popen([*line, "cluster", "--nodes", "2"], stdout=subprocess.PIPE, text=True) as running:
-        assert running.stdout is not None
-        first = running.stdout.readline()
+    with subprocess.Popen([*line, "cluster", "--nodes", "2"], stdout=subprocess.PIPE, text=True) as process:
+        assert process.stdout is not None
+        first = process.stdout.readline()
         assert first.startswith("bootstrap servers: 127.0.0.1:")
         from chronik.testing import Connection
 
         with Connection(first.split()[-1]) as connection:
             assert len(connection.metadata().brokers) == 2
-        while "Ctrl-C" not in running.stdout.readline():
+        while "Ctrl-C" not in process.stdout.readline():
             pass
-        running.send_signal(signal.SIGTERM)
-        assert running.wait(10) == 0
+        process.send_signal(signal.SIGTERM)
+        assert process.wait(10) == 0
 
 
-def test_the_demo_proves_itself():
+def test_demo_verifies_that_a_follower_served_the_reads():
     done = subprocess.run(
         [sys.executable, "-m", "chronik", "demo"], capture_output=True, text=True, timeout=60, check=False
     )
@@ -625,14 +625,14 @@ def test_the_demo_proves_itself():
     assert "!!" not in done.stdout
 
 
-def test_the_demo_says_what_is_missing():
+def test_demo_reports_that_kafka_python_is_missing():
     code = "import sys; sys.modules['kafka'] = None; from chronik.cli import main; sys.exit(main(['demo']))"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 2
     assert "kafka-python is missing" in done.stderr
 
 
-def test_the_server_command_is_the_server():
+def test_chronik_server_command_is_installed():
     name = os.path.join(os.path.dirname(sys.executable), "chronik-server")
     done = subprocess.run([name, "--help"], capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0

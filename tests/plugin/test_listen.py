@@ -91,7 +91,7 @@ def test_shared(chronik_session_cluster, worker_id):
     pytester.runpytest_subprocess(*options, "-n", "2", "--dist", "each").assert_outcomes(passed=2)
 
 
-def test_chronik_env_alone_starts_a_cluster_unless_another_is_given(pytester):
+def test_chronik_env_alone_starts_a_cluster_unless_an_external_one_is_given(pytester):
     pytester.makeini("[pytest]\nchronik_env = SERVERS\nchronik_topics = orders")
     pytester.makepyfile(PARTITIONS + "import os\ndef test_it(): assert 'orders' in partitions(os.environ['SERVERS'])")
     pytester.runpytest_subprocess().assert_outcomes(passed=1)

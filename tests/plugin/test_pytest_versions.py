@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 import chronik
-from tests.support.environments import link_chronik, python_with
+from tests.support.environments import ensure_environment, link_chronik
 
 pytestmark = [
     pytest.mark.extended(reason="installs other versions of pytest from PyPI"),
@@ -34,7 +34,7 @@ VERSIONS = {
 }
 # pytest before 7.4 uses names of the standard library that Python 3.12 warns of and Python 3.14 lacks.
 BEFORE_3_14 = ("6.2.5", "7.1.3")
-ITS_OWN_WARNINGS = ("ast.", "Attribute s is deprecated", "'importlib.abc.")
+OLD_PYTEST_WARNINGS = ("ast.", "Attribute s is deprecated", "'importlib.abc.")
 
 WITHOUT_CHRONIK = """
 import warnings
@@ -93,7 +93,7 @@ def test_hears_of_an_error(chronik_cluster, monkeypatch):
 """
 
 
-class Pytest:
+class PytestRunner:
     """One version of pytest, with and without chronik beside it."""
 
     def __init__(self, python: Path, folder: Path) -> None:
@@ -106,7 +106,7 @@ class Pytest:
         (self._folder / "tests").mkdir(exist_ok=True)
         (self._folder / "tests" / "test_it.py").write_text(tests)
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("PYTEST", "PYTHON"))}
-        ignored = [f"ignore:{text}:DeprecationWarning" for text in ITS_OWN_WARNINGS]
+        ignored = [f"ignore:{text}:DeprecationWarning" for text in OLD_PYTEST_WARNINGS]
         environment["PYTHONWARNINGS"] = ",".join(["error", *ignored])
         if plugin:
             environment["PYTHONPATH"] = str(self._package)
@@ -122,29 +122,31 @@ class Pytest:
 
 
 @pytest.fixture(params=VERSIONS)
-def old_or_new(request: pytest.FixtureRequest, tmp_path: Path) -> Pytest:
+def runner(request: pytest.FixtureRequest, tmp_path: Path) -> PytestRunner:
     if request.param in BEFORE_3_14 and sys.version_info >= (3, 14):
         pytest.skip(f"pytest {request.param} does not run on Python 3.14 and newer")
     requirements = [f"pytest=={request.param}", *SHARED.split(), *VERSIONS[request.param].split()]
-    return Pytest(python_with(requirements, f"pytest/{request.param}"), tmp_path)
+    return PytestRunner(ensure_environment(requirements, f"pytest/{request.param}"), tmp_path)
 
 
 def _without_plugins_and_times(output: str) -> str:
     return re.sub(r"(?m)^plugins: .*\n| in [0-9.]+s", "", output)
 
 
-def test_a_run_without_chronik_is_as_if_the_plugin_were_not_there(old_or_new):
-    without = old_or_new.run(WITHOUT_CHRONIK, plugin=False)
-    assert "1 failed, 2 passed, 1 skipped, 1 xfailed, 1 error" in without.stdout, without.stdout + without.stderr
-    having = old_or_new.run(WITHOUT_CHRONIK)
-    assert f"chronik-{chronik.__version__}" in having.stdout, having.stdout + having.stderr
-    assert _without_plugins_and_times(having.stdout) == _without_plugins_and_times(without.stdout)
-    assert (having.returncode, having.stderr) == (without.returncode, without.stderr)
+def test_plugin_does_not_change_a_run_that_does_not_use_chronik(runner):
+    without_plugin = runner.run(WITHOUT_CHRONIK, plugin=False)
+    assert "1 failed, 2 passed, 1 skipped, 1 xfailed, 1 error" in without_plugin.stdout, (
+        without_plugin.stdout + without_plugin.stderr
+    )
+    with_plugin = runner.run(WITHOUT_CHRONIK)
+    assert f"chronik-{chronik.__version__}" in with_plugin.stdout, with_plugin.stdout + with_plugin.stderr
+    assert _without_plugins_and_times(with_plugin.stdout) == _without_plugins_and_times(without_plugin.stdout)
+    assert (with_plugin.returncode, with_plugin.stderr) == (without_plugin.returncode, without_plugin.stderr)
 
 
 @pytest.mark.parametrize("arguments", [(), ("-n", "2")], ids=["alone", "xdist"])
-def test_the_fixtures_and_reports_work(old_or_new, arguments):
-    done = old_or_new.run(WITH_CHRONIK, *arguments)
+def test_the_fixtures_and_reports_work(runner, arguments):
+    done = runner.run(WITH_CHRONIK, *arguments)
     assert "2 failed, 2 passed" in done.stdout, done.stdout + done.stderr
     assert re.search(r"- chronik cluster -+\n<chronik.Cluster of 3 nodes at .* leaders shown/0->\d", done.stdout)
     assert re.search(r"- chronik node 3 log -", done.stdout)
@@ -168,6 +170,6 @@ def test_marker(chronik_cluster):
 
 
 @pytest.mark.parametrize("arguments", [(), ("-n", "2")], ids=["alone", "xdist"])
-def test_the_session_cluster_starts_before_collection(old_or_new, arguments):
-    done = old_or_new.run(WITH_LISTEN, "--chronik-env=SERVERS", "--chronik-topic=orders", *arguments)
+def test_the_session_cluster_starts_before_collection(runner, arguments):
+    done = runner.run(WITH_LISTEN, "--chronik-env=SERVERS", "--chronik-topic=orders", *arguments)
     assert "2 passed" in done.stdout, done.stdout + done.stderr

@@ -118,7 +118,7 @@ def test_a_dropped_response_is_an_error_but_a_closed_consumer_is_not(chronik_clu
     assert line.endswith("client 'app', topic 'orders'")
 
 
-def test_a_cluster_without_an_awake_node_is_reported_as_unreadable(chronik_cluster: chronik.Cluster):
+def test_cluster_with_all_nodes_frozen_is_reported_as_unreadable(chronik_cluster: chronik.Cluster):
     for node in chronik_cluster.nodes:
         node.freeze()
     report = DataReport(chronik_cluster)

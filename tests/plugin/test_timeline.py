@@ -49,7 +49,7 @@ def test_block():
         fail(cluster, "block")
 """
 
-ONE_OF_EACH = """
+PASSING_AND_FAILING = """
 import chronik, pytest
 
 @pytest.mark.parametrize("name", ["../a" * 99, "..?a" * 99])
@@ -69,7 +69,7 @@ def test_a_failed_test_leaves_a_timeline_of_each_of_its_clusters(pytester, argum
     result = pytester.runpytest_subprocess("--junitxml=report.xml", *arguments)
     result.assert_outcomes(passed=4, failed=7, errors=2)
     files = {
-        case.get("name").removeprefix("test_"): [Path(one.get("value")) for one in found]
+        case.get("name").removeprefix("test_"): [Path(entry.get("value")) for entry in found]
         for case in ElementTree.parse(pytester.path / "report.xml").iter("testcase")
         if (found := case.findall(".//property[@name='chronik_timeline']"))
     }
@@ -86,28 +86,28 @@ def test_a_failed_test_leaves_a_timeline_of_each_of_its_clusters(pytester, argum
 
 
 @pytest.mark.parametrize(("arguments", "pages"), [((), 3), (("--chronik-timeline=never",), 0)])
-def test_the_command_line_goes_before_the_configuration(pytester, arguments, pages):
+def test_command_line_option_overrides_the_ini_setting(pytester, arguments, pages):
     pytester.makeini("[pytest]\nchronik_timeline = always\nchronik_timeline_dir = out/pages\n")
-    pytester.makepyfile(ONE_OF_EACH)
+    pytester.makepyfile(PASSING_AND_FAILING)
     pytester.runpytest_subprocess(*arguments).assert_outcomes(passed=2, failed=1)
     assert len(list(pytester.path.glob("out/pages/*"))) == pages
 
 
-def test_a_file_that_cannot_be_written_changes_no_result(pytester):
-    taken = pytester.makepyfile(ONE_OF_EACH)
-    options = ["--chronik-timeline=always", "--chronik-snapshot", f"--chronik-timeline-dir={taken}", "-Werror"]
+def test_unwritable_output_directory_does_not_change_test_outcomes(pytester):
+    regular_file = pytester.makepyfile(PASSING_AND_FAILING)
+    options = ["--chronik-timeline=always", "--chronik-snapshot", f"--chronik-timeline-dir={regular_file}", "-Werror"]
     result = pytester.runpytest_subprocess(*options)
     result.assert_outcomes(passed=2, failed=1)
     result.stdout.fnmatch_lines(["no snapshot for *test_fails: *", "no timeline for *test_passes*: cannot write *"])
 
 
-def test_an_unknown_mode_is_refused(pytester):
+def test_unknown_timeline_mode_is_rejected(pytester):
     result = pytester.runpytest_subprocess("-o", "chronik_timeline=yes")
     result.stderr.fnmatch_lines(["*chronik_timeline = yes is unknown; expected one of failed, always, never"])
 
 
-def test_tests_begin_from_the_snapshot_that_a_failed_one_left(pytester):
-    pytester.makepyfile(ONE_OF_EACH)
+def test_cluster_can_start_from_the_snapshot_of_a_failed_test(pytester):
+    pytester.makepyfile(PASSING_AND_FAILING)
     pytester.runpytest_subprocess("--chronik-snapshot", "--chronik-timeline-dir=kept")
     (snapshot,) = pytester.path.glob("kept/*.chronik")
     again = f"""

@@ -10,27 +10,27 @@ from pathlib import Path
 import pytest
 
 import chronik
-from tests.tools.chaos.faults import KINDS, Faults
+from tests.tools.chaos.faults import FAULT_WEIGHTS, Faults
+from tests.tools.chaos.preload import PreloadedData
 from tests.tools.chaos.run import HISTORY_FILE, TIMELINE_FILE, run
-from tests.tools.chaos.stock import Stock
 
 pytestmark = pytest.mark.extended(reason="runs the chaos tool")
 
 SEED = 7
 
 
-def test_every_fault_once_breaks_no_promise(tmp_path: Path):
+def test_each_kind_of_fault_violates_no_guarantee(tmp_path: Path):
     outcome = run(tmp_path, SEED, Faults.run_each)
     assert outcome.problems == []
     # Every kind, and the lost disk with which each run ends.
-    assert sum(outcome.faults.values()) == len(outcome.faults) == len(KINDS) + 1
+    assert sum(outcome.faults.values()) == len(outcome.faults) == len(FAULT_WEIGHTS) + 1
     assert len(outcome.failovers_seconds) == 1
     # How long it may take is for `make chaos` to judge, which has the machine to itself.
     assert 0 < outcome.failovers_seconds[0] < math.inf
-    assert_that_all_clients_saw_it(tmp_path / HISTORY_FILE)
+    assert_all_clients_were_served_and_some_call_failed(tmp_path / HISTORY_FILE)
 
 
-def test_control_without_the_gate_chaos_finds_lies(tmp_path: Path):
+def test_control_without_read_gate_chaos_finds_stale_reads(tmp_path: Path):
     outcome = run(tmp_path, SEED, Faults.isolate, read_gate=False)
     assert any("stale-read" in problem for problem in outcome.problems)
     assert outcome.faults["isolate"] == 1
@@ -38,17 +38,17 @@ def test_control_without_the_gate_chaos_finds_lies(tmp_path: Path):
     assert {"anomaly", "request", "fault", "leader", "node", "log"} <= kinds
 
 
-def test_records_that_lay_on_the_disks_are_missed_when_they_go():
-    stock = Stock(gigabytes=0.02, partitions=30)
+def test_loss_of_preloaded_records_is_detected():
+    stock = PreloadedData(gigabytes=0.02, partitions=30)
     with chronik.Cluster(3) as cluster:
         stock.write(cluster.bootstrap_servers)
-        assert stock.missing(cluster.bootstrap_servers, SEED) == []
+        assert stock.find_problems(cluster.bootstrap_servers, SEED) == []
         cluster.delete_topic("stock-0")
         cluster.create_topic("stock-0", partitions=30)
-        assert len(stock.missing(cluster.bootstrap_servers, SEED)) >= 30
+        assert len(stock.find_problems(cluster.bootstrap_servers, SEED)) >= 30
 
 
-def assert_that_all_clients_saw_it(history: Path) -> None:
+def assert_all_clients_were_served_and_some_call_failed(history: Path) -> None:
     with history.open() as lines:
         events = [json.loads(line) for line in lines]
     served = {(event["client"], event["op"]) for event in events if event["status"] == "ok"}

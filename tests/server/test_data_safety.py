@@ -19,12 +19,12 @@ from chronik.testing import fetch_at, wait_for
 from tests.support.applications import SECONDS, produce
 
 KAFKA_STORAGE_ERROR = 56
-METADATA = f"{1:032x}-0"
+METADATA_DIRECTORY = f"{1:032x}-0"
 SMALL_SEGMENTS = {"internal.segment.bytes": 20_000}
 
 
 def partition_directories(node_directory: Path) -> list[Path]:
-    return [path for path in node_directory.glob("*-*") if path.name != METADATA]
+    return [path for path in node_directory.glob("*-*") if path.name != METADATA_DIRECTORY]
 
 
 def write(cluster: chronik.Cluster, values: list[bytes]) -> None:
@@ -109,7 +109,7 @@ def value(number: int) -> bytes:
 
 
 @contextmanager
-def load(cluster: chronik.Cluster) -> Iterator[list[int]]:
+def produce_continuously(cluster: chronik.Cluster) -> Iterator[list[int]]:
     """Produces numbered records without pause, and yields the growing list of acknowledged offsets."""
     acknowledged: list[int] = []
     is_done = threading.Event()
@@ -142,7 +142,7 @@ def copy_state_last(source: Path, target: Path, acknowledged: list[int]) -> None
 
 
 @pytest.mark.parametrize("method", ["copy", "link", "tar", "state-last"])
-def test_a_copy_of_a_node_under_load_has_all_records_acknowledged_before_it(tmp_path: Path, method: str):
+def test_copy_of_a_node_under_load_has_all_records_acknowledged_before_the_copy(tmp_path: Path, method: str):
     data, backup = tmp_path / "data", tmp_path / "backup"
     commands = {
         "copy": "cp -a data backup",
@@ -151,7 +151,7 @@ def test_a_copy_of_a_node_under_load_has_all_records_acknowledged_before_it(tmp_
     }
     with chronik.Cluster(1, data_dir=data) as cluster:
         cluster.create_topic("orders", config=SMALL_SEGMENTS)
-        with load(cluster) as acknowledged:
+        with produce_continuously(cluster) as acknowledged:
             wait_for(lambda: len(acknowledged) >= 100, SECONDS)
             before = len(acknowledged)
             if method == "state-last":

@@ -16,7 +16,7 @@ from kafka.structs import OffsetAndMetadata
 
 from chronik.testing import wait_for
 from tests.support.ports import free_ports
-from tests.tools.stored_data import SETS, name, unpack
+from tests.tools.stored_data import ARCHIVES, archive_id, unpack
 
 SERVER = Path(sys.executable).parent / "chronik-server"
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("CHRONIK_")}
@@ -24,7 +24,7 @@ CUSTOMERS = ["Ada", "Grace", "Zoë"]
 
 
 @contextmanager
-def node(folder: Path) -> Iterator[str]:
+def run_node(folder: Path) -> Iterator[str]:
     """The address of a node of its own, which is stopped in order."""
     (port,) = free_ports(1)
     command = [SERVER, "--data-dir", folder / "data", "--kafka-port", str(port)]
@@ -41,14 +41,14 @@ def node(folder: Path) -> Iterator[str]:
 
 
 def dump(*arguments: str | Path, code: int = 0) -> str:
-    done = subprocess.run(
+    result = subprocess.run(
         [SERVER, "dump", *arguments], env=ENVIRONMENT, capture_output=True, text=True, timeout=60, check=False
     )
-    assert done.returncode == code, done.stdout + done.stderr
-    return done.stdout if code in (0, 1) else done.stderr
+    assert result.returncode == code, result.stdout + result.stderr
+    return result.stdout if code in (0, 1) else result.stderr
 
 
-def rows(text: str) -> dict[tuple[str, int], tuple[int, int]]:
+def partition_offsets(text: str) -> dict[tuple[str, int], tuple[int, int]]:
     """First offset and end of each partition that is listed."""
     listed = [line.split() for line in text.splitlines()]
     return {
@@ -58,13 +58,13 @@ def rows(text: str) -> dict[tuple[str, int], tuple[int, int]]:
     }
 
 
-def files(folder: Path) -> dict[Path, bytes]:
+def read_files(folder: Path) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
-def test_data_is_shown_beside_the_node_and_after_it(tmp_path):
+def test_dump_reads_running_and_stopped_nodes_and_reports_corruption(tmp_path):
     data = tmp_path / "data"
-    with node(tmp_path) as address:
+    with run_node(tmp_path) as address:
         producer = KafkaProducer(bootstrap_servers=address, compression_type="gzip", linger_ms=100)
         for customer in CUSTOMERS:
             producer.send("orders", f'{{"customer": "{customer}"}}'.encode(), b"order", headers=[("shop", b"north")])
@@ -75,21 +75,21 @@ def test_data_is_shown_beside_the_node_and_after_it(tmp_path):
 
         text = dump(data)
         assert text.startswith("node 1 of cluster ")
-        assert rows(text)["orders", 0] == (0, 3)
-        beside = dump(data, "--topic", "orders", "--records")
-        assert "codec gzip" in beside
+        assert partition_offsets(text)["orders", 0] == (0, 3)
+        while_running = dump(data, "--topic", "orders", "--records")
+        assert "codec gzip" in while_running
         for offset, customer in enumerate(CUSTOMERS):
-            (line,) = (line for line in beside.splitlines() if customer in line)
+            (line,) = (line for line in while_running.splitlines() if customer in line)
             assert line.split()[0] == str(offset)
             assert f'key "order"  value "{{"customer": "{customer}"}}"  header "shop" "north"' in line
         assert '"accountants"' in dump(data, "--topic", "__consumer_offsets", "--records")
         assert 'name: "orders"' in dump(data, "--topic", "__meta", "--records", "--full")
 
-    before = files(data)
-    assert rows(dump(data))["orders", 0] == (0, 3)
+    before = read_files(data)
+    assert partition_offsets(dump(data))["orders", 0] == (0, 3)
     after = dump(data, "--topic", "orders", "--records", "--from", "1", "--limit", "1")
     assert [customer in after for customer in CUSTOMERS] == [False, True, False]
-    assert files(data) == before
+    assert read_files(data) == before
 
     (directory,) = (line.split()[-1] for line in dump(data).splitlines() if line.startswith("orders "))
     (segment,) = (data / directory).glob("*.log")
@@ -98,20 +98,20 @@ def test_data_is_shown_beside_the_node_and_after_it(tmp_path):
     segment.write_bytes(corrupt)
     text = dump(data, code=1)
     assert f"{directory}/{segment.name} is corrupt at byte " in text
-    assert ("__consumer_offsets", 0) in rows(text)
+    assert ("__consumer_offsets", 0) in partition_offsets(text)
 
 
-def test_a_folder_without_data_is_refused_with_a_way_out(tmp_path):
+def test_dump_rejects_a_folder_that_is_not_a_data_directory_with_a_hint(tmp_path):
     assert "is not a data directory" in dump(tmp_path, code=2)
     assert "--data-dir" in dump(tmp_path, code=2)
 
 
-@pytest.mark.parametrize("archive", SETS, ids=name)
-def test_data_of_earlier_releases_is_shown(archive, tmp_path):
+@pytest.mark.parametrize("archive", ARCHIVES, ids=archive_id)
+def test_dump_reads_data_of_earlier_releases(archive, tmp_path):
     contents = unpack(archive, tmp_path)["contents"]
     nodes = [identity.parent.parent for identity in tmp_path.rglob("node/identity")]
     assert len(nodes) == 3
-    listed = [rows(dump(data)) for data in nodes]
+    listed = [partition_offsets(dump(data)) for data in nodes]
     for partition_key, end in contents["ends"].items():
         topic, _, number = partition_key.partition("/")
         assert max(node[topic, int(number)][1] for node in listed) >= end

@@ -54,28 +54,28 @@ class Volume:
 
     def fill(self, free_bytes: int) -> None:
         """Another program takes all but so many bytes, at once."""
-        with (self._outside_path / "others").open("wb") as others:
-            os.posix_fallocate(others.fileno(), 0, self.free_bytes() - free_bytes)
+        with (self._outside_path / "others").open("wb") as filler:
+            os.posix_fallocate(filler.fileno(), 0, self.free_bytes() - free_bytes)
 
     @contextmanager
-    def kept_full(self) -> Generator[None]:
+    def keep_full(self) -> Generator[None]:
         """Another program takes every byte as soon as it is free."""
         ended = Event()
 
-        def take_all() -> None:
-            with (self._outside_path / "others").open("ab", buffering=0) as others:
+        def consume_free_space() -> None:
+            with (self._outside_path / "others").open("ab", buffering=0) as filler:
                 while not ended.wait(0.001):
                     with suppress(OSError):
-                        others.write(bytes(MIB))
+                        filler.write(bytes(MIB))
 
         self.fill(free_bytes=0)
-        taking = Thread(target=take_all)
-        taking.start()
+        filler_thread = Thread(target=consume_free_space)
+        filler_thread.start()
         try:
             yield
         finally:
             ended.set()
-            taking.join()
+            filler_thread.join()
 
     def close(self) -> None:
         self._holder.kill()
@@ -128,18 +128,18 @@ def server(volume: Volume, tmp_path: Path) -> Generator[Server]:
 
 @pytest.fixture
 def topics(server: Server) -> None:
-    with administering(server) as admin:
+    with admin_client(server) as admin:
         admin.create_topics([NewTopic("kept", 1, 1), NewTopic("large", 1, 1)])
     assert server.produce("kept", b"first") == 0
     for _ in range(120):
         assert server.produce("large", os.urandom(MIB - 1_000)) == 0
 
 
-def administering(server: Server) -> closing[KafkaAdminClient]:
+def admin_client(server: Server) -> closing[KafkaAdminClient]:
     return closing(KafkaAdminClient(bootstrap_servers=server.address))
 
 
-def assert_a_group_reads_on(server: Server, end: int) -> None:
+def assert_group_can_consume_and_commit(server: Server, end: int) -> None:
     """A member joins, reads up to `end` and commits; the group remembers it."""
     partition = TopicPartition("kept", 0)
     consumer = KafkaConsumer("kept", bootstrap_servers=server.address, group_id="readers", auto_offset_reset="earliest")
@@ -155,26 +155,26 @@ def assert_a_group_reads_on(server: Server, end: int) -> None:
     consumer.close()
 
 
-def test_a_nearly_full_disk_refuses_records_and_nothing_else(volume, server, topics):
+def test_nearly_full_disk_rejects_only_produce_requests(volume, server, topics):
     volume.fill(free_bytes=40 * MIB)
     assert server.produce("kept", b"refused") == KAFKA_STORAGE_ERROR
     wait_for(lambda: "MiB free, 64 MiB required; rejecting produce requests" in server.log(), 10)
-    assert_a_group_reads_on(server, end=1)
+    assert_group_can_consume_and_commit(server, end=1)
     server.stop()
     server.start()
-    assert_a_group_reads_on(server, end=1)
-    with administering(server) as admin:
+    assert_group_can_consume_and_commit(server, end=1)
+    with admin_client(server) as admin:
         admin.alter_configs([ConfigResource(ConfigResourceType.TOPIC, "large", {"retention.bytes": "1000"})])
         admin.delete_topics(["large"])
     wait_for(lambda: server.produce("kept", b"second") == 0, 20, "room for records")
     wait_for(lambda: "accepting produce requests again" in server.log(), 10)
-    assert_a_group_reads_on(server, end=2)
+    assert_group_can_consume_and_commit(server, end=2)
 
 
 def test_lower_retention_frees_a_nearly_full_disk(volume, server):
     server.stop()
     server.start("--set", "log.retention.check.interval.ms=100")
-    with administering(server) as admin:
+    with admin_client(server) as admin:
         admin.create_topics([NewTopic("large", 1, 1)])
         for _ in range(60):
             assert server.produce("large", os.urandom(MIB - 1_000)) == 0
@@ -184,13 +184,13 @@ def test_lower_retention_frees_a_nearly_full_disk(volume, server):
     wait_for(lambda: server.produce("large", b"taken") == 0, 20, "room for records")
 
 
-def test_topics_can_be_deleted_while_others_take_the_last_byte(volume, server, topics):
-    with volume.kept_full():
+def test_topics_can_be_deleted_while_the_disk_is_completely_full(volume, server, topics):
+    with volume.keep_full():
         assert server.produce("kept", b"refused") == KAFKA_STORAGE_ERROR
         wait_for(lambda: "0 MiB free, 64 MiB required" in server.log(), 10)
         server.stop()
         server.start()
-        with administering(server) as admin:
+        with admin_client(server) as admin:
             # More than the last block of the metadata has room for.
             admin.create_topics([NewTopic(f"{number}-{'x' * 200}", 1, 1) for number in range(30)], timeout_ms=0)
             admin.delete_topics(["large"])
@@ -199,11 +199,11 @@ def test_topics_can_be_deleted_while_others_take_the_last_byte(volume, server, t
     wait_for(lambda: server.produce("kept", b"second") == 0, 20, "room for records")
 
 
-def test_a_write_that_the_free_space_does_not_foretell_is_named_in_the_log(server):
+def test_write_failure_despite_free_space_is_logged_with_its_cause(server):
     """As when a quota is used up."""
     server.stop()
     server.start(file_bytes_max=MIB // 2)
-    with administering(server) as admin:
+    with admin_client(server) as admin:
         admin.create_topics([NewTopic("large", 1, 1)])
     with Connection(server.address) as connection:
         assert connection.produce("large", [bytes(MIB - 1_000)], timeout_ms=100).error_code == REQUEST_TIMED_OUT

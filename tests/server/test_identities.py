@@ -19,15 +19,15 @@ from kafka.protocol.producer import ProduceRequest
 
 import chronik
 from chronik.testing import wait_for
-from tests.support.certificates import Authority, TokenKey, needs_openssl
+from tests.support.certificates import CertificateAuthority, TokenKey, needs_openssl
 from tests.support.ports import free_ports
 from tests.support.processes import SERVER
-from tests.support.web import Web
-from tests.tools.parity.sasl import BEARER, PLAIN, SHA_256, SHA_512, attempt, bearer, plain
-from tests.tools.parity.secured import Session, credential
+from tests.support.web import WebClient
+from tests.tools.parity.sasl import BEARER, PLAIN, SHA_256, SHA_512, bearer_token, plain_token, try_authentication
+from tests.tools.parity.secured import SaslConnection, credential
 
 TIMEOUT = 60
-MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule"
+PLAIN_LOGIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule"
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 KEY_SET_URL = "sasl.oauthbearer.jwks.endpoint.url"
 uses_openssl = pytest.mark.extended(reason="needs openssl")
@@ -39,12 +39,12 @@ class Server:
     http_port: int
     log_file: Path
 
-    def lines(self, text: str) -> list[str]:
+    def log_lines(self, text: str) -> list[str]:
         return [line for line in self.log_file.read_text().splitlines() if text in line]
 
 
 @contextlib.contextmanager
-def server(folder, protocol, config):
+def run_server(folder, protocol, config):
     """A node whose first listener uses `protocol`, and with it the web UI."""
     port, raft_port, http_port = free_ports(3)
     config = {"listeners": f"{protocol}://127.0.0.1:{port}", "connection.failed.authentication.delay.ms": 0} | config
@@ -53,7 +53,7 @@ def server(folder, protocol, config):
     node = Server(f"127.0.0.1:{port}", http_port, folder / "log")
     with node.log_file.open("wb") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
         try:
-            wait_for(lambda: process.poll() is not None or node.lines("is ready"), TIMEOUT)
+            wait_for(lambda: process.poll() is not None or node.log_lines("is ready"), TIMEOUT)
             assert process.poll() is None, node.log_file.read_text()
             yield node
         finally:
@@ -61,137 +61,149 @@ def server(folder, protocol, config):
 
 
 def test_the_web_ui_accepts_only_the_mechanisms_of_its_listener(tmp_path):
-    def accepted(node):
-        web = Web(f"http://127.0.0.1:{node.http_port}")
-        return [user for user in ("admin", SHA_256, SHA_512) if web.of_user(user, "secret").status("/") == 200]
+    def accepted_users(node):
+        web = WebClient(f"http://127.0.0.1:{node.http_port}")
+        return [user for user in ("admin", SHA_256, SHA_512) if web.with_credentials(user, "secret").status("/") == 200]
 
-    config = {"listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{MODULE} required user_admin="secret";'}
-    with server(tmp_path, "SASL_PLAINTEXT", config | {"sasl.enabled.mechanisms": PLAIN}) as node:
-        with Session(node.address, "admin", PLAIN, plain("admin", "secret")) as admin:
+    config = {
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{PLAIN_LOGIN_MODULE} required user_admin="secret";'
+    }
+    with run_server(tmp_path, "SASL_PLAINTEXT", config | {"sasl.enabled.mechanisms": PLAIN}) as node:
+        with SaslConnection(node.address, "admin", PLAIN, plain_token("admin", "secret")) as admin:
             for mechanism in (SHA_256, SHA_512):
                 admin.ask(AlterUserScramCredentialsRequest, upsertions=[credential(mechanism, "secret", mechanism)])
-        assert accepted(node) == ["admin", SHA_256, SHA_512]
-    with server(tmp_path, "SASL_PLAINTEXT", config | {"sasl.enabled.mechanisms": SHA_512}) as node:
-        assert accepted(node) == [SHA_512]
+        assert accepted_users(node) == ["admin", SHA_256, SHA_512]
+    with run_server(tmp_path, "SASL_PLAINTEXT", config | {"sasl.enabled.mechanisms": SHA_512}) as node:
+        assert accepted_users(node) == [SHA_512]
 
 
 def test_denials_are_logged_with_the_address_and_a_count(tmp_path):
     config = AUTHORIZER | {
         "sasl.enabled.mechanisms": PLAIN,
-        "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{MODULE} required user_bob="secret";',
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{PLAIN_LOGIN_MODULE} required user_bob="secret";',
     }
-    with server(tmp_path, "SASL_PLAINTEXT", config) as node:
-        with Session(node.address, "bob", PLAIN, plain("bob", "secret")) as bob:
+    with run_server(tmp_path, "SASL_PLAINTEXT", config) as node:
+        with SaslConnection(node.address, "bob", PLAIN, plain_token("bob", "secret")) as bob:
             for name in ["orders"] * 100 + ["two\nlines"]:
                 bob.ask(MetadataRequest, topics=[{"name": name}])
-        web = Web(f"http://127.0.0.1:{node.http_port}").of_user("bob", "secret")
+        web = WebClient(f"http://127.0.0.1:{node.http_port}").with_credentials("bob", "secret")
         assert web.status("/api/topic?name=plans") == web.status("/metrics") == 403
-        wait_for(lambda: node.lines("name=kafka-cluster"), TIMEOUT)
-        assert [line.rpartition("count=")[2] for line in node.lines("name=orders")] == [*map(str, range(1, 11)), "100"]
-        assert node.lines("name=plans")
-        assert node.lines(r"name=two\nlines")
-        assert all("principal=User:bob host=127.0.0.1" in line for line in node.lines("authorization denied"))
+        wait_for(lambda: node.log_lines("name=kafka-cluster"), TIMEOUT)
+        assert [line.rpartition("count=")[2] for line in node.log_lines("name=orders")] == [
+            *map(str, range(1, 11)),
+            "100",
+        ]
+        assert node.log_lines("name=plans")
+        assert node.log_lines(r"name=two\nlines")
+        assert all("principal=User:bob host=127.0.0.1" in line for line in node.log_lines("authorization denied"))
 
 
 def test_denials_beyond_the_budget_are_counted_but_not_logged(tmp_path):
-    def dropped():
+    def unlogged_count():
         return sum(int(count) for count in re.findall(r"(\d+) denials were not logged", node.log_file.read_text()))
 
     config = AUTHORIZER | {
         "sasl.enabled.mechanisms": PLAIN,
-        "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{MODULE} required user_bob="secret";',
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{PLAIN_LOGIN_MODULE} required user_bob="secret";',
     }
     topics = [{"name": f"topic-{number}"} for number in range(5_000)]
-    with server(tmp_path, "SASL_PLAINTEXT", config) as node:
-        with Session(node.address, "bob", PLAIN, plain("bob", "secret")) as bob:
+    with run_server(tmp_path, "SASL_PLAINTEXT", config) as node:
+        with SaslConnection(node.address, "bob", PLAIN, plain_token("bob", "secret")) as bob:
             bob.ask(MetadataRequest, topics=topics)
-        wait_for(lambda: dropped() + len(node.lines("authorization denied")) >= len(topics), TIMEOUT)
-        assert 0 < len(node.lines("authorization denied")) < len(topics)
+        wait_for(lambda: unlogged_count() + len(node.log_lines("authorization denied")) >= len(topics), TIMEOUT)
+        assert 0 < len(node.log_lines("authorization denied")) < len(topics)
 
 
-def test_a_quota_in_the_form_of_release_0_1_applies(tmp_path):
+def test_quota_for_a_principal_in_release_0_1_format_still_applies(tmp_path):
     user = "2.5.4.5=#13023432"
     config = {
         "sasl.enabled.mechanisms": PLAIN,
-        "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{MODULE} required "user_{user}"="secret";',
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{PLAIN_LOGIN_MODULE} required "user_{user}"="secret";',
     }
     quota = {
         "entity": [{"entity_type": "user", "entity_name": "SERIALNUMBER=42"}],
         "ops": [{"key": "producer_byte_rate", "value": 1.0, "remove": False}],
     }
-    with server(tmp_path, "SASL_PLAINTEXT", config) as node:
-        with Session(node.address, user, PLAIN, plain(user, "secret")) as client:
+    with run_server(tmp_path, "SASL_PLAINTEXT", config) as node:
+        with SaslConnection(node.address, user, PLAIN, plain_token(user, "secret")) as client:
             client.ask(AlterClientQuotasRequest, entries=[quota], validate_only=False)
-        with Session(node.address, user, PLAIN, plain(user, "secret")) as client:
+        with SaslConnection(node.address, user, PLAIN, plain_token(user, "secret")) as client:
             response = client.ask(ProduceRequest, 12, acks=1, timeout_ms=9000, transactional_id=None, topic_data=[])
         assert response.throttle_time_ms > 0
-        wait_for(lambda: node.lines(f"User:SERIALNUMBER=42, as release 0.1 did; replace it with User:{user}"), TIMEOUT)
+        wait_for(
+            lambda: node.log_lines(f"User:SERIALNUMBER=42, as release 0.1 did; replace it with User:{user}"), TIMEOUT
+        )
 
 
 def test_a_test_cluster_reads_jaas_comments_and_signs_tokens_for_the_expected_audience():
-    entry = f"{MODULE} REQUIRED /* user_a='x'; */ user_b=';' // user_c='x'\n; // the end"
+    entry = f"{PLAIN_LOGIN_MODULE} REQUIRED /* user_a='x'; */ user_b=';' // user_c='x'\n; // the end"
     config = {
         "listener.name.sasl_plaintext.plain.sasl.jaas.config": entry,
         "sasl.oauthbearer.expected.audience": "kafka",
     }
     with chronik.Cluster(1, security="SASL_PLAINTEXT", config=config, topics=["orders"]) as cluster:
         address = cluster.bootstrap_servers
-        served = [attempt(address, PLAIN, plain(*user))["served"] for user in (("a", "x"), ("b", ";"), ("c", "x"))]
+        served = [
+            try_authentication(address, PLAIN, plain_token(*user))["served"]
+            for user in (("a", "x"), ("b", ";"), ("c", "x"))
+        ]
         assert served == [False, True, False]
-        assert attempt(address, BEARER, bearer(cluster.token("alice")))["served"]
+        assert try_authentication(address, BEARER, bearer_token(cluster.token("alice")))["served"]
 
 
 def test_a_common_name_with_special_characters_keeps_its_acls():
     acls = [chronik.Acl("team#1", "read", topic="orders"), chronik.Acl("CN=admin", "read", topic="orders")]
     with chronik.Cluster(3, http=True, security="SSL", acls=acls, topics=["orders"]) as cluster:
         for user, status in (("team#1", 200), ("CN=admin", 403)):
-            web = Web(cluster.http_url, cluster.client_config(user, "aiokafka")["ssl_context"])
+            web = WebClient(cluster.http_url, cluster.client_config(user, "aiokafka")["ssl_context"])
             assert web.status("/api/records?topic=orders") == status
 
 
 @uses_openssl
 @needs_openssl
-def test_names_of_release_0_1_keep_working_with_a_warning_but_allow_no_impersonation(tmp_path):
+def test_release_0_1_principal_names_work_with_a_warning_and_allow_no_impersonation(tmp_path):
     def principal_and_metrics_status(subject):
         context = ssl.create_default_context(cafile=authority.certificate)
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-        context.load_cert_chain(authority.store("client", subject=subject))
-        web = Web(f"https://127.0.0.1:{node.http_port}", context)
+        context.load_cert_chain(authority.issue("client", subject=subject))
+        web = WebClient(f"https://127.0.0.1:{node.http_port}", context)
         return web.api("cluster")["user"], web.status("/metrics")
 
-    authority = Authority(tmp_path / "ca")
+    authority = CertificateAuthority(tmp_path / "ca")
     config = AUTHORIZER | {
-        "ssl.keystore.location": authority.store("node"),
+        "ssl.keystore.location": authority.issue("node"),
         "ssl.truststore.location": authority.certificate,
         "ssl.client.auth": "required",
         "ssl.principal.mapping.rules": "RULE:^EMAIL=([^,]+),.*$/$1/,RULE:^CN=.*CN=([a-z]*)$/$1/,DEFAULT",
         "super.users": "User:admin;User:SERIALNUMBER=42,CN=ops;User:ops@example.org",
     }
-    with server(tmp_path, "SSL", config) as node:
+    with run_server(tmp_path, "SSL", config) as node:
         assert principal_and_metrics_status("/OU=CN=admin/CN=alice") == (r"CN=alice,OU=CN\=admin", 403)
         assert principal_and_metrics_status("/CN=ops/serialNumber=43") == ("2.5.4.5=#13023433,CN=ops", 403)
         assert principal_and_metrics_status("/CN=ops/serialNumber=42")[1] == 200
         assert principal_and_metrics_status("/CN=ops/emailAddress=ops@example.org") == ("ops@example.org", 200)
-        wait_for(lambda: node.lines("rewrite it for 1.2.840.113549.1.9.1=#160f"), TIMEOUT)
-        assert len(node.lines("replace it with User:2.5.4.5=#13023432,CN=ops")) == 1
-        assert len(node.lines("release 0.1 mapped it to User:admin")) == 1
+        wait_for(lambda: node.log_lines("rewrite it for 1.2.840.113549.1.9.1=#160f"), TIMEOUT)
+        assert len(node.log_lines("replace it with User:2.5.4.5=#13023432,CN=ops")) == 1
+        assert len(node.log_lines("release 0.1 mapped it to User:admin")) == 1
 
 
 @uses_openssl
 @needs_openssl
-def test_an_empty_key_set_withdraws_all_keys(tmp_path):
+def test_empty_jwks_revokes_all_signing_keys(tmp_path):
     key, key_set = TokenKey(tmp_path, "key"), tmp_path / "keys.json"
     key_set.write_text(key.key_set)
     config = {"sasl.enabled.mechanisms": BEARER, KEY_SET_URL: key_set.as_uri()}
-    with server(tmp_path, "SASL_PLAINTEXT", config) as node:
-        token = bearer(key.token("alice"))
-        assert attempt(node.address, BEARER, token)["served"]
+    with run_server(tmp_path, "SASL_PLAINTEXT", config) as node:
+        token = bearer_token(key.token("alice"))
+        assert try_authentication(node.address, BEARER, token)["served"]
         key_set.write_text(json.dumps({"keys": []}))
-        wait_for(lambda: not attempt(node.address, BEARER, token)["served"], TIMEOUT)
-        wait_for(lambda: node.lines("all signed tokens are rejected") and node.lines('has no key "key"'), TIMEOUT)
+        wait_for(lambda: not try_authentication(node.address, BEARER, token)["served"], TIMEOUT)
+        wait_for(
+            lambda: node.log_lines("all signed tokens are rejected") and node.log_lines('has no key "key"'), TIMEOUT
+        )
 
 
-class Redirecting(http.server.BaseHTTPRequestHandler):
+class RedirectingHandler(http.server.BaseHTTPRequestHandler):
     """Redirects every download. As a proxy, it rejects every CONNECT request."""
 
     def do_GET(self):
@@ -200,13 +212,13 @@ class Redirecting(http.server.BaseHTTPRequestHandler):
         self.end_headers()
 
 
-def test_errors_of_a_key_set_download_name_the_redirect_or_the_proxy():
+def test_jwks_download_errors_name_the_redirect_or_the_proxy():
     def check(url, **environment):
         config = {"listeners": "SASL_PLAINTEXT://127.0.0.1:9093", "sasl.enabled.mechanisms": BEARER, KEY_SET_URL: url}
         command = [SERVER, "--check", *(f"--set={name}={value}" for name, value in config.items())]
         return subprocess.run(command, env=environment, capture_output=True, text=True, check=False).stderr
 
-    with http.server.HTTPServer(("127.0.0.1", 0), Redirecting) as provider:
+    with http.server.HTTPServer(("127.0.0.1", 0), RedirectingHandler) as provider:
         threading.Thread(target=provider.serve_forever, args=(0.02,), daemon=True).start()
         try:
             url = f"http://127.0.0.1:{provider.server_port}"

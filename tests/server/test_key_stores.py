@@ -12,7 +12,7 @@ import pytest
 
 import chronik
 from chronik.testing import Connection, wait_for
-from tests.support.certificates import NEW_KEY, Authority, needs_openssl, openssl
+from tests.support.certificates import NEW_KEY, CertificateAuthority, needs_openssl, openssl
 from tests.support.ports import free_ports
 from tests.support.processes import SERVER
 
@@ -26,7 +26,7 @@ EXPORT = f"pkcs12 -export -passout pass:{PASSWORD}"
 
 @pytest.fixture
 def authority(tmp_path):
-    return Authority(tmp_path / "ca")
+    return CertificateAuthority(tmp_path / "ca")
 
 
 def keytool(folder, command):
@@ -34,16 +34,16 @@ def keytool(folder, command):
     return subprocess.run(words, cwd=folder, capture_output=True, check=True).stdout
 
 
-def settings(store, **more):
-    return {"listeners": "SSL://127.0.0.1:9093", "ssl.keystore.location": store} | more
+def listener_config(store, **overrides):
+    return {"listeners": "SSL://127.0.0.1:9093", "ssl.keystore.location": store} | overrides
 
 
 def check(config):
     """The exit code and the messages of `--check`."""
     command = [SERVER, "--check", *(f"--set={name}={value}" for name, value in config.items())]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert PASSWORD not in done.stdout + done.stderr
-    return done.returncode, done.stderr
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert PASSWORD not in result.stdout + result.stderr
+    return result.returncode, result.stderr
 
 
 def convert(error, folder, options, **names):
@@ -56,10 +56,10 @@ def convert(error, folder, options, **names):
 class Server:
     """A node that requires client certificates."""
 
-    def __init__(self, folder, key_store, trust_store, **more):
+    def __init__(self, folder, key_store, trust_store, **overrides):
         self.port, self.metrics_port = free_ports(2)
         self._log = folder / "log"
-        config = settings(key_store, **more) | {
+        config = listener_config(key_store, **overrides) | {
             "listeners": f"SSL://127.0.0.1:{self.port}",
             "ssl.truststore.location": trust_store,
             "ssl.client.auth": "required",
@@ -88,7 +88,7 @@ class Server:
             except (chronik.ChronikError, ssl.SSLError):
                 return False
 
-    def expiry(self, client):
+    def certificate_expiry(self, client):
         https = urllib.request.HTTPSHandler(context=context(client))
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), https)
         with opener.open(f"https://127.0.0.1:{self.metrics_port}/metrics") as response:
@@ -98,23 +98,23 @@ class Server:
 
 
 def context(client, trusted=None):
-    made = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    made.check_hostname = False
-    made.set_ciphers("DEFAULT:@SECLEVEL=0")
+    ssl_context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    ssl_context.check_hostname = False
+    ssl_context.set_ciphers("DEFAULT:@SECLEVEL=0")
     if trusted:
-        made.load_verify_locations(trusted)
+        ssl_context.load_verify_locations(trusted)
     else:
-        made.verify_mode = ssl.CERT_NONE
-    made.load_cert_chain(client)
-    return made
+        ssl_context.verify_mode = ssl.CERT_NONE
+    ssl_context.load_cert_chain(client)
+    return ssl_context
 
 
 def self_signed(folder, name, options=""):
     openssl(folder, f"req -x509 {NEW_KEY} -subj /CN={name} -days 365 -keyout {name}.key -out {name}.crt {options}")
-    return joined(folder / f"{name}.pem", folder / f"{name}.key", folder / f"{name}.crt")
+    return concatenate_files(folder / f"{name}.pem", folder / f"{name}.key", folder / f"{name}.crt")
 
 
-def joined(path, *parts):
+def concatenate_files(path, *parts):
     path.write_text("".join(part.read_text() for part in parts))
     return path
 
@@ -123,19 +123,19 @@ def joined(path, *parts):
 @pytest.mark.parametrize(("key", "options"), [("EC", ""), ("RSA -keysize 2048", "-J-Dkeystore.pkcs12.legacy")])
 def test_the_stores_of_a_kafka_broker_work_unchanged(authority, key, options):
     folder = authority.folder
-    own, trust = (f"-keystore {name}.p12 -storepass {PASSWORD} {options}" for name in ("node", "trust"))
-    keytool(folder, f"-genkeypair -alias node -keyalg {key} -dname CN=node {own}")
+    node_store, trust_store = (f"-keystore {name}.p12 -storepass {PASSWORD} {options}" for name in ("node", "trust"))
+    keytool(folder, f"-genkeypair -alias node -keyalg {key} -dname CN=node {node_store}")
     (folder / "extensions").write_text("subjectAltName=DNS:localhost")
     sign = "x509 -req -days 365 -CA ca.pem -CAkey ca.key -extfile extensions -out node.crt"
-    openssl(folder, sign, keytool(folder, f"-certreq -alias node {own}"))
-    keytool(folder, f"-importcert -alias CARoot -file ca.pem {own}")
-    keytool(folder, f"-importcert -alias node -file node.crt {own}")
-    keytool(folder, f"-importcert -alias CARoot -file ca.pem {trust}")
+    openssl(folder, sign, keytool(folder, f"-certreq -alias node {node_store}"))
+    keytool(folder, f"-importcert -alias CARoot -file ca.pem {node_store}")
+    keytool(folder, f"-importcert -alias node -file node.crt {node_store}")
+    keytool(folder, f"-importcert -alias CARoot -file ca.pem {trust_store}")
     with Server(folder, folder / "node.p12", folder / "trust.p12", **PASSWORDS).running() as server:
-        assert server.accepts(authority.store("alice"), authority.certificate)
-        assert not server.accepts(Authority(folder / "other").store("alice"))
+        assert server.accepts(authority.issue("alice"), authority.certificate)
+        assert not server.accepts(CertificateAuthority(folder / "other").issue("alice"))
     openssl(folder, f"pkcs12 -in node.p12 -legacy -nodes -passin pass:{PASSWORD} -out converted.pem")
-    assert check(settings(folder / "converted.pem")) == (0, "")
+    assert check(listener_config(folder / "converted.pem")) == (0, "")
 
 
 @pytest.mark.parametrize(
@@ -143,9 +143,9 @@ def test_the_stores_of_a_kafka_broker_work_unchanged(authority, key, options):
 )
 def test_stores_written_by_openssl_need_their_password(authority, options):
     folder = authority.folder
-    openssl(folder, f"{EXPORT} -in {authority.store('node').name} -certfile ca.pem -out node.p12 {options}")
+    openssl(folder, f"{EXPORT} -in {authority.issue('node').name} -certfile ca.pem -out node.p12 {options}")
     openssl(folder, f"{EXPORT} -nokeys -in ca.pem -out trust.p12 {options}")
-    config = settings(folder / "node.p12") | {"ssl.truststore.location": folder / "trust.p12"}
+    config = listener_config(folder / "node.p12") | {"ssl.truststore.location": folder / "trust.p12"}
     config |= {"ssl.client.auth": "required", "ssl.keystore.type": "PKCS12"}
     assert check(config | PASSWORDS) == (0, "")
     assert "is encrypted; set ssl.keystore.password" in check(config)[1]
@@ -154,38 +154,38 @@ def test_stores_written_by_openssl_need_their_password(authority, options):
     assert "check ssl.keystore.password" in check(config | PASSWORDS | {"ssl.keystore.password": "wrong"})[1]
 
 
-def test_an_intermediate_ca_is_sent_and_the_chain_of_a_key_is_not_trusted(authority):
+def test_intermediate_ca_is_sent_but_a_key_entrys_chain_is_not_a_trust_anchor(authority):
     folder = authority.folder
-    authority.store("middle", extension="basicConstraints=CA:TRUE")
+    authority.issue("middle", extension="basicConstraints=CA:TRUE")
     (folder / "extensions").write_text("subjectAltName=DNS:localhost")
     request = openssl(folder, f"req {NEW_KEY} -subj /CN=node -keyout node.key")
     openssl(folder, "x509 -req -CA middle.pem -extfile extensions -out node.crt", request)
-    joined(folder / "cas.pem", authority.certificate, folder / "middle.pem")
+    concatenate_files(folder / "cas.pem", authority.certificate, folder / "middle.pem")
     openssl(folder, f"{EXPORT} -in node.crt -inkey node.key -certfile cas.pem -out node.p12")
-    alice = authority.store("alice")
+    alice = authority.issue("alice")
     with Server(folder, folder / "node.p12", authority.certificate, **PASSWORDS).running() as server:
         assert server.accepts(alice, authority.certificate)
     with Server(folder, folder / "node.p12", folder / "node.p12", **PASSWORDS).running() as server:
         assert not server.accepts(alice)
 
 
-def test_settings_for_client_certificates_warn_on_a_listener_that_asks_for_none(authority):
-    own = {
-        "listener.name.ssl.chronik.ssl.crl.location": authority.revoke(authority.store("earlier")),
+def test_client_certificate_settings_warn_on_a_listener_without_client_auth(authority):
+    listener_settings = {
+        "listener.name.ssl.chronik.ssl.crl.location": authority.revoke(authority.issue("earlier")),
         "listener.name.ssl.ssl.truststore.location": authority.certificate,
         "listener.name.ssl.ssl.principal.mapping.rules": "RULE:^CN=(.*)$/$1/",
     }
-    config = settings(authority.store("node")) | own
+    config = listener_config(authority.issue("node")) | listener_settings
     code, messages = check(config)
     assert code == 0
-    for name in own:
+    for name in listener_settings:
         assert f"{name} has no effect: listener SSL does not ask for client certificates" in messages
     assert "has no effect" not in check(config | {"ssl.client.auth": "required"})[1]
 
 
-def test_nodes_use_pkcs12_stores_between_them(authority):
+def test_peer_connections_work_with_pkcs12_stores(authority):
     folder = authority.folder
-    openssl(folder, f"{EXPORT} -in {authority.store('node').name} -out node.p12")
+    openssl(folder, f"{EXPORT} -in {authority.issue('node').name} -out node.p12")
     openssl(folder, f"{EXPORT} -nokeys -in ca.pem -out trust.p12")
     stores = {"ssl.keystore.location": folder / "node.p12", "ssl.truststore.location": folder / "trust.p12"}
     config = {f"chronik.raft.{name}": str(value) for name, value in (stores | PASSWORDS).items()}
@@ -194,70 +194,73 @@ def test_nodes_use_pkcs12_stores_between_them(authority):
 
 
 @needs_keytool
-def test_the_commands_for_jks_and_for_several_keys_give_a_usable_store(tmp_path):
+def test_suggested_commands_convert_jks_and_multi_key_stores(tmp_path):
     store = f"-keystore node.jks -storetype JKS -storepass {PASSWORD} -keypass {PASSWORD}"
     for alias in ("one", "two"):
         keytool(tmp_path, f"-genkeypair -alias {alias} -keyalg EC -dname CN={alias} {store}")
     passwords = f"-srcstorepass {PASSWORD} -deststorepass {PASSWORD}"
-    _, error = check(settings(tmp_path / "node.jks") | PASSWORDS)
+    _, error = check(listener_config(tmp_path / "node.jks") | PASSWORDS)
     assert "JKS and JCEKS stores are not supported" in error
     convert(error, tmp_path, passwords, STORE="node.jks", FILE="both.p12")
-    _, error = check(settings(tmp_path / "both.p12") | PASSWORDS)
+    _, error = check(listener_config(tmp_path / "both.p12") | PASSWORDS)
     convert(error, tmp_path, passwords, STORE="both.p12", ALIAS="two", FILE="node.p12")
-    assert check(settings(tmp_path / "node.p12") | PASSWORDS) == (0, "")
+    assert check(listener_config(tmp_path / "node.p12") | PASSWORDS) == (0, "")
 
 
-def test_the_commands_for_unsupported_encryption_give_a_usable_store(authority):
-    folder, node = authority.folder, authority.store("node")
+def test_suggested_commands_convert_stores_with_unsupported_encryption(authority):
+    folder, node = authority.folder, authority.issue("node")
     openssl(folder, f"{EXPORT} -in node.pem -legacy -certpbe PBE-SHA1-RC4-128 -out rc4.p12")
-    _, error = check(settings(folder / "rc4.p12") | PASSWORDS)
+    _, error = check(listener_config(folder / "rc4.p12") | PASSWORDS)
     convert(error, folder, f"-passin pass:{PASSWORD}", STORE="rc4.p12", FILE="converted.pem")
-    assert check(settings(folder / "converted.pem")) == (0, "")
+    assert check(listener_config(folder / "converted.pem")) == (0, "")
     openssl(folder, f"x509 -in {node.name} -out node.crt")
     openssl(folder, f"ec -in node.key -aes256 -passout pass:{PASSWORD} -out old.key")
     password = {"ssl.key.password": PASSWORD}
-    _, error = check(settings(joined(node, folder / "old.key", folder / "node.crt")) | password)
+    _, error = check(listener_config(concatenate_files(node, folder / "old.key", folder / "node.crt")) | password)
     convert(error, folder, f"-passin pass:{PASSWORD} -passout pass:{PASSWORD}", KEY="old.key", FILE="new.key")
-    assert check(settings(joined(node, folder / "new.key", folder / "node.crt")) | password) == (0, "")
+    assert check(listener_config(concatenate_files(node, folder / "new.key", folder / "node.crt")) | password) == (
+        0,
+        "",
+    )
 
 
-def test_unusable_keys_are_named(authority, tmp_path):
-    bare = authority.store("bare", convert="ec -no_public")
-    assert check(settings(bare)) == (0, "")
-    swapped = joined(tmp_path / "swapped.pem", authority.folder / "ca.key", bare)
-    assert "does not match the certificate" in check(settings(swapped))[1]
+def test_mismatched_or_unsupported_keys_are_reported(authority, tmp_path):
+    bare = authority.issue("bare", convert="ec -no_public")
+    assert check(listener_config(bare)) == (0, "")
+    swapped = concatenate_files(tmp_path / "swapped.pem", authority.folder / "ca.key", bare)
+    assert "does not match the certificate" in check(listener_config(swapped))[1]
     p521 = self_signed(tmp_path, "p521", "-pkeyopt ec_paramgen_curve:P-521")
-    assert "an EC key on P-256 or P-384" in check(settings(p521))[1]
+    assert "an EC key on P-256 or P-384" in check(listener_config(p521))[1]
 
 
-def test_pem_on_one_line(authority):
-    line = authority.store("node").read_text().replace("\n", " ")
+def test_pem_on_a_single_line_is_accepted(authority):
+    line = authority.issue("node").read_text().replace("\n", " ")
     key, begin, chain = line.partition("-----BEGIN CERTIFICATE")
     inline = {"ssl.keystore.key": key, "ssl.keystore.certificate.chain": begin + chain}
     assert check({"listeners": "SSL://127.0.0.1:9093"} | inline) == (0, "")
 
 
-def test_version_1_and_sha_1_are_named_as_the_cause(authority):
+def test_x509_v1_and_sha_1_certificates_are_rejected_with_the_cause_logged(authority):
     folder = authority.folder
     request = openssl(folder, f"req {NEW_KEY} -subj /CN=old -keyout old.key")
     # Without extensions, OpenSSL before 3.2 writes version 1.
     openssl(folder, "x509 -req -CA ca.pem -CAkey ca.key -out old.crt", request)
-    old = joined(folder / "old.pem", folder / "old.key", folder / "old.crt")
+    old = concatenate_files(folder / "old.pem", folder / "old.key", folder / "old.crt")
     is_version_1 = b"Version: 1" in openssl(folder, "x509 -in old.crt -text")
-    with Server(folder, authority.store("node"), authority.certificate).running() as server:
+    with Server(folder, authority.issue("node"), authority.certificate).running() as server:
         assert server.accepts(old) != is_version_1
         if is_version_1:
             wait_for(lambda: "is X.509 version 1" in server.log(), TIMEOUT)
             (folder / "old.csr").write_bytes(request)
             names = {"REQUEST": "old.csr", "CA_CERT": "ca.pem", "CA_KEY": "ca.key", "EXTENSIONS": "extensions"}
-            convert(check(settings(old))[1], folder, "", **names, FILE="new.crt")
-            assert server.accepts(joined(old, folder / "old.key", folder / "new.crt"))
+            convert(check(listener_config(old))[1], folder, "", **names, FILE="new.crt")
+            assert server.accepts(concatenate_files(old, folder / "old.key", folder / "new.crt"))
         openssl(folder, "x509 -req -sha1 -CA ca.pem -CAkey ca.key -extfile extensions -out sha1.crt", request)
-        assert not server.accepts(joined(old, folder / "old.key", folder / "sha1.crt"))
+        assert not server.accepts(concatenate_files(old, folder / "old.key", folder / "sha1.crt"))
         wait_for(lambda: "such as SHA-1" in server.log(), TIMEOUT)
 
 
-def test_a_self_signed_client_is_trusted_only_as_itself(authority):
+def test_trusted_self_signed_client_certificate_cannot_act_as_a_ca(authority):
     folder = authority.folder
     # `openssl req -x509` sets the CA flag, and keytool does not.
     (folder / "plain.cnf").write_text("[req]\ndistinguished_name=dn\n[dn]\n")
@@ -265,23 +268,27 @@ def test_a_self_signed_client_is_trusted_only_as_itself(authority):
     bob = self_signed(folder, "bob", "-config plain.cnf -addext basicConstraints=CA:FALSE")
     server_only = self_signed(folder, "web", "-addext extendedKeyUsage=serverAuth")
     openssl(folder, "x509 -in alice.crt -key alice.key -days -1 -out expired.crt")
-    trust = joined(folder / "trust.pem", *(folder / f"{name}.crt" for name in ("alice", "bob", "web", "expired")))
-    node = authority.store("node")
+    trust_store = concatenate_files(
+        folder / "trust.pem", *(folder / f"{name}.crt" for name in ("alice", "bob", "web", "expired"))
+    )
+    node = authority.issue("node")
     request = openssl(folder, f"req {NEW_KEY} -subj /CN=admin -keyout admin.key")
     openssl(folder, "x509 -req -CA bob.crt -CAkey bob.key -extfile extensions -out admin.crt", request)
-    with Server(folder, node, trust).running() as server:
+    with Server(folder, node, trust_store).running() as server:
         assert server.accepts(alice)
         assert server.accepts(bob)
         assert not server.accepts(server_only)
-        assert not server.accepts(joined(folder / "expired.pem", folder / "alice.key", folder / "expired.crt"))
-        assert not server.accepts(joined(folder / "admin.pem", folder / "admin.key", folder / "admin.crt"))
+        assert not server.accepts(
+            concatenate_files(folder / "expired.pem", folder / "alice.key", folder / "expired.crt")
+        )
+        assert not server.accepts(concatenate_files(folder / "admin.pem", folder / "admin.key", folder / "admin.crt"))
         assert not server.accepts(self_signed(folder, "alice"))
 
 
 def test_a_revocation_applies_while_the_key_store_is_broken(authority):
-    node, alice, bob = (authority.store(name) for name in ("node", "alice", "bob"))
-    lists = {"chronik.ssl.crl.location": authority.revoke(authority.store("earlier"))}
-    with Server(authority.folder, node, authority.certificate, **lists).running() as server:
+    node, alice, bob = (authority.issue(name) for name in ("node", "alice", "bob"))
+    crl_config = {"chronik.ssl.crl.location": authority.revoke(authority.issue("earlier"))}
+    with Server(authority.folder, node, authority.certificate, **crl_config).running() as server:
         assert server.accepts(alice)
         node.write_text("half written")
         wait_for(lambda: server.accepts(bob) and "cannot reload" in server.log(), TIMEOUT)
@@ -290,22 +297,22 @@ def test_a_revocation_applies_while_the_key_store_is_broken(authority):
         assert server.accepts(bob)
 
 
-def test_expiry_is_a_warning_and_a_metric(authority):
-    code, warning = check(settings(authority.store("soon", days=7)))
+def test_certificate_expiry_is_reported_by_a_warning_and_a_metric(authority):
+    code, warning = check(listener_config(authority.issue("soon", days=7)))
     assert code == 0
     assert re.search(r'"CN=soon" in the keystore expires on \S+, within 7 day', warning)
-    node, alice = authority.store("node"), authority.store("alice")
+    node, alice = authority.issue("node"), authority.issue("alice")
     with Server(authority.folder, node, authority.certificate).running() as server:
-        assert server.expiry(alice) > time.time() + 300 * 86_400
+        assert server.certificate_expiry(alice) > time.time() + 300 * 86_400
         assert "expire" not in server.log()
-        authority.store("node", days=-1)
-        wait_for(lambda: server.expiry(alice) < time.time(), TIMEOUT)
+        authority.issue("node", days=-1)
+        wait_for(lambda: server.certificate_expiry(alice) < time.time(), TIMEOUT)
         assert '"CN=node" in the keystore expired on' in server.log()
 
 
 def test_a_certificate_that_peers_would_reject_fails_the_check(authority):
     for store, error in [
-        (authority.store("node", extension="extendedKeyUsage=serverAuth"), "lacks serverAuth or clientAuth"),
+        (authority.issue("node", extension="extendedKeyUsage=serverAuth"), "lacks serverAuth or clientAuth"),
         (self_signed(authority.folder, "root"), "is a CA certificate"),
     ]:
         code, text = check({f"chronik.raft.ssl.{kind}store.location": store for kind in ("key", "trust")})

@@ -12,9 +12,9 @@ from kafka import KafkaAdminClient, KafkaProducer
 from kafka.admin import NewTopic
 
 from chronik.testing import Connection, fetch_at, wait_for
-from tests.support.idempotent import IdempotentSends
+from tests.support.idempotent import BackgroundProducer
 from tests.support.ports import free_ports, is_free
-from tests.support.processes import ORIGINAL_PORTS, SERVER, Processes
+from tests.support.processes import EXAMPLE_PORTS, SERVER, ServerProcesses
 from tests.support.readers import read_with_aiokafka, read_with_confluent, read_with_kafka_python
 
 TOPIC = "ryw-test"
@@ -23,7 +23,7 @@ VALUES = [b"one", b"two", b"three"]
 NO_ELECTION_SECONDS = 4.0
 
 
-def run_the_scenario(processes: Processes) -> None:
+def produce_and_read_from_followers(processes: ServerProcesses) -> None:
     admin = KafkaAdminClient(bootstrap_servers=processes.bootstrap_servers)
     try:
         admin.create_topics([NewTopic(TOPIC, num_partitions=1, replication_factor=3)], validate_only=False)
@@ -50,36 +50,36 @@ def run_the_scenario(processes: Processes) -> None:
                 assert read(processes.bootstrap_servers, TOPIC, len(VALUES), **{rack: f"rack-{id}"}) == VALUES
 
 
-def assert_clean_logs(processes: Processes) -> None:
+def assert_clean_logs(processes: ServerProcesses) -> None:
     for id in processes.addresses:
         lines = processes.log(id).splitlines()
         assert [line for line in lines if "ERROR" in line] == []
         assert [line for line in lines if "replica not found" in line.lower()] == []
 
 
-def test_three_processes_on_free_ports(processes):
-    run_the_scenario(processes)
+def test_follower_reads_work_with_three_processes_on_free_ports(processes):
+    produce_and_read_from_followers(processes)
     assert_clean_logs(processes)
     assert [processes.terminate(id) for id in processes.addresses] == [0, 0, 0]
 
 
-def test_three_processes_on_the_original_ports(tmp_path: Path):
-    for port in ORIGINAL_PORTS:
+def test_follower_reads_work_with_three_processes_on_the_example_ports(tmp_path: Path):
+    for port in EXAMPLE_PORTS:
         if not is_free(port):
             pytest.skip(f"port {port} is taken on this machine")
-    processes = Processes(tmp_path, ORIGINAL_PORTS)
+    processes = ServerProcesses(tmp_path, EXAMPLE_PORTS)
     try:
-        processes.wait_until_whole()
-        run_the_scenario(processes)
+        processes.wait_for_all_brokers()
+        produce_and_read_from_followers(processes)
         assert_clean_logs(processes)
     finally:
         processes.stop()
 
 
-def test_kill_9_of_one_process_after_the_other_loses_nothing(processes):
+def test_rolling_sigkill_loses_no_records(processes):
     with Connection(processes.addresses[1]) as connection:
         connection.create_topic(TOPIC, 1, 3)
-    with IdempotentSends(processes.bootstrap_servers, TOPIC) as sends:
+    with BackgroundProducer(processes.bootstrap_servers, TOPIC) as sends:
         for id in (1, 2, 3, processes.leader(TOPIC)):
             goal = len(sends.acknowledged()) + 50
             wait_for(lambda goal=goal: len(sends.acknowledged()) >= goal, 30)
@@ -87,33 +87,33 @@ def test_kill_9_of_one_process_after_the_other_loses_nothing(processes):
             goal = len(sends.acknowledged()) + 50
             wait_for(lambda goal=goal: len(sends.acknowledged()) >= goal, 30)
             processes.start(id)
-            processes.wait_until_whole()
+            processes.wait_for_all_brokers()
         values = sends.finish()
     assert_every_process_holds(processes, values)
 
 
-def test_kill_9_of_all_processes_loses_nothing_acknowledged(processes):
+def test_sigkill_of_all_processes_loses_no_acknowledged_records(processes):
     with Connection(processes.addresses[1]) as connection:
         connection.create_topic(TOPIC, 1, 3)
-    with IdempotentSends(processes.bootstrap_servers, TOPIC) as sends:
+    with BackgroundProducer(processes.bootstrap_servers, TOPIC) as sends:
         for _ in range(2):
             goal = len(sends.acknowledged()) + 50
             wait_for(lambda goal=goal: len(sends.acknowledged()) >= goal, 30)
             processes.stop()
             for id in processes.addresses:
                 processes.start(id)
-            processes.wait_until_whole()
+            processes.wait_for_all_brokers()
         values = sends.finish()
     assert_every_process_holds(processes, values)
 
 
-def test_a_process_that_lost_its_data_catches_up_and_elects_nobody(processes):
+def test_process_with_a_wiped_disk_does_not_vote_and_catches_up(processes):
     with Connection(processes.addresses[1]) as connection:
         connection.create_topic(TOPIC, 1, 3)
     wait_for(lambda: processes.leader(TOPIC) > 0, 10)
     leader = processes.leader(TOPIC)
     wiped, lagging = (id for id in processes.addresses if id != leader)
-    with IdempotentSends(processes.bootstrap_servers, TOPIC) as sends:
+    with BackgroundProducer(processes.bootstrap_servers, TOPIC) as sends:
         wait_for(lambda: len(sends.acknowledged()) >= 50, 30)
         # What is acknowledged from here on lies on the leader and on the disk that will be lost.
         processes.kill(lagging)
@@ -129,7 +129,7 @@ def test_a_process_that_lost_its_data_catches_up_and_elects_nobody(processes):
         while time.monotonic() < end:
             assert processes.leader(TOPIC) == -1, "a leader that lacks acknowledged records"
         processes.start(leader)
-        processes.wait_until_whole()
+        processes.wait_for_all_brokers()
         wait_for(lambda: processes.leader(TOPIC) == leader, 10)
         values = sends.finish()
     assert_every_process_holds(processes, values)
@@ -139,13 +139,13 @@ def test_processes_join_and_leave_while_a_client_produces(processes):
     with Connection(processes.addresses[1]) as connection:
         connection.create_topic(TOPIC, 1, 3)
     wait_for(lambda: processes.leader(TOPIC) > 0, 10)
-    leaver = next(id for id in (2, 3) if id != processes.leader(TOPIC))
-    with IdempotentSends(processes.addresses[1], TOPIC) as sends:
+    removed = next(id for id in (2, 3) if id != processes.leader(TOPIC))
+    with BackgroundProducer(processes.addresses[1], TOPIC) as sends:
         wait_for(lambda: len(sends.acknowledged()) >= 50, 30)
         processes.join(4)
-        processes.wait_until_whole()
-        assert processes.remove(leaver) == 0, processes.log(leaver)
-        processes.wait_until_whole()
+        processes.wait_for_all_brokers()
+        assert processes.remove(removed) == 0, processes.log(removed)
+        processes.wait_for_all_brokers()
         goal = len(sends.acknowledged()) + 50
         wait_for(lambda: len(sends.acknowledged()) >= goal, 30)
         values = sends.finish()
@@ -153,10 +153,10 @@ def test_processes_join_and_leave_while_a_client_produces(processes):
     assert_clean_logs(processes)
 
 
-def test_processes_with_another_raft_address_come_back_by_themselves(processes):
+def test_process_rejoins_automatically_after_its_raft_address_changes(processes):
     with Connection(processes.addresses[1]) as connection:
         connection.create_topic(TOPIC, 1, 3)
-    with IdempotentSends(processes.bootstrap_servers, TOPIC) as sends:
+    with BackgroundProducer(processes.bootstrap_servers, TOPIC) as sends:
         # The files of the others stay as they are; at the end each has an address at which nobody lives any more.
         for id in (3, 2, 1):
             goal = len(sends.acknowledged()) + 50
@@ -164,7 +164,7 @@ def test_processes_with_another_raft_address_come_back_by_themselves(processes):
             processes.kill(id)
             processes.move(id)
             processes.start_and_wait(id)
-            processes.wait_until_whole()
+            processes.wait_for_all_brokers()
         values = sends.finish()
     assert_every_process_holds(processes, values)
     assert_clean_logs(processes)
@@ -172,7 +172,7 @@ def test_processes_with_another_raft_address_come_back_by_themselves(processes):
     wait_for(lambda: processes.log(1).count("peer address changed") == 4, 15)
 
 
-def test_processes_that_moved_while_apart_find_each_other(processes):
+def test_processes_whose_addresses_changed_while_both_were_down_reconnect(processes):
     processes.kill(3)
     processes.kill(2)
     processes.move(2)
@@ -185,11 +185,11 @@ def test_processes_that_moved_while_apart_find_each_other(processes):
         processes.start_and_wait(1)
         wait_for(lambda: processes.controller(2) > 0, 30)
     processes.start_and_wait(3)
-    processes.wait_until_whole()
+    processes.wait_for_all_brokers()
     assert_clean_logs(processes)
 
 
-def assert_every_process_holds(processes: Processes, expected: list[bytes]) -> None:
+def assert_every_process_holds(processes: ServerProcesses, expected: list[bytes]) -> None:
     for address in processes.addresses.values():
         with Connection(address, timeout=20) as connection:
             values: list[bytes | None] = []
@@ -209,24 +209,24 @@ def test_a_new_leader_accepts_writes_after_a_leaders_death(processes):
     for _ in range(3):
         leader = processes.leader(TOPIC)
         processes.kill(leader)
-        write_at_a_new_leader(processes, leader)
+        produce_to_new_leader(processes, leader)
         processes.start(leader)
-        processes.wait_until_whole()
+        processes.wait_for_all_brokers()
         wait_for(lambda: processes.leader(TOPIC) > 0, 10)
 
 
-def write_at_a_new_leader(processes: Processes, dead_leader: int) -> None:
-    def is_written() -> bool:
+def produce_to_new_leader(processes: ServerProcesses, dead_leader: int) -> None:
+    def try_produce() -> bool:
         new = processes.leader(TOPIC)
         if new in (-1, dead_leader):
             return False
         with Connection(processes.addresses[new], timeout=5) as connection:
             return connection.produce(TOPIC, [b"next"]).error_code == 0
 
-    wait_for(is_written, 20)
+    wait_for(try_produce, 20)
 
 
-def test_a_signal_during_a_start_is_heard(tmp_path):
+def test_sigterm_during_startup_stops_the_server_cleanly(tmp_path):
     log = tmp_path / "log"
     (unused_port,) = free_ports(1)
     ports = ["--kafka-port", "0", "--raft-addr", "127.0.0.1:0", "--join", f"127.0.0.1:{unused_port}"]

@@ -6,16 +6,16 @@ import signal
 import subprocess
 
 from chronik.testing import Connection, wait_for
-from tests.support.processes import SERVER, Processes
+from tests.support.processes import SERVER, ServerProcesses
 
 
-def remove(processes: Processes, node: int, *flags: str) -> list[str]:
+def remove_command(processes: ServerProcesses, node: int, *flags: str) -> list[str]:
     return [str(SERVER), "remove", "--node-id", str(node), "--join", f"127.0.0.1:{processes.peer_port(1)}", *flags]
 
 
 def run(command: list[str]) -> tuple[int, str]:
-    ended = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
-    return ended.returncode, ended.stderr
+    result = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    return result.returncode, result.stderr
 
 
 def test_a_removal_is_interrupted_cancelled_rejected_and_finished(processes, tmp_path):
@@ -27,7 +27,7 @@ def test_a_removal_is_interrupted_cancelled_rejected_and_finished(processes, tmp
     processes.kill(4)
 
     output = tmp_path / "remove.log"
-    with output.open("wb") as log, subprocess.Popen(remove(processes, 3), stderr=log) as waiting:
+    with output.open("wb") as log, subprocess.Popen(remove_command(processes, 3), stderr=log) as waiting:
         try:
             wait_for(lambda: "waiting for partition orders-0 to move; node 4 is down" in output.read_text(), 30)
             waiting.send_signal(signal.SIGINT)
@@ -35,18 +35,18 @@ def test_a_removal_is_interrupted_cancelled_rejected_and_finished(processes, tmp
         finally:
             waiting.kill()
     assert "--cancel" in output.read_text()
-    assert run(remove(processes, 3, "--cancel"))[0] == 0
-    code, message = run(remove(processes, 3, "--cancel"))
+    assert run(remove_command(processes, 3, "--cancel"))[0] == 0
+    code, message = run(remove_command(processes, 3, "--cancel"))
     assert code == 1
     assert "is not being removed" in message
 
-    assert run(remove(processes, 4))[0] == 0
-    downs = processes.log(1).count("peer is down")
+    assert run(remove_command(processes, 4))[0] == 0
+    peer_down_count = processes.log(1).count("peer is down")
     processes.kill(3)
-    wait_for(lambda: processes.log(1).count("peer is down") > downs, 30)
-    code, message = run(remove(processes, 2))
+    wait_for(lambda: processes.log(1).count("peer is down") > peer_down_count, 30)
+    code, message = run(remove_command(processes, 2))
     assert code == 1
     assert "without a live majority, because node 3 is down" in message
-    code, message = run(remove(processes, 3))
+    code, message = run(remove_command(processes, 3))
     assert code == 0
     assert "under-replicated until a node joins" in message

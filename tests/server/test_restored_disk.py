@@ -7,7 +7,7 @@ import shutil
 from chronik.testing import Connection, wait_for
 
 
-def test_a_restored_data_directory_is_reported_and_votes_again_after_it_has_caught_up(processes, tmp_path):
+def test_node_reports_a_restored_data_directory_and_votes_again_after_catching_up(processes, tmp_path):
     with Connection(processes.addresses[1], timeout=30) as connection:
         topic = {"name": "orders", "num_partitions": 1, "replication_factor": 3}
         assert connection.ask("CreateTopics", 4, topics=[topic], timeout_ms=30_000)["topics"][0]["error_code"] == 0

@@ -12,8 +12,8 @@ from confluent_kafka import Consumer, Producer
 
 import chronik
 from chronik.testing import Connection, fetch_at, wait_for
-from tests.support.certificates import Authority, TokenKey, needs_openssl
-from tests.support.idempotent import IdempotentSends
+from tests.support.certificates import CertificateAuthority, TokenKey, needs_openssl
+from tests.support.idempotent import BackgroundProducer
 from tests.support.ports import free_ports
 from tests.support.processes import SERVER
 
@@ -26,24 +26,24 @@ KEY_SET = "sasl.oauthbearer.jwks.endpoint"
 
 @pytest.fixture
 def authority(tmp_path):
-    return Authority(tmp_path / "ours")
+    return CertificateAuthority(tmp_path / "ours")
 
 
 # Between nodes.
 
 
-def between_nodes(authority, store):
+def peer_tls_config(authority, store):
     return {"chronik.raft.ssl.keystore.location": store, "chronik.raft.ssl.truststore.location": authority.certificate}
 
 
-def test_a_cluster_is_moved_to_tls_node_by_node_while_it_is_written_to(processes, authority):
+def test_rolling_migration_to_peer_tls_loses_no_records(processes, authority):
     with Connection(processes.addresses[1]) as connection:
         connection.create_topic("orders", 1, 3)
-    with IdempotentSends(processes.bootstrap_servers, "orders") as sends:
+    with BackgroundProducer(processes.bootstrap_servers, "orders") as sends:
         for required in ("false", "true"):
             for id in processes.addresses:
                 processes.terminate(id)
-                config = between_nodes(authority, authority.store(f"node{id}"))
+                config = peer_tls_config(authority, authority.issue(f"node{id}"))
                 processes.configure(id, config | {"chronik.raft.ssl.required": required})
                 processes.start_and_wait(id)
                 goal = len(sends.acknowledged()) + 20
@@ -53,34 +53,34 @@ def test_a_cluster_is_moved_to_tls_node_by_node_while_it_is_written_to(processes
         wait_for(lambda at=address: fetch_at(at, "orders", max_bytes=1 << 26).values == sent, TIMEOUT)
 
 
-def test_nodes_hear_only_whom_their_authority_stands_for(processes, authority, tmp_path):
+def test_nodes_accept_only_peers_with_a_valid_certificate_from_the_trusted_ca(processes, authority, tmp_path):
     def restart(id, config):
         processes.kill(id)
         processes.configure(id, config)
         processes.start(id)
 
-    stolen = authority.store("stolen")
-    ours = between_nodes(authority, authority.store("node")) | {
+    stolen = authority.issue("stolen")
+    trusted_config = peer_tls_config(authority, authority.issue("node")) | {
         "chronik.raft.ssl.crl.location": authority.revoke(stolen)
     }
     wait_for(lambda: "is ready" in processes.log(3), TIMEOUT)
-    restart(1, ours)
-    restart(2, ours)
+    restart(1, trusted_config)
+    restart(2, trusted_config)
     for config, logged in [
         ({}, "does not use TLS"),
-        (between_nodes(authority, Authority(tmp_path / "theirs").store("node")), "UnknownIssuer"),
-        (between_nodes(authority, stolen), "Revoked"),
-        (between_nodes(authority, authority.store("elsewhere", "DNS:elsewhere.invalid")), "BadCertificate"),
+        (peer_tls_config(authority, CertificateAuthority(tmp_path / "theirs").issue("node")), "UnknownIssuer"),
+        (peer_tls_config(authority, stolen), "Revoked"),
+        (peer_tls_config(authority, authority.issue("elsewhere", "DNS:elsewhere.invalid")), "BadCertificate"),
     ]:
         restart(3, config)
         wait_for(lambda logged=logged: logged in processes.log(1) + processes.log(3), TIMEOUT)
     assert processes.log(3).count("is ready") == 1
-    restart(3, ours)
+    restart(3, trusted_config)
     wait_for(lambda: processes.log(3).count("is ready") == 2, TIMEOUT)
 
 
-def test_large_batches_pass_between_nodes_with_tls_and_a_secret(authority):
-    config = between_nodes(authority, authority.store("node")) | {"chronik.raft.secret": PASSWORD * 2}
+def test_large_batches_replicate_with_peer_tls_and_a_shared_secret(authority):
+    config = peer_tls_config(authority, authority.issue("node")) | {"chronik.raft.secret": PASSWORD * 2}
     value = os.urandom(900_000)
     with chronik.Cluster(3, transport="tcp", config={name: str(text) for name, text in config.items()}) as cluster:
         cluster.create_topic("orders")
@@ -93,7 +93,7 @@ def test_large_batches_pass_between_nodes_with_tls_and_a_secret(authority):
 @pytest.mark.parametrize("prefix", ["", "listener.name.ssl."])
 def test_a_test_cluster_with_its_own_stores_requires_a_client_certificate(authority, prefix):
     config = {
-        "ssl.keystore.location": str(authority.store("node")),
+        "ssl.keystore.location": str(authority.issue("node")),
         f"{prefix}ssl.truststore.location": str(authority.certificate),
     }
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -108,24 +108,24 @@ def test_a_test_cluster_with_its_own_stores_requires_a_client_certificate(author
         wait_for(lambda: "the client sent no certificate" in str(cluster.nodes[0].logs()), TIMEOUT)
 
 
-def test_a_test_cluster_trusts_the_applications_authority_beside_its_own(authority):
-    config = between_nodes(authority, authority.store("node")) | {"ssl.truststore.location": authority.certificate}
+def test_a_test_cluster_trusts_the_applications_ca_in_addition_to_its_own(authority):
+    config = peer_tls_config(authority, authority.issue("node")) | {"ssl.truststore.location": authority.certificate}
     with chronik.Cluster(1, security="SSL", config={name: str(text) for name, text in config.items()}) as cluster:
         context = cluster.client_config("alice", "kafka-python")["ssl_context"]
-        context.load_cert_chain(authority.store("application"))
+        context.load_cert_chain(authority.issue("application"))
         with Connection(f"localhost:{cluster.nodes[0].port}") as connection:
             connection.socket = context.wrap_socket(connection.socket, server_hostname="localhost")
             assert connection.metadata().brokers
 
 
-def test_a_listener_with_a_protocol_of_its_own_is_a_pinned_address(processes, authority):
+def test_pinned_listener_can_use_its_own_security_protocol(processes, authority):
     with Connection(processes.addresses[1]) as connection:
         connection.create_topic("orders", 1, 3)
     (port,) = free_ports(1)
     processes.terminate(3)
     listeners = f"PLAINTEXT://{processes.addresses[3]},SSL://127.0.0.1:{port}"
     store = authority.store("node")
-    processes.configure(3, listener(store) | {"listeners": listeners, "chronik.pinned.listeners": "SSL"})
+    processes.configure(3, ssl_listener_config(store) | {"listeners": listeners, "chronik.pinned.listeners": "SSL"})
     processes.start_and_wait(3)
     client = {
         "bootstrap.servers": f"127.0.0.1:{port}",
@@ -133,7 +133,9 @@ def test_a_listener_with_a_protocol_of_its_own_is_a_pinned_address(processes, au
         "ssl.ca.location": str(authority.certificate),
     }
     producer = Producer(client)
-    assert [(one.id, one.port) for one in producer.list_topics(timeout=TIMEOUT).brokers.values()] == [(3, port)]
+    assert [(broker.id, broker.port) for broker in producer.list_topics(timeout=TIMEOUT).brokers.values()] == [
+        (3, port)
+    ]
     producer.produce("orders", b"paid")
     assert producer.flush(TIMEOUT) == 0
     with contextlib.closing(Consumer(client | {"group.id": "g", "auto.offset.reset": "earliest"})) as consumer:
@@ -147,38 +149,40 @@ def test_a_listener_with_a_protocol_of_its_own_is_a_pinned_address(processes, au
 def check(config, **environment):
     """What `--check` complains of."""
     settings = [f"--set={name}={value}" for name, value in config.items()]
-    done = subprocess.run([SERVER, "--check", *settings], env=environment, capture_output=True, text=True, check=False)
-    assert PASSWORD not in done.stdout + done.stderr
-    assert (done.returncode, len(done.stderr.splitlines())) in {(0, 0), (2, 1)}, done.stderr
-    return done.stderr
+    result = subprocess.run(
+        [SERVER, "--check", *settings], env=environment, capture_output=True, text=True, check=False
+    )
+    assert PASSWORD not in result.stdout + result.stderr
+    assert (result.returncode, len(result.stderr.splitlines())) in {(0, 0), (2, 1)}, result.stderr
+    return result.stderr
 
 
-def listener(store):
+def ssl_listener_config(store):
     return {"listeners": "SSL://127.0.0.1:9093", "ssl.keystore.location": store}
 
 
 @pytest.mark.parametrize("cipher", ["-v2 aes256", "-v2 des3", "-v1 PBE-SHA1-3DES"])
 def test_an_encrypted_key_needs_its_password(authority, cipher):
     store = authority.store("node", convert=f"{ENCRYPT} {cipher}")
-    assert "the key is encrypted; set ssl.key.password" in check(listener(store))
-    assert "cannot decrypt" in check(listener(store) | {"ssl.key.password": f"not-{PASSWORD}"})
-    assert check(listener(store) | {"ssl.key.password": PASSWORD}) == ""
+    assert "the key is encrypted; set ssl.key.password" in check(ssl_listener_config(store))
+    assert "cannot decrypt" in check(ssl_listener_config(store) | {"ssl.key.password": f"not-{PASSWORD}"})
+    assert check(ssl_listener_config(store) | {"ssl.key.password": PASSWORD}) == ""
     store.write_text(store.read_text(), encoding="utf-8-sig", newline="\r\n")
-    assert check(listener(store) | {"ssl.key.password": PASSWORD}) == ""
+    assert check(ssl_listener_config(store) | {"ssl.key.password": PASSWORD}) == ""
 
 
-def test_each_mistake_is_one_line(authority, tmp_path):
+def test_each_security_config_error_is_reported_in_one_line(authority, tmp_path):
     store, mismatched = authority.store("node"), tmp_path / "mismatched.pem"
     mismatched.write_text(authority.certificate.read_text() + store.read_text())
-    old = authority.store("old", convert=f"ec -aes256 -passout pass:{PASSWORD}")
+    old = authority.issue("old", convert=f"ec -aes256 -passout pass:{PASSWORD}")
     plain = {"listeners": "SASL_PLAINTEXT://127.0.0.1:9093", "sasl.enabled.mechanisms": "PLAIN"}
     users = f'PlainLoginModule required user_alice="{PASSWORD}" user_bob="";'
     for config, message in [
-        (listener(tmp_path / "missing.pem"), "missing.pem: No such file"),
-        (listener(authority.certificate), "contains no private key"),
-        (listener(mismatched), "does not match the certificate"),
-        (listener(old) | {"ssl.key.password": PASSWORD}, "openssl pkcs8 -topk8"),
-        (listener(store) | {"listeners": "CLIENTS://127.0.0.1:9093"}, "listener.security.protocol.map"),
+        (ssl_listener_config(tmp_path / "missing.pem"), "missing.pem: No such file"),
+        (ssl_listener_config(authority.certificate), "contains no private key"),
+        (ssl_listener_config(mismatched), "does not match the certificate"),
+        (ssl_listener_config(old) | {"ssl.key.password": PASSWORD}, "openssl pkcs8 -topk8"),
+        (ssl_listener_config(store) | {"listeners": "CLIENTS://127.0.0.1:9093"}, "listener.security.protocol.map"),
         (plain | {"listener.name.sasl_plaintext.plain.sasl.jaas.config": users}, "user bob has no password"),
         (plain | {"sasl.enabled.mechanisms": "OAUTHBEARER"}, "has no keys"),
         ({f"{KEY_SET}.url": f"http://me:{PASSWORD}@127.0.0.1/keys"}, "the URL contains credentials"),
@@ -191,7 +195,7 @@ def test_each_mistake_is_one_line(authority, tmp_path):
 # The keys of tokens.
 
 
-class Provider(http.server.BaseHTTPRequestHandler):
+class JwksHandler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         key_set = self.server.key_set
         self.server.request_count += 1
@@ -204,7 +208,7 @@ class Provider(http.server.BaseHTTPRequestHandler):
 
 @contextlib.contextmanager
 def identity_provider(key_set, store=None):
-    with http.server.HTTPServer(("127.0.0.1", 0), Provider) as server:
+    with http.server.HTTPServer(("127.0.0.1", 0), JwksHandler) as server:
         server.key_set, server.request_count = key_set, 0
         server.url = f"{'https' if store else 'http'}://127.0.0.1:{server.server_port}/keys"
         if store:
@@ -218,16 +222,16 @@ def identity_provider(key_set, store=None):
             server.shutdown()
 
 
-def logs_in(connection, key):
+def authenticate(connection, key):
     assert connection.ask("SaslHandshake", 1, mechanism="OAUTHBEARER")["error_code"] == 0
     message = f"n,,\x01auth=Bearer {key.token('alice')}\x01\x01".encode()
     return connection.ask("SaslAuthenticate", 1, auth_bytes=message)["session_lifetime_ms"] > 0
 
 
-def test_keys_follow_their_issuer_and_outlast_its_failure(tmp_path, monkeypatch):
-    def counts(key):
+def test_signing_keys_survive_a_provider_outage_and_follow_key_rotation(tmp_path, monkeypatch):
+    def is_key_accepted(key):
         with Connection(address) as connection:
-            return logs_in(connection, key)
+            return authenticate(connection, key)
 
     monkeypatch.setenv("NO_PROXY", "127.0.0.1")
     old, new = TokenKey(tmp_path, "old"), TokenKey(tmp_path, "new")
@@ -236,21 +240,21 @@ def test_keys_follow_their_issuer_and_outlast_its_failure(tmp_path, monkeypatch)
         with chronik.Cluster(1, security="SASL_PLAINTEXT", config=config) as cluster:
             # By another name, or the connection would log in by itself as the cluster's own user.
             address = f"localhost:{cluster.nodes[0].port}"
-            with Connection(address) as lasting:
-                assert logs_in(lasting, old)
+            with Connection(address) as long_lived:
+                assert authenticate(long_lived, old)
                 assert provider.request_count == 1
                 provider.key_set = ""
-                assert not counts(new)
+                assert not is_key_accepted(new)
                 wait_for(lambda: provider.request_count > 2, TIMEOUT)
-                assert counts(old)
+                assert is_key_accepted(old)
                 provider.key_set = new.key_set
-                wait_for(lambda: counts(new), TIMEOUT)
-                assert logs_in(lasting, new)
-                assert not counts(old)
+                wait_for(lambda: is_key_accepted(new), TIMEOUT)
+                assert authenticate(long_lived, new)
+                assert not is_key_accepted(old)
 
 
-def test_keys_come_only_from_an_issuer_that_the_machine_trusts(authority, tmp_path):
-    with identity_provider(TokenKey(tmp_path, "key").key_set, authority.store("issuer")) as provider:
+def test_jwks_download_requires_a_trusted_certificate_and_a_valid_response(authority, tmp_path):
+    with identity_provider(TokenKey(tmp_path, "key").key_set, authority.issue("issuer")) as provider:
         config = {
             "listeners": "SASL_PLAINTEXT://127.0.0.1:9093",
             "sasl.enabled.mechanisms": "OAUTHBEARER",

@@ -31,9 +31,9 @@ TOPIC_AUTHORIZATION_FAILED = 29
 def check(config, *arguments, **environment):
     settings = [f"--set={name}={value}" for name, value in config.items()]
     command = [SERVER, "--check", *settings, *arguments]
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
-    assert SECRET not in done.stdout + done.stderr
-    return done
+    result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert SECRET not in result.stdout + result.stderr
+    return result
 
 
 @pytest.mark.parametrize(
@@ -62,9 +62,9 @@ def check(config, *arguments, **environment):
     ],
 )
 def test_a_setting_that_would_leave_a_protection_off_is_an_error(config, error):
-    done = check(config)
-    assert (done.returncode, done.stdout) == (2, "")
-    assert error in done.stderr
+    result = check(config)
+    assert (result.returncode, result.stdout) == (2, "")
+    assert error in result.stderr
 
 
 def test_an_empty_authorizer_is_valid_where_no_listener_authenticates():
@@ -84,9 +84,9 @@ def test_an_empty_authorizer_is_valid_where_no_listener_authenticates():
     ],
 )
 def test_a_broker_security_setting_in_a_kafka_variable_is_an_error(variable, value):
-    done = check({}, **{variable: value})
-    assert done.returncode == 2
-    assert f"{variable}: this variable is ignored" in done.stderr
+    result = check({}, **{variable: value})
+    assert result.returncode == 2
+    assert f"{variable}: this variable is ignored" in result.stderr
 
 
 def test_a_kafka_variable_is_a_warning_if_its_key_is_set_or_clients_use_it_too():
@@ -95,12 +95,12 @@ def test_a_kafka_variable_is_a_warning_if_its_key_is_set_or_clients_use_it_too()
         "KAFKA_LISTENER_NAME_CLIENTS_PLAIN_SASL_JAAS_CONFIG": JAAS,
         "KAFKA_SSL_KEYSTORE_LOCATION": "client.pem",
     }
-    done = check(SASL, **variables)
-    assert done.returncode == 0
-    assert done.stderr.count("this variable is ignored") == len(variables)
+    result = check(SASL, **variables)
+    assert result.returncode == 0
+    assert result.stderr.count("this variable is ignored") == len(variables)
 
 
-def test_a_start_fails_like_the_check(tmp_path):
+def test_startup_fails_on_a_configuration_that_check_rejects(tmp_path):
     command = [SERVER, "--data-dir", tmp_path / "data", "--kafka-port=0", "--set=sasl.enabled.mechanisms=PLAIN"]
     assert subprocess.run(command, capture_output=True, timeout=60, check=False).returncode == 2
     assert not (tmp_path / "data").exists()
@@ -112,18 +112,18 @@ def test_a_security_setting_outside_the_config_table_is_an_error(tmp_path):
         f'raft_secret = "{SECRET}"\n"num.partitions" = 3\n[security]\nauthorizer.class.name = "StandardAuthorizer"\n'
         '[[peers]]\nid = 1\naddr = "localhost:9092"\nraft_port = 5001\n"listener.name.a.ssl.client.auth" = "required"\n'
     )
-    done = check({}, "--config", file, "--node-id=1", CHRONIK_SUPER_USERS="User:a", CHRONIK_RAFT_SECRET="")
-    assert done.returncode == 2
-    assert sorted(re.findall(r"toml:(\d): \S+ is a security setting", done.stderr)) == ["1", "4", "9"]
-    assert "CHRONIK_SUPER_USERS: unknown variable; set super.users" in done.stderr
-    assert "CHRONIK_RAFT_SECRET: chronik.raft.secret: the value is empty" in done.stderr
+    result = check({}, "--config", file, "--node-id=1", CHRONIK_SUPER_USERS="User:a", CHRONIK_RAFT_SECRET="")
+    assert result.returncode == 2
+    assert sorted(re.findall(r"toml:(\d): \S+ is a security setting", result.stderr)) == ["1", "4", "9"]
+    assert "CHRONIK_SUPER_USERS: unknown variable; set super.users" in result.stderr
+    assert "CHRONIK_RAFT_SECRET: chronik.raft.secret: the value is empty" in result.stderr
 
 
 @pytest.mark.parametrize(
     "arguments",
     [[f"chronik.raft.secret: {SECRET}"], [f"chronik.raft.secret: {SECRET}=="], [SECRET], ["ssl.key.password", SECRET]],
 )
-def test_a_mistyped_secret_is_not_repeated(arguments):
+def test_secret_in_a_malformed_argument_is_not_printed(arguments):
     assert check({}, "--set", *arguments).returncode == 2
 
 
@@ -139,19 +139,19 @@ def test_a_mistyped_secret_is_not_repeated(arguments):
         (AUTHORIZER, "ACLs are stored but not enforced"),
     ],
 )
-def test_other_doubtful_settings_are_warnings(config, warning):
-    done = check(config, RAFT)
-    assert done.returncode == 0
-    assert warning in done.stderr
+def test_other_questionable_security_settings_are_warnings(config, warning):
+    result = check(config, RAFT)
+    assert result.returncode == 0
+    assert warning in result.stderr
 
 
 def test_the_check_ends_with_a_summary_of_each_port():
     config = SASL | AUTHORIZER | {"super.users": "User:ANONYMOUS"}
     config["listeners"] += ",HEALTH://127.0.0.1:9099"
     config["listener.security.protocol.map"] += ",HEALTH:PLAINTEXT"
-    done = check(config, RAFT, "--http=8080", CHRONIK_RAFT_SECRET=SECRET)
-    assert done.stderr == ""
-    assert [re.split(r"  +", line) for line in done.stdout.rpartition("\n\n")[2].splitlines()] == [
+    result = check(config, RAFT, "--http=8080", CHRONIK_RAFT_SECRET=SECRET)
+    assert result.stderr == ""
+    assert [re.split(r"  +", line) for line in result.stdout.rpartition("\n\n")[2].splitlines()] == [
         ["port", "address", "encryption", "authentication", "authorization"],
         ["CLIENTS", "127.0.0.1:9093", "none", "SASL PLAIN", "ACLs"],
         ["HEALTH", "127.0.0.1:9099", "none", "none", "none (User:ANONYMOUS is a super user)"],
@@ -193,11 +193,11 @@ def test_an_ssl_test_cluster_requires_a_client_certificate():
         cluster.wait_for(lambda: "the client sent no certificate" in str(cluster.nodes[0].logs()))
 
 
-def mode(path):
+def file_mode(path):
     return stat.S_IMODE(path.stat().st_mode)
 
 
-def serve_once(data, log):
+def start_and_stop_server(data, log):
     with log.open("w") as file:
         command = [SERVER, "--data-dir", data, "--kafka-port=0"]
         with subprocess.Popen(command, stdout=file, stderr=file, umask=0o022) as server:
@@ -214,18 +214,18 @@ def test_a_new_data_directory_is_private(tmp_path, exists):
     if exists:
         data.mkdir()
         data.chmod(0o755)
-    assert "chmod" not in serve_once(data, tmp_path / "log")
-    assert {(path.is_dir(), mode(path)) for path in [data, *data.rglob("*")]} == {(True, 0o700), (False, 0o600)}
+    assert "chmod" not in start_and_stop_server(data, tmp_path / "log")
+    assert {(path.is_dir(), file_mode(path)) for path in [data, *data.rglob("*")]} == {(True, 0o700), (False, 0o600)}
 
 
 def test_a_readable_data_directory_still_works_with_a_warning(tmp_path):
     data = tmp_path / "data"
-    serve_once(data, tmp_path / "log")
+    start_and_stop_server(data, tmp_path / "log")
     subprocess.run(["chmod", "-R", "go+rX", data], check=True)
-    [remedy] = re.findall(r"run: (chmod -R go-rwx \S+)", serve_once(data, tmp_path / "log"))
-    assert mode(data) == 0o755
+    [remedy] = re.findall(r"run: (chmod -R go-rwx \S+)", start_and_stop_server(data, tmp_path / "log"))
+    assert file_mode(data) == 0o755
     subprocess.run(remedy.split(), check=True)
-    assert mode(data) == 0o700
+    assert file_mode(data) == 0o700
 
 
 def test_a_snapshot_file_is_private(tmp_path):
@@ -235,4 +235,4 @@ def test_a_snapshot_file_is_private(tmp_path):
             cluster.snapshot().save(tmp_path / "file")
     finally:
         os.umask(umask)
-    assert mode(tmp_path / "file") == 0o600
+    assert file_mode(tmp_path / "file") == 0o600

@@ -14,30 +14,30 @@ from chronik.testing import Connection, History, encode_batch, wait_for
 from tests.support.ports import free_ports
 from tests.support.processes import SERVER
 from tests.tools.stored_data import (
+    ARCHIVES,
     AUTHORIZER,
     COMPRESSIONS,
-    KEPT,
+    DATA_DIR,
     OPEN_TRANSACTIONAL_ID,
-    SECONDS,
+    RUN_MODES,
     SECURED,
-    SETS,
+    TIMEOUT_SECONDS,
     TRANSACTIONAL_ID,
-    WAYS,
     PartitionId,
-    access,
+    archive_id,
+    as_running_cluster,
     cluster_level,
     compressions,
-    contents,
-    name,
-    opened_cluster,
     produce_at_leader,
+    read_access,
+    read_contents,
     unpack,
 )
 
-HISTORIES = sorted(KEPT.glob("*/history.jsonl.xz"))
+HISTORIES = sorted(DATA_DIR.glob("*/history.jsonl.xz"))
 
 
-def offsets_of(producer: Producer, places: list[PartitionId]) -> dict[str, int]:
+def produce_to_each(producer: Producer, partitions: list[PartitionId]) -> dict[str, int]:
     """Writes one more record to each partition; where they went."""
     found = {}
 
@@ -45,57 +45,57 @@ def offsets_of(producer: Producer, places: list[PartitionId]) -> dict[str, int]:
         assert error is None, error
         found[f"{message.topic()}/{message.partition()}"] = message.offset()
 
-    for topic, partition in places:
+    for topic, partition in partitions:
         producer.produce(topic, "new", "key", partition=partition, on_delivery=delivered)
-    assert producer.flush(SECONDS) == 0
+    assert producer.flush(TIMEOUT_SECONDS) == 0
     return found
 
 
-def test_every_format_is_kept_whole():
-    ways = {f"{deployment}-{end}" for deployment in WAYS for end in ("stopped", "killed")}
-    assert {path.parent for path in SETS} == {path.parent for path in HISTORIES} != set()
-    for folder in {path.parent for path in SETS}:
-        assert {path.name.partition(".")[0] for path in folder.glob("*.tar.xz")} == ways
+def test_every_stored_release_has_a_complete_set_of_archives():
+    expected_archives = {f"{deployment}-{end}" for deployment in RUN_MODES for end in ("stopped", "killed")}
+    assert {path.parent for path in ARCHIVES} == {path.parent for path in HISTORIES} != set()
+    for folder in {path.parent for path in ARCHIVES}:
+        assert {path.name.partition(".")[0] for path in folder.glob("*.tar.xz")} == expected_archives
 
 
-def in_its_tier(archive):
+def archive_param(archive):
     """Server processes take seconds to start, so the default tier opens only the killed ones of release 0.1."""
-    is_slow = name(archive) == "release-0.1-servers-stopped"
+    is_slow = archive_id(archive) == "release-0.1-servers-stopped"
     return pytest.param(archive, marks=[pytest.mark.extended(reason="starts three servers")] if is_slow else [])
 
 
-@pytest.mark.parametrize("archive", [in_its_tier(archive) for archive in SETS], ids=name)
-def test_stored_data_is_all_there_and_is_written_on(archive, tmp_path):
+@pytest.mark.parametrize("archive", [archive_param(archive) for archive in ARCHIVES], ids=archive_id)
+def test_stored_data_is_complete_and_writable(archive, tmp_path):
     expected = unpack(archive, tmp_path)
-    with WAYS[archive.name.partition("-")[0]](tmp_path) as opened:
-        read_and_write_on(opened, expected)
+    with RUN_MODES[archive.name.partition("-")[0]](tmp_path) as opened:
+        verify_and_append(opened, expected)
 
 
-@pytest.mark.parametrize("folder", sorted({path.parent for path in SETS}), ids=lambda folder: folder.name)
-def test_a_saved_snapshot_is_all_there_and_is_written_on(folder):
+@pytest.mark.parametrize("folder", sorted({path.parent for path in ARCHIVES}), ids=lambda folder: folder.name)
+def test_saved_snapshot_is_complete_and_writable(folder):
     with chronik.Cluster.open(folder / "snapshot.chronik", config=AUTHORIZER) as running:
-        read_and_write_on(opened_cluster(running), json.loads((folder / "snapshot.json").read_text()))
+        verify_and_append(as_running_cluster(running), json.loads((folder / "snapshot.json").read_text()))
 
 
-def test_a_snapshot_file_of_version_2_is_all_there_and_is_written_on():
+def test_snapshot_file_of_version_2_is_complete_and_writable():
     """It has the content of `snapshot.chronik`, in interleaved blocks of 1 KiB."""
-    folder = KEPT / "format-1"
+    folder = DATA_DIR / "format-1"
     with chronik.Cluster.open(folder / "snapshot-version-2.chronik") as running:
-        read_and_write_on(opened_cluster(running), json.loads((folder / "snapshot.json").read_text()))
+        verify_and_append(as_running_cluster(running), json.loads((folder / "snapshot.json").read_text()))
 
 
 @pytest.mark.parametrize("way", ["cluster", pytest.param("servers", marks=pytest.mark.extended(reason="six starts"))])
-def test_data_of_release_0_1_is_all_there_after_the_level_rises(deployment, tmp_path):
-    expected = unpack(KEPT / "release-0.1" / f"{deployment}-killed.tar.xz", tmp_path)
-    with WAYS[deployment](tmp_path, kill=True) as opened:
-        raise_level(opened.each[0])
-        assert [cluster_level(address) for address in opened.each] == [2, 2, 2]
-    with WAYS[deployment](tmp_path) as opened:
-        read_and_write_on(opened, expected | {"level": 2})
+def test_data_of_release_0_1_is_complete_after_raising_the_cluster_level(deployment, tmp_path):
+    expected = unpack(DATA_DIR / "release-0.1" / f"{deployment}-killed.tar.xz", tmp_path)
+    with RUN_MODES[deployment](tmp_path, kill=True) as opened:
+        raise_level(opened.pinned_addresses[0])
+        assert [cluster_level(address) for address in opened.pinned_addresses] == [2, 2, 2]
+    with RUN_MODES[deployment](tmp_path) as opened:
+        verify_and_append(opened, expected | {"level": 2})
 
 
-def test_a_single_server_is_raised_from_the_command_line(tmp_path):
-    unpack(KEPT / "release-0.1" / "secured" / "cluster.tar.xz", tmp_path)
+def test_level_command_raises_the_cluster_level_of_a_single_server(tmp_path):
+    unpack(DATA_DIR / "release-0.1" / "secured" / "cluster.tar.xz", tmp_path)
     (identity,) = tmp_path.rglob("node/identity")
     (port,) = free_ports(1)
     server = [SERVER, "--data-dir", identity.parent.parent, "--bind", f"127.0.0.1:{port}"]
@@ -106,7 +106,9 @@ def test_a_single_server_is_raised_from_the_command_line(tmp_path):
     log = tmp_path / "log"
     with log.open("wb") as output, subprocess.Popen(server, stdout=output, stderr=output) as process:
         try:
-            wait_for(lambda: "all nodes support level 2" in log.read_text(), 3 * SECONDS, "the notice in the log")
+            wait_for(
+                lambda: "all nodes support level 2" in log.read_text(), 3 * TIMEOUT_SECONDS, "the notice in the log"
+            )
             assert level() == "The cluster is at level 1.\n"
             assert level("--raise") == "The cluster is at level 2.\n"
         finally:
@@ -117,23 +119,23 @@ def test_a_single_server_is_raised_from_the_command_line(tmp_path):
 def raise_level(address: str) -> None:
     def is_raised() -> bool:
         update = {"feature": "chronik.level", "max_version_level": 2}
-        with Connection(address, timeout=SECONDS) as connection:
+        with Connection(address, timeout=TIMEOUT_SECONDS) as connection:
             return connection.ask("UpdateFeatures", 1, feature_updates=[update])["error_code"] == 0
 
     # A node that has just started may not have caught up with the metadata.
-    wait_for(is_raised, SECONDS, "the rise to level 2")
+    wait_for(is_raised, TIMEOUT_SECONDS, "the rise to level 2")
 
 
-def read_and_write_on(opened, expected):
+def verify_and_append(opened, expected):
     old = expected["contents"]
-    places = [(topic, int(number)) for topic, number in (partition_key.split("/") for partition_key in old["ends"])]
+    partitions = [(topic, int(number)) for topic, number in (partition_key.split("/") for partition_key in old["ends"])]
     # A transaction was open. Its producer comes back, which ends it with a mark in the log.
-    returned = Producer({"bootstrap.servers": opened.address, "transactional.id": OPEN_TRANSACTIONAL_ID})
-    returned.init_transactions(SECONDS)
+    restarted_producer = Producer({"bootstrap.servers": opened.address, "transactional.id": OPEN_TRANSACTIONAL_ID})
+    restarted_producer.init_transactions(TIMEOUT_SECONDS)
     old["ends"]["refunds/0"] += 1
-    for address in opened.each:
-        assert contents(address, places) == old
-        assert access(address) == expected.get("access", {"users": [], "acls": [], "quotas": []})
+    for address in opened.pinned_addresses:
+        assert read_contents(address, partitions) == old
+        assert read_access(address) == expected.get("access", {"users": [], "acls": [], "quotas": []})
         assert cluster_level(address) == expected.get("level", 1)
     assert compressions(opened.address, "orders") == set(COMPRESSIONS)
 
@@ -143,23 +145,23 @@ def read_and_write_on(opened, expected):
 
     # Leaders may still move, and a plain producer would write what it repeats twice.
     writer = Producer({"bootstrap.servers": opened.address, "enable.idempotence": True})
-    assert offsets_of(writer, places) == old["ends"]
-    till = Producer({"bootstrap.servers": opened.address, "transactional.id": TRANSACTIONAL_ID})
-    till.init_transactions(SECONDS)
-    till.begin_transaction()
-    assert offsets_of(till, [("payments", 0)]) == {"payments/0": old["ends"]["payments/0"] + 1}
-    till.commit_transaction(SECONDS)
-    for address in opened.each:
-        new = contents(address, places)["committed records"]
+    assert produce_to_each(writer, partitions) == old["ends"]
+    transactional_producer = Producer({"bootstrap.servers": opened.address, "transactional.id": TRANSACTIONAL_ID})
+    transactional_producer.init_transactions(TIMEOUT_SECONDS)
+    transactional_producer.begin_transaction()
+    assert produce_to_each(transactional_producer, [("payments", 0)]) == {"payments/0": old["ends"]["payments/0"] + 1}
+    transactional_producer.commit_transaction(TIMEOUT_SECONDS)
+    for address in opened.pinned_addresses:
+        new = read_contents(address, partitions)["committed records"]
         assert [record[3] for record in new["payments/0"]][-3:] == ["receipt 2", "new", "new"]
         assert [record[3] for record in new["refunds/0"]] == ["new"]
         assert new["orders/0"][:-1] == old["committed records"]["orders/0"]
     assert "ERROR" not in opened.logs()
 
 
-@pytest.mark.parametrize("folder", sorted({path.parent for path in SETS}), ids=lambda folder: folder.name)
+@pytest.mark.parametrize("folder", sorted({path.parent for path in ARCHIVES}), ids=lambda folder: folder.name)
 @pytest.mark.parametrize("raised", [False, True], ids=["as-stored", "raised"])
-def test_stored_users_rights_and_tokens_count(folder, raised, tmp_path):
+def test_stored_users_acls_and_delegation_tokens_are_restored(folder, raised, tmp_path):
     tokens = unpack(folder / "secured" / "cluster.tar.xz", tmp_path)
     with chronik.Cluster(1, data_dir=tmp_path / "data", acls=[], **SECURED) as opened:
         if raised:
@@ -168,14 +170,14 @@ def test_stored_users_rights_and_tokens_count(folder, raised, tmp_path):
         client = Producer(
             alice | {"bootstrap.servers": opened.bootstrap_servers, "security.protocol": "SASL_PLAINTEXT"}
         )
-        assert list(client.list_topics(timeout=SECONDS).topics) == ["orders"]
+        assert list(client.list_topics(timeout=TIMEOUT_SECONDS).topics) == ["orders"]
         with Connection(opened.bootstrap_servers) as connection:
             found = connection.ask("DescribeDelegationToken", 1, owners=None)["tokens"]
         assert {token["token_id"]: token["hmac"].hex() for token in found} == tokens
 
 
-@pytest.mark.parametrize("path", HISTORIES, ids=name)
-def test_a_saved_history_is_judged_as_before(path, tmp_path):
+@pytest.mark.parametrize("path", HISTORIES, ids=archive_id)
+def test_saved_history_passes_the_checker_and_a_forged_one_fails(path, tmp_path):
     lines = lzma.decompress(path.read_bytes()).decode()
     (tmp_path / "history").write_text(lines)
     verdict = History.load(tmp_path / "history").check()

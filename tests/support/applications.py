@@ -62,7 +62,7 @@ class Member:
     events: list[str] = field(default_factory=list)
     is_stopping: threading.Event = field(default_factory=threading.Event)
 
-    def note(self, event: str, partitions: Iterable[object]) -> None:
+    def record_event(self, event: str, partitions: Iterable[object]) -> None:
         if list(partitions):
             self.events.append(event)
 
@@ -89,13 +89,13 @@ def member(library: str, servers: str, group: str, topic: str, client_id: str = 
 def _listener(base: type, state: Member) -> Any:
     class Listener(base):
         def on_partitions_assigned(self, assigned: Iterable[object]) -> None:
-            state.note("assigned", assigned)
+            state.record_event("assigned", assigned)
 
         def on_partitions_revoked(self, revoked: Iterable[object]) -> None:
-            state.note("revoked", revoked)
+            state.record_event("revoked", revoked)
 
         def on_partitions_lost(self, lost: Iterable[object]) -> None:
-            state.note("lost", lost)
+            state.record_event("lost", lost)
 
     return Listener()
 
@@ -131,9 +131,9 @@ def _poll_confluent(state: Member, settings: dict[str, Any]) -> None:
     try:
         consumer.subscribe(
             [state.topic],
-            on_assign=lambda _, partitions: state.note("assigned", partitions),
-            on_revoke=lambda _, partitions: state.note("revoked", partitions),
-            on_lost=lambda _, partitions: state.note("lost", partitions),
+            on_assign=lambda _, partitions: state.record_event("assigned", partitions),
+            on_revoke=lambda _, partitions: state.record_event("revoked", partitions),
+            on_lost=lambda _, partitions: state.record_event("lost", partitions),
         )
         while not state.is_stopping.is_set():
             message = consumer.poll(0.05)

@@ -19,7 +19,7 @@ def openssl(folder: Path, command: str, data: bytes = b"") -> bytes:
     return subprocess.run(["openssl", *command.split()], cwd=folder, input=data, capture_output=True, check=True).stdout
 
 
-class Authority:
+class CertificateAuthority:
     """Signs certificates in a folder of its own."""
 
     def __init__(self, folder: Path) -> None:
@@ -27,7 +27,7 @@ class Authority:
         self.folder, self.certificate = folder, folder / "ca.pem"
         openssl(folder, f"req -x509 {NEW_KEY} -subj /CN={folder.name} -days 365 -keyout ca.key -out ca.pem")
 
-    def store(
+    def issue(
         self,
         name: str,
         hosts: str = "IP:127.0.0.1,DNS:localhost",
@@ -65,15 +65,15 @@ class TokenKey:
         openssl(folder, f"genrsa -out {id}.key 2048")
         modulus = openssl(folder, f"rsa -in {id}.key -noout -modulus").decode().removeprefix("Modulus=")
         self.key_set = json.dumps(
-            {"keys": [{"kty": "RSA", "kid": id, "e": "AQAB", "n": _text(bytes.fromhex(modulus))}]}
+            {"keys": [{"kty": "RSA", "kid": id, "e": "AQAB", "n": _base64url(bytes.fromhex(modulus))}]}
         )
 
     def token(self, user: str) -> str:
         now = int(time.time())
         parts = ({"alg": "RS256", "kid": self._id}, {"sub": user, "iat": now, "exp": now + 3600})
-        signed = ".".join(_text(json.dumps(part).encode()) for part in parts)
-        return f"{signed}.{_text(openssl(self._folder, f'dgst -sha256 -sign {self._id}.key', signed.encode()))}"
+        signed = ".".join(_base64url(json.dumps(part).encode()) for part in parts)
+        return f"{signed}.{_base64url(openssl(self._folder, f'dgst -sha256 -sign {self._id}.key', signed.encode()))}"
 
 
-def _text(data: bytes) -> str:
+def _base64url(data: bytes) -> str:
     return base64.urlsafe_b64encode(data).decode().rstrip("=")

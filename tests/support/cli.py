@@ -25,7 +25,7 @@ sys.exit(chronik.cli.main())"""
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("CHRONIK_")}
 
 
-class Done(NamedTuple):
+class CommandResult(NamedTuple):
     output: bytes
     errors: str
 
@@ -38,12 +38,12 @@ class Done(NamedTuple):
         return [json.loads(line) for line in self.output.splitlines()]
 
 
-def command_arguments(at: Any, line: str, *more: object) -> list[str]:
+def command_arguments(target: Any, line: str, *extra: object) -> list[str]:
     """The words of a command for a cluster, a node or an address."""
-    return [*line.split(), *map(str, more), "-b", getattr(at, "bootstrap_servers", at)]
+    return [*line.split(), *map(str, extra), "-b", getattr(target, "bootstrap_servers", target)]
 
 
-def run(at: Any, line: str, *more: object, input: bytes = b"", code: int = 0) -> Done:
+def run(target: Any, line: str, *extra: object, input: bytes = b"", code: int = 0) -> CommandResult:
     """Runs a command in this process, which saves the start of an interpreter."""
     with contextlib.ExitStack() as stack:
         stdin, stdout, stderr = (stack.enter_context(tempfile.TemporaryFile("w+", encoding="utf-8")) for _ in range(3))
@@ -51,28 +51,28 @@ def run(at: Any, line: str, *more: object, input: bytes = b"", code: int = 0) ->
         stack.enter_context(mock.patch.multiple(sys, stdin=stdin, stdout=stdout, stderr=stderr))
         stack.enter_context(mock.patch.dict(os.environ, CHRONIK_COMMAND_CONFIG=""))
         try:
-            ended = cli.main(command_arguments(at, line, *more))
+            exit_code = cli.main(command_arguments(target, line, *extra))
         except SystemExit as exit:
-            ended = exit.code
+            exit_code = exit.code
         stdout.seek(0)
         stderr.seek(0)
-        done = Done(stdout.buffer.read(), stderr.read())
-    assert ended == code, done.errors
-    return done
+        result = CommandResult(stdout.buffer.read(), stderr.read())
+    assert exit_code == code, result.errors
+    return result
 
 
-def data(at: Any, line: str, *more: object) -> Any:
-    (only,) = run(at, line, *more, "--json").objects
+def run_json(target: Any, line: str, *extra: object) -> Any:
+    (only,) = run(target, line, *extra, "--json").objects
     return only
 
 
 @contextlib.contextmanager
-def running(words: list[str], output: Path) -> Iterator[subprocess.Popen[bytes]]:
+def run_in_background(arguments: list[str], output: Path) -> Iterator[subprocess.Popen[bytes]]:
     """A command that goes on, with a pipe to it."""
     with (
         output.open("wb") as file,
         subprocess.Popen(
-            [sys.executable, "-c", INTERRUPTIBLE, *words],
+            [sys.executable, "-c", INTERRUPTIBLE, *arguments],
             bufsize=0,
             stdin=subprocess.PIPE,
             stdout=file,

@@ -16,7 +16,7 @@ from tests.support.locks import locked
 from tests.support.paths import ROOT
 
 
-def python_with(requirements: list[str], name: str) -> Path:
+def ensure_environment(requirements: list[str], name: str) -> Path:
     """The Python of the environment `target/<name>`, which is made unless it is there with these packages."""
     fingerprint = f"{sys.base_prefix} {sys.version} {' '.join(requirements)}"
     folder = ROOT / "target" / name
@@ -42,7 +42,7 @@ def _install(folder: Path, requirements: list[str]) -> None:
 def link_chronik(folder: Path) -> Path:
     """Puts links to the package and its entry point there: the rest of our environment must stay out of sight."""
     folder.mkdir()
-    described = importlib.metadata.distribution("chronik").locate_file(f"chronik-{chronik.__version__}.dist-info")
-    for path in (Path(chronik.__file__).parent, Path(str(described))):
+    dist_info = importlib.metadata.distribution("chronik").locate_file(f"chronik-{chronik.__version__}.dist-info")
+    for path in (Path(chronik.__file__).parent, Path(str(dist_info))):
         (folder / path.name).symlink_to(path)
     return folder

@@ -8,7 +8,7 @@ import threading
 from kafka import KafkaProducer
 
 
-class IdempotentSends:
+class BackgroundProducer:
     """A kafka-python producer, idempotent by default, that sends in the background until the block ends."""
 
     def __init__(self, address: str, topic: str) -> None:
@@ -26,7 +26,7 @@ class IdempotentSends:
         self._futures: list[tuple[bytes, object]] = []
         self._thread = threading.Thread(target=self._send, daemon=True)
 
-    def __enter__(self) -> IdempotentSends:
+    def __enter__(self) -> BackgroundProducer:
         self._thread.start()
         return self
 

@@ -49,5 +49,7 @@ def _no_client_outlives_the_test(kafka_python_sockets: list[socket.socket]) -> G
     # A client of a fixture with a wider scope may still be using its sockets.
     while kafka_python_sockets and not running:
         kafka_python_sockets.pop().close()
-    if left := running - before:
-        pytest.fail(f"the test did not close its kafka-python clients: {sorted(thread.name for thread in left)}")
+    if leaked_threads := running - before:
+        pytest.fail(
+            f"the test did not close its kafka-python clients: {sorted(thread.name for thread in leaked_threads)}"
+        )

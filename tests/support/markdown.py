@@ -24,7 +24,7 @@ class Block(NamedTuple):
         return [line for line in self.text.splitlines() if shlex.split(line, comments=True)]
 
 
-def blocks_of(page: Path) -> list[Block]:
+def code_blocks(page: Path) -> list[Block]:
     blocks, heading, opened = [], "", None
     for number, line in enumerate(page.read_text().splitlines(), start=1):
         if line.startswith("```"):

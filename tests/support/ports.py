@@ -10,7 +10,7 @@ BLOCKS = range(20_000, 32_000, BLOCK)
 CONNECT_SECONDS = 1.0
 
 
-def own_ports() -> Iterator[int]:
+def reserved_ports() -> Iterator[int]:
     """The ports of one block after the other. A block is this process's, since it holds the first port of it."""
     claims = []
     for first in BLOCKS:
@@ -21,7 +21,7 @@ def own_ports() -> Iterator[int]:
         yield from range(first + 1, first + BLOCK)
 
 
-OWN_PORTS = own_ports()
+RESERVED_PORTS = reserved_ports()
 
 
 def free_ports(count: int) -> list[int]:
@@ -30,7 +30,7 @@ def free_ports(count: int) -> list[int]:
     They lie below the range from which the system gives ports to everybody who asks for any, no other test or run of
     chaos gets them while a server is down, and no port is used twice.
     """
-    return [next(port for port in OWN_PORTS if is_free(port)) for _ in range(count)]
+    return [next(port for port in RESERVED_PORTS if is_free(port)) for _ in range(count)]
 
 
 def is_free(port: int) -> bool:
@@ -42,7 +42,7 @@ def is_free(port: int) -> bool:
     return True
 
 
-def listens(port: int) -> bool:
+def is_listening(port: int) -> bool:
     """True when a connection is accepted there. To wait for a server with `is_free` could take the port from it."""
     try:
         socket.create_connection(("127.0.0.1", port), timeout=CONNECT_SECONDS).close()

@@ -14,11 +14,11 @@ from chronik.testing import Connection, wait_for
 from tests.support.paths import ROOT
 from tests.support.ports import free_ports
 
-ORIGINAL_PORTS = {9092: 9092, 9093: 9093, 9094: 9094, 5001: 5001, 5002: 5002, 5003: 5003}
+EXAMPLE_PORTS = {9092: 9092, 9093: 9093, 9094: 9094, 5001: 5001, 5002: 5002, 5003: 5003}
 SERVER = Path(sys.executable).parent / "chronik-server"
 
 
-class Processes:
+class ServerProcesses:
     """Three server processes, started with the command `standalone` and a file in `CHRONIK_CLUSTER_CONFIG`."""
 
     def __init__(self, folder: Path, ports: dict[int, int]) -> None:
@@ -29,8 +29,8 @@ class Processes:
         self.bootstrap_servers = ",".join(self.addresses.values())
         for id in self.addresses:
             text = (ROOT / "examples" / f"node{id}.toml").read_text()
-            for original, ours in ports.items():
-                text = text.replace(str(original), str(ours))
+            for original, replacement in ports.items():
+                text = text.replace(str(original), str(replacement))
             (folder / f"node{id}.toml").write_text(text)
             self.start(id)
 
@@ -99,7 +99,7 @@ class Processes:
     def log(self, id: int) -> str:
         return (self._folder / f"node{id}.log").read_text(errors="replace")
 
-    def wait_until_whole(self) -> None:
+    def wait_for_all_brokers(self) -> None:
         wait_for(lambda: all(self._lists_all_brokers(address) for address in self.addresses.values()), 30)
 
     def leader(self, topic: str) -> int:

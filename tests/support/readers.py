@@ -22,7 +22,7 @@ from tests.support.paths import ROOT
 CLIENT_SECONDS = 20.0
 
 
-def values_at(servers: str, topic: str) -> list[bytes]:
+def read_all_values(servers: str, topic: str) -> list[bytes]:
     """All records of the topic's partition 0, as kafka-python reads them up to the end it is told."""
     consumer = KafkaConsumer(bootstrap_servers=servers, group_id=None)
     partition = TopicPartition(topic, 0)

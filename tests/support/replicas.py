@@ -14,7 +14,7 @@ from chronik.testing import ClusterRecording, Connection, History
 RETRIABLE = {5, 6, 78}
 
 
-class Rises:
+class CounterDeltas:
     """Counters of some nodes, as what was added since this object was made."""
 
     def __init__(self, nodes: Iterable[chronik.Node]) -> None:
@@ -38,7 +38,7 @@ class Replicas:
     def at(self, node: chronik.Node) -> Connection:
         return self._connections[node.id]
 
-    def recorded(self, node: chronik.Node, history: History) -> Any:
+    def recorded_connection(self, node: chronik.Node, history: History) -> Any:
         """The connection to a replica, its calls recorded."""
         return history.wrap(self.at(node), client_name=f"client-{node.id}", node=node.id)
 
@@ -60,8 +60,8 @@ def checked_history(cluster: chronik.Cluster, topic: str) -> Iterator[ClusterRec
     history.check()
 
 
-def assert_follower_served(rises: Rises, leader: chronik.Node, follower: chronik.Node) -> None:
+def assert_follower_served(deltas: CounterDeltas, leader: chronik.Node, follower: chronik.Node) -> None:
     """The proof of a follower read: the follower's counters rose, the leader's did not."""
-    assert rises.of(follower, "fetches_served_as_follower") > 0
-    assert rises.of(follower, "read_gate_rounds") > 0
-    assert rises.of(leader, "fetches_served_as_leader") == 0
+    assert deltas.of(follower, "fetches_served_as_follower") > 0
+    assert deltas.of(follower, "read_gate_rounds") > 0
+    assert deltas.of(leader, "fetches_served_as_leader") == 0

@@ -6,10 +6,10 @@ TESTS = re.compile(r"#\[cfg\(test\)\]\s*mod ")
 COMMENT = re.compile(r"//.*")
 PATH = re.compile(r"(?<![\w:])((?:[a-z]\w*::)+)(\{[^;]*?\}(?=;)|\w+)")
 # What a module hands on to others: `pub(crate) use child::{A, B};`.
-HANDED_ON = re.compile(r"\bpub(?:\([^)]*\))? use ((?:\w+::)+)(\{[^;]*\}|\w+);")
+REEXPORT = re.compile(r"\bpub(?:\([^)]*\))? use ((?:\w+::)+)(\{[^;]*\}|\w+);")
 
 
-def parts_of(braces):
+def expand_use_tree(braces):
     """The paths in `{a::B, c::{D, E}}`."""
     if not braces.startswith("{"):
         return [[braces]]
@@ -25,7 +25,7 @@ def parts_of(braces):
     for path in filter(None, map(str.strip, [*items, item])):
         head, inner, rest = path.partition("{")
         names = [name.split(" as ")[0].strip() for name in head.split("::") if name.strip()]
-        found += [names + more for more in parts_of(inner + rest)] if inner else [names]
+        found += [names + more for more in expand_use_tree(inner + rest)] if inner else [names]
     return found
 
 
@@ -38,16 +38,16 @@ class Crate:
             path = file.relative_to(source).with_suffix("").parts
             path = path[:-1] if path[-1] in ("mod", "lib") else path
             self.texts[path] = COMMENT.sub("", TESTS.split(file.read_text())[0])
-        self.handed_on = {
+        self.reexports = {
             (*module, names[-1]): (*path, *names)
             for module, text in self.texts.items()
-            for prefix, braces in HANDED_ON.findall(text)
-            if (path := self.absolute(module, prefix.split("::")[:-1]))
-            for names in parts_of(braces)
+            for prefix, braces in REEXPORT.findall(text)
+            if (path := self.resolve_path(module, prefix.split("::")[:-1]))
+            for names in expand_use_tree(braces)
         }
         self.imports = {module: self.imports_of(module) for module in self.texts}
 
-    def absolute(self, module, names):
+    def resolve_path(self, module, names):
         """Where a path leads that was written in a module; nowhere if that is another crate."""
         if names[:1] == ["crate"]:
             return tuple(names[1:])
@@ -56,21 +56,21 @@ class Crate:
         names = names[1:] if names[:1] == ["self"] else names
         return (*module, *names) if (*module, *names[:1]) in self.texts else ()
 
-    def file_of(self, path):
+    def defining_module(self, path):
         """The file that defines what a path names, however often it was handed on."""
         while path and path not in self.texts:
-            path = self.handed_on.get(path, path[:-1])
+            path = self.reexports.get(path, path[:-1])
         return path
 
     def imports_of(self, module):
         text = self.texts[module]
         found = set()
-        for prefix, last in PATH.findall(HANDED_ON.sub("", text)):
-            if path := self.absolute(module, prefix.split("::")[:-1]):
-                found |= {self.file_of((*path, *names)) for names in parts_of(last)}
+        for prefix, last in PATH.findall(REEXPORT.sub("", text)):
+            if path := self.resolve_path(module, prefix.split("::")[:-1]):
+                found |= {self.defining_module((*path, *names)) for names in expand_use_tree(last)}
         return found - {module, ()}
 
-    def circles(self, split_types=()):
+    def import_cycles(self, split_types=()):
         """Groups of files that import each other, directly or by way of others.
 
         The methods of each type in `split_types` may be spread over the children of the module that defines it. A cycle
@@ -92,7 +92,7 @@ class Crate:
 
 def cycles_in(imports):
     """The strongly connected components of an import graph that contain a cycle."""
-    reach = {module: reached_from(module, imports) for module in imports}
+    reach = {module: reachable_from(module, imports) for module in imports}
     return {
         frozenset(other for other in reached if module in reach[other])
         for module, reached in reach.items()
@@ -100,10 +100,10 @@ def cycles_in(imports):
     }
 
 
-def reached_from(module, imports):
-    reached, next_ones = set(), [module]
-    while next_ones:
-        new = imports[next_ones.pop()] - reached
+def reachable_from(module, imports):
+    reached, pending = set(), [module]
+    while pending:
+        new = imports[pending.pop()] - reached
         reached |= new
-        next_ones += new
+        pending += new
     return reached

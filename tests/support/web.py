@@ -13,13 +13,13 @@ from prometheus_client.parser import text_string_to_metric_families
 
 
 @dataclass
-class Web:
+class WebClient:
     url: str
     context: ssl.SSLContext | None = None
     authorization: str | None = None
 
-    def of_user(self, user, password):
-        return Web(self.url, self.context, f"Basic {base64.b64encode(f'{user}:{password}'.encode()).decode()}")
+    def with_credentials(self, user, password):
+        return WebClient(self.url, self.context, f"Basic {base64.b64encode(f'{user}:{password}'.encode()).decode()}")
 
     def request(self, path, method="GET", headers=None, body=None):
         """Status, headers and text of the answer."""
@@ -39,8 +39,8 @@ class Web:
     def status(self, path, **headers):
         return self.request(path, headers={name.replace("_", "-"): value for name, value in headers.items()})[0]
 
-    def api(self, what, /, **query):
-        status, _, text = self.request(f"/api/{what}?{urlencode(query)}")
+    def api(self, endpoint, /, **query):
+        status, _, text = self.request(f"/api/{endpoint}?{urlencode(query)}")
         assert status == 200, text
         return json.loads(text)
 

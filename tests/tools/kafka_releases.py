@@ -58,7 +58,7 @@ def sources_jar(release: str, directory: Path) -> Path:
     return jar
 
 
-def from_definitions(jar: zipfile.ZipFile, release: tuple[int, ...]) -> Iterator[Api]:
+def apis_from_definitions(jar: zipfile.ZipFile, release: tuple[int, ...]) -> Iterator[Api]:
     """Reads the JSON message definitions, which exist from Kafka 2.2 on."""
     listener = "broker" if release >= KRAFT_FROM else "zkBroker"
     for path in jar.namelist():
@@ -77,7 +77,7 @@ def from_definitions(jar: zipfile.ZipFile, release: tuple[int, ...]) -> Iterator
         yield definition["apiKey"], name, highest
 
 
-def from_schemas(jar: zipfile.ZipFile) -> Iterator[Api]:
+def apis_from_schemas(jar: zipfile.ZipFile) -> Iterator[Api]:
     """Counts the Java schemas of each request, which are all that Kafka 2.1 has."""
     keys = jar.read("org/apache/kafka/common/protocol/ApiKeys.java").decode()
     for key, name, request in re.findall(r'\((\d+), "(\w+)",[^()]*?(\w+Request)\.schemaVersions\(\)', keys):
@@ -86,14 +86,14 @@ def from_schemas(jar: zipfile.ZipFile) -> Iterator[Api]:
         yield int(key), name, len(re.findall(r"\w+", schemas)) - 1
 
 
-def table(directory: Path) -> str:
+def render_table(directory: Path) -> str:
     """Returns the Rust source of the table."""
     names: dict[int, str] = {}
     changes: dict[int, list[tuple[int, ...]]] = {}
     for text in RELEASES:
         release = tuple(int(part) for part in text.split(".")[:2])
         with zipfile.ZipFile(sources_jar(text, directory)) as jar:
-            apis = list(from_definitions(jar, release)) or list(from_schemas(jar))
+            apis = list(apis_from_definitions(jar, release)) or list(apis_from_schemas(jar))
         for key, name, highest in apis:
             names[key] = name
             history = changes.setdefault(key, [])
@@ -106,7 +106,7 @@ def table(directory: Path) -> str:
 def main() -> None:
     parser = argparse.ArgumentParser(description="Generates the table of API versions of Apache Kafka releases.")
     parser.add_argument("--jars", type=Path, default=ROOT / "target/kafka-sources", help="the download directory")
-    TABLE.write_text(table(parser.parse_args().jars))
+    TABLE.write_text(render_table(parser.parse_args().jars))
 
 
 if __name__ == "__main__":

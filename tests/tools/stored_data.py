@@ -34,26 +34,26 @@ PartitionId = tuple[str, int]
 """A topic and the number of a partition."""
 ResponseT = TypeVar("Answer", FetchResult, ListOffsetsResult, ProduceResult)
 
-KEPT = ROOT / "tests" / "data"
-SETS = sorted(KEPT.glob("*/*.tar.xz"))
-SECONDS = 20.0
+DATA_DIR = ROOT / "tests" / "data"
+ARCHIVES = sorted(DATA_DIR.glob("*/*.tar.xz"))
+TIMEOUT_SECONDS = 20.0
 
 GROUP = "accountants"
 TRANSACTIONAL_ID = "till"
 OPEN_TRANSACTIONAL_ID = "clerk"
 COMPRESSIONS = ("none", "gzip", "snappy", "lz4", "zstd")
-YEARS_MS = str(10**15)
+FOREVER_MS = str(10**15)
 # Nothing may expire or roll by age: the sets are opened years after they were written.
 TOPICS = {
-    "orders": (2, {"retention.ms": "-1", "segment.ms": YEARS_MS, "max.message.bytes": "200000"}),
-    "payments": (1, {"retention.ms": "-1", "segment.ms": YEARS_MS, "message.timestamp.type": "LogAppendTime"}),
-    "refunds": (1, {"retention.ms": "-1", "segment.ms": YEARS_MS}),
+    "orders": (2, {"retention.ms": "-1", "segment.ms": FOREVER_MS, "max.message.bytes": "200000"}),
+    "payments": (1, {"retention.ms": "-1", "segment.ms": FOREVER_MS, "message.timestamp.type": "LogAppendTime"}),
+    "refunds": (1, {"retention.ms": "-1", "segment.ms": FOREVER_MS}),
     "prices": (
         1,
         {
             "cleanup.policy": "compact",
             "min.cleanable.dirty.ratio": "0",
-            "delete.retention.ms": YEARS_MS,
+            "delete.retention.ms": FOREVER_MS,
             "segment.ms": "50",
         },
     ),
@@ -62,28 +62,32 @@ TOPICS = {
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 # Compaction comes at once when a set is written. When it is opened nothing is looked at for minutes, as usual: the
 # memory of an idempotent producer, for example, ends after a day.
-WRITTEN_WITH = AUTHORIZER | {"log.retention.check.interval.ms": "50"}
+WRITE_CONFIG = AUTHORIZER | {"log.retention.check.interval.ms": "50"}
 
 
 @dataclass(frozen=True)
-class Opened:
+class RunningCluster:
     """Three running nodes: the address of them all, those at which one node serves all reads, and what they log."""
 
     address: str
-    each: Sequence[str]
+    pinned_addresses: Sequence[str]
     logs: Callable[[], str]
 
 
-def opened_cluster(running: chronik.Cluster) -> Opened:
-    each = [node.pinned_bootstrap_servers for node in running.nodes]
-    return Opened(running.bootstrap_servers, each, lambda: "\n".join(map(str, chain(*running.logs().values()))))
+def as_running_cluster(running: chronik.Cluster) -> RunningCluster:
+    pinned_addresses = [node.pinned_bootstrap_servers for node in running.nodes]
+    return RunningCluster(
+        running.bootstrap_servers, pinned_addresses, lambda: "\n".join(map(str, chain(*running.logs().values())))
+    )
 
 
 @contextmanager
-def cluster(folder: Path, *, kill: bool = False, config: Mapping[str, str] = AUTHORIZER) -> Iterator[Opened]:
+def run_in_process(
+    folder: Path, *, kill: bool = False, config: Mapping[str, str] = AUTHORIZER
+) -> Iterator[RunningCluster]:
     """`chronik.Cluster` on the data below the folder."""
     with chronik.Cluster(len(NODES), data_dir=folder / "data", config=config) as running:
-        yield opened_cluster(running)
+        yield as_running_cluster(running)
         if kill:
             for node in running.nodes:
                 node.kill()
@@ -96,32 +100,37 @@ class ConfiguredServers(Servers):
         self._config = config
         super().__init__(folder)
 
-    def _write_file(self, id: int) -> None:
-        super()._write_file(id)
+    def _write_config(self, id: int) -> None:
+        super()._write_config(id)
         with (self._folder / f"node{id}.toml").open("a") as file:
             file.write("\n[config]\n" + "".join(f'"{name}" = "{value}"\n' for name, value in self._config.items()))
 
 
 @contextmanager
-def servers(folder: Path, *, kill: bool = False, config: Mapping[str, str] = AUTHORIZER) -> Iterator[Opened]:
+def run_servers(
+    folder: Path, *, kill: bool = False, config: Mapping[str, str] = AUTHORIZER
+) -> Iterator[RunningCluster]:
     """Three processes of `chronik-server` on the data below the folder."""
     running = ConfiguredServers(folder, config)
     try:
-        each = list(running.pinned_addresses.values())
-        yield Opened(running.bootstrap_servers, each, lambda: "\n".join(map(running.log, NODES)))
+        pinned = list(running.pinned_addresses.values())
+        yield RunningCluster(running.bootstrap_servers, pinned, lambda: "\n".join(map(running.log, NODES)))
         if not kill:
             assert [running.terminate(id) for id in NODES] == [0] * len(NODES)
     finally:
         running.close()
 
 
-WAYS: dict[str, Callable[..., AbstractContextManager[Opened]]] = {"cluster": cluster, "servers": servers}
+RUN_MODES: dict[str, Callable[..., AbstractContextManager[RunningCluster]]] = {
+    "cluster": run_in_process,
+    "servers": run_servers,
+}
 
 
 # Reading.
 
 
-def name(path: Path) -> str:
+def archive_id(path: Path) -> str:
     return f"{path.parent.name}-{path.name.partition('.')[0]}"
 
 
@@ -135,22 +144,22 @@ def unpack(archive: Path, folder: Path) -> dict[str, Any]:
     return expected
 
 
-def contents(address: str, places: Sequence[PartitionId]) -> dict[str, Any]:
+def read_contents(address: str, partitions: Sequence[PartitionId]) -> dict[str, Any]:
     """Everything clients are told of these partitions by the nodes at an address, in a form that JSON keeps."""
     return {
-        "configuration": _configuration(address, sorted({topic for topic, _ in places})),
-        "records": _records(address, places, "read_uncommitted"),
-        "committed records": _records(address, places, "read_committed"),
-        "ends": {f"{topic}/{number}": _end(address, topic, number) for topic, number in places},
-        "group": _group(address, places),
+        "configuration": _topic_configs(address, sorted({topic for topic, _ in partitions})),
+        "records": _records(address, partitions, "read_uncommitted"),
+        "committed records": _records(address, partitions, "read_committed"),
+        "ends": {f"{topic}/{number}": _end_offset(address, topic, number) for topic, number in partitions},
+        "group": _committed_offsets(address, partitions),
     }
 
 
-def access(address: str) -> dict[str, Any]:
+def read_access(address: str) -> dict[str, Any]:
     """The users, ACLs and quotas of a cluster."""
     any_acl = {"resource_type_filter": 1, "pattern_type_filter": 1, "operation": 1, "permission_type": 1}
     unnamed = dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))
-    with Connection(address, timeout=SECONDS) as connection:
+    with Connection(address, timeout=TIMEOUT_SECONDS) as connection:
         return {
             "users": connection.ask("DescribeUserScramCredentials", 0, users=None)["results"],
             "acls": connection.ask("DescribeAcls", 1, **any_acl, **unnamed)["resources"],
@@ -166,25 +175,27 @@ def cluster_level(address: str) -> int:
     return int(levels.get("chronik.level", 1))
 
 
-def _configuration(address: str, topics: Sequence[str]) -> dict[str, dict[str, str]]:
+def _topic_configs(address: str, topics: Sequence[str]) -> dict[str, dict[str, str]]:
     """What was set at each topic."""
     admin = AdminClient({"bootstrap.servers": address})
     described = admin.describe_configs([ConfigResource(ResourceType.TOPIC, topic) for topic in topics])
-    own = ConfigSource.DYNAMIC_TOPIC_CONFIG.value
+    topic_source = ConfigSource.DYNAMIC_TOPIC_CONFIG.value
     return {
-        resource.name: {name: entry.value for name, entry in future.result(SECONDS).items() if entry.source == own}
+        resource.name: {
+            name: entry.value for name, entry in future.result(TIMEOUT_SECONDS).items() if entry.source == topic_source
+        }
         for resource, future in described.items()
     }
 
 
-def _records(address: str, places: Sequence[PartitionId], isolation: str) -> dict[str, list[Any]]:
+def _records(address: str, partitions: Sequence[PartitionId], isolation: str) -> dict[str, list[Any]]:
     """Offset, timestamp, key, value and headers of every record."""
     consumer = _consumer(address, {"isolation.level": isolation, "enable.partition.eof": True, "fetch.wait.max.ms": 10})
-    found: dict[str, list[Any]] = {f"{topic}/{number}": [] for topic, number in places}
-    consumer.assign([TopicPartition(topic, number, 0) for topic, number in places])
+    found: dict[str, list[Any]] = {f"{topic}/{number}": [] for topic, number in partitions}
+    consumer.assign([TopicPartition(topic, number, 0) for topic, number in partitions])
     to_read = set(found)
     while to_read:
-        message = consumer.poll(SECONDS)
+        message = consumer.poll(TIMEOUT_SECONDS)
         assert message is not None, f"no end of {to_read} at {address}"
         key = f"{message.topic()}/{message.partition()}"
         if message.error() is None:
@@ -202,15 +213,17 @@ def _text(data: bytes | None) -> str | None:
     return None if data is None else data.decode()
 
 
-def _end(address: str, topic: str, partition: int) -> int:
+def _end_offset(address: str, topic: str, partition: int) -> int:
     with Connection(address) as connection:
         return retry_until_ok(lambda: connection.list_offsets(topic, partition=partition)).offset
 
 
-def _group(address: str, places: Sequence[PartitionId]) -> dict[str, Any]:
+def _committed_offsets(address: str, partitions: Sequence[PartitionId]) -> dict[str, Any]:
     """The offsets a group has committed, with their metadata."""
     consumer = _consumer(address)
-    committed = consumer.committed([TopicPartition(topic, number) for topic, number in places], timeout=SECONDS)
+    committed = consumer.committed(
+        [TopicPartition(topic, number) for topic, number in partitions], timeout=TIMEOUT_SECONDS
+    )
     consumer.close()
     return {f"{key.topic}/{key.partition}": [key.offset, key.metadata] for key in committed}
 
@@ -227,12 +240,12 @@ def retry_until_ok(send: Callable[[], ResponseT]) -> ResponseT:
         responses.append(send())
         return responses[-1].error_code == 0
 
-    wait_for(has_succeeded, SECONDS, "an answer without an error")
+    wait_for(has_succeeded, TIMEOUT_SECONDS, "an answer without an error")
     return responses[-1]
 
 
 @contextmanager
-def leader(address: str, topic: str, partition: int) -> Iterator[Connection]:
+def connect_to_leader(address: str, topic: str, partition: int) -> Iterator[Connection]:
     """A connection to the partition's leader."""
     found: list[str] = []
 
@@ -243,7 +256,7 @@ def leader(address: str, topic: str, partition: int) -> Iterator[Connection]:
         found[:] = [f"{broker.host}:{broker.port}" for broker in metadata.brokers if broker.node_id in leaders]
         return len(found) == 1
 
-    wait_for(is_known, SECONDS, f"a leader of {topic}/{partition}")
+    wait_for(is_known, TIMEOUT_SECONDS, f"a leader of {topic}/{partition}")
     with Connection(found[0]) as connection:
         yield connection
 
@@ -252,7 +265,7 @@ def produce_at_leader(address: str, topic: str, partition: int, batch: bytes) ->
     """The offset a batch gets."""
 
     def produce() -> ProduceResult:
-        with leader(address, topic, partition) as connection:
+        with connect_to_leader(address, topic, partition) as connection:
             return connection.produce(topic, batch=batch, partition=partition)
 
     return retry_until_ok(produce).base_offset
@@ -262,7 +275,7 @@ def compressions(address: str, topic: str) -> set[str]:
     """How the batches of the topic's partition 0 are compressed as they lie in the log."""
 
     def fetch() -> FetchResult:
-        with leader(address, topic, 0) as connection:
+        with connect_to_leader(address, topic, 0) as connection:
             return connection.fetch(topic)
 
     data, found = retry_until_ok(fetch).data, set()
@@ -276,12 +289,12 @@ def compressions(address: str, topic: str) -> set[str]:
 # Writing.
 
 
-def fill(address: str) -> dict[str, Any]:
+def write_test_data(address: str) -> dict[str, Any]:
     """Writes something of every kind. Returns what to expect later."""
     admin = AdminClient({"bootstrap.servers": address})
     new_topics = [NewTopic(topic, count, len(NODES), config=config) for topic, (count, config) in TOPICS.items()]
     for future in admin.create_topics(new_topics).values():
-        future.result(SECONDS)
+        future.result(TIMEOUT_SECONDS)
     for compression in COMPRESSIONS:
         _produce(address, "orders", [f"{compression} {number} ".ljust(200, "-") for number in range(3)], compression)
     last_batch = _produce_idempotently(address)
@@ -294,9 +307,9 @@ def fill(address: str) -> dict[str, Any]:
     _grant_access(address)
     _leave_a_transaction_open(address)
     assert compressions(address, "orders") == set(COMPRESSIONS)
-    places = [(topic, number) for topic, (count, _) in TOPICS.items() for number in range(count)]
-    expected = {"contents": contents(address, places), "last batch": last_batch}
-    return expected | {"access": access(address), "level": cluster_level(address)}
+    partitions = [(topic, number) for topic, (count, _) in TOPICS.items() for number in range(count)]
+    expected = {"contents": read_contents(address, partitions), "last batch": last_batch}
+    return expected | {"access": read_access(address), "level": cluster_level(address)}
 
 
 def _grant_access(address: str) -> None:
@@ -306,23 +319,23 @@ def _grant_access(address: str) -> None:
     acl |= {"principal": "User:alice", "host": "*", "operation": 3, "permission_type": 3}
     quota = {"entity": [{"entity_type": "user", "entity_name": "alice"}]}
     quota["ops"] = [{"key": "producer_byte_rate", "value": 1e6}]
-    with Connection(address.partition(",")[0], timeout=SECONDS) as connection:
+    with Connection(address.partition(",")[0], timeout=TIMEOUT_SECONDS) as connection:
         connection.ask("AlterUserScramCredentials", 0, upsertions=[user])
         connection.ask("CreateAcls", 1, creations=[acl])
         connection.ask("AlterClientQuotas", 0, entries=[quota])
-    assert all(access(address).values())
+    assert all(read_access(address).values())
 
 
 def _produce(address: str, topic: str, values: Sequence[str], compression: str) -> None:
     producer = Producer({"bootstrap.servers": address, "compression.type": compression, "linger.ms": 50})
     for number, value in enumerate(values):
         producer.produce(topic, value, f"key {number}", partition=0, headers={"compression": compression})
-    assert producer.flush(SECONDS) == 0
+    assert producer.flush(TIMEOUT_SECONDS) == 0
 
 
 def _produce_idempotently(address: str) -> dict[str, Any]:
     """Two batches. The second one can be sent again: a producer without its answer does so."""
-    with leader(address, "orders", 1) as connection:
+    with connect_to_leader(address, "orders", 1) as connection:
         producer = connection.init_producer_id()
     batch = {"producer_id": producer.producer_id, "producer_epoch": producer.producer_epoch, "base_sequence": 0}
     assert produce_at_leader(address, "orders", 1, encode_batch([b"one", b"two"], **batch)) == 0
@@ -334,25 +347,25 @@ def _produce_idempotently(address: str) -> dict[str, Any]:
 def _produce_in_transactions(address: str) -> None:
     """One is committed, one aborted, one committed."""
     producer = Producer({"bootstrap.servers": address, "transactional.id": TRANSACTIONAL_ID})
-    producer.init_transactions(SECONDS)
+    producer.init_transactions(TIMEOUT_SECONDS)
     for number, end in enumerate(
         (producer.commit_transaction, producer.abort_transaction, producer.commit_transaction)
     ):
         producer.begin_transaction()
         producer.produce("payments", f"payment {number}", partition=0)
         producer.produce("payments", f"receipt {number}", partition=0)
-        assert producer.flush(SECONDS) == 0
-        end(SECONDS)
+        assert producer.flush(TIMEOUT_SECONDS) == 0
+        end(TIMEOUT_SECONDS)
 
 
 def _leave_a_transaction_open(address: str) -> None:
     """The nodes are stopped before it times out, and opened long after that."""
     producer = Producer({"bootstrap.servers": address, "transactional.id": OPEN_TRANSACTIONAL_ID})
-    producer.init_transactions(SECONDS)
+    producer.init_transactions(TIMEOUT_SECONDS)
     producer.begin_transaction()
     producer.produce("refunds", "not yet", partition=0)
-    assert producer.flush(SECONDS) == 0
-    with leader(address, "refunds", 0) as connection:
+    assert producer.flush(TIMEOUT_SECONDS) == 0
+    with connect_to_leader(address, "refunds", 0) as connection:
         assert connection.list_offsets("refunds", isolation=1).offset == 0
 
 
@@ -360,23 +373,27 @@ def _produce_compacted(address: str) -> None:
     """Three prices of three things, and one that is sold no more; returns when old prices are gone."""
     producer = Producer({"bootstrap.servers": address})
     for price in range(3):
-        for thing in ("bread", "milk", "salt"):
-            producer.produce("prices", str(price), thing, partition=0)
+        for product in ("bread", "milk", "salt"):
+            producer.produce("prices", str(price), product, partition=0)
     producer.produce("prices", None, "salt", partition=0)
-    assert producer.flush(SECONDS) == 0
+    assert producer.flush(TIMEOUT_SECONDS) == 0
 
-    def left() -> list[tuple[str, str | None]]:
+    def remaining_records() -> list[tuple[str, str | None]]:
         return [
             (key, value) for _, _, key, value, _ in _records(address, [("prices", 0)], "read_uncommitted")["prices/0"]
         ]
 
-    wait_for(lambda: left() == [("bread", "2"), ("milk", "2"), ("salt", None)], SECONDS, "compaction of prices")
+    wait_for(
+        lambda: remaining_records() == [("bread", "2"), ("milk", "2"), ("salt", None)],
+        TIMEOUT_SECONDS,
+        "compaction of prices",
+    )
 
 
 def pack(folder: Path, archive: Path) -> None:
     """The data directories and `expected.json`, without whose and when."""
 
-    def plain(info: tarfile.TarInfo) -> tarfile.TarInfo:
+    def strip_metadata(info: tarfile.TarInfo) -> tarfile.TarInfo:
         info.uid = info.gid = info.mtime = 0
         info.uname = info.gname = ""
         return info
@@ -384,7 +401,7 @@ def pack(folder: Path, archive: Path) -> None:
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w") as tar:
         for path in sorted([*folder.glob("data*"), folder / "expected.json"]):
-            tar.add(path, path.name, filter=plain)
+            tar.add(path, path.name, filter=strip_metadata)
     archive.write_bytes(lzma.compress(packed.getvalue(), preset=9))
 
 
@@ -405,8 +422,8 @@ SECURED: dict[str, Any] = {
     "security": "SASL_PLAINTEXT",
     "config": {
         "delegation.token.secret.key": "kept",
-        "delegation.token.expiry.time.ms": YEARS_MS,
-        "delegation.token.max.lifetime.ms": YEARS_MS,
+        "delegation.token.expiry.time.ms": FOREVER_MS,
+        "delegation.token.max.lifetime.ms": FOREVER_MS,
     },
 }
 
@@ -428,26 +445,26 @@ def write_secured(archive: Path) -> None:
 
 def write_snapshot(path: Path) -> None:
     """The file of a snapshot, and beside it what clients read of its cluster."""
-    with chronik.Cluster(len(NODES), config=WRITTEN_WITH) as running:
-        expected = fill(running.bootstrap_servers)
+    with chronik.Cluster(len(NODES), config=WRITE_CONFIG) as running:
+        expected = write_test_data(running.bootstrap_servers)
         running.snapshot().save(path)
     path.with_suffix(".json").write_text(json.dumps(expected))
 
 
 def main(name: str) -> None:
     """Writes all sets of one format."""
-    made = KEPT / name
-    made.mkdir(parents=True)
-    for way, run in WAYS.items():
+    set_dir = DATA_DIR / name
+    set_dir.mkdir(parents=True)
+    for mode, run in RUN_MODES.items():
         for end in ("stopped", "killed"):
             with tempfile.TemporaryDirectory() as folder:
-                with run(Path(folder), kill=end == "killed", config=WRITTEN_WITH) as opened:
-                    expected = fill(opened.address)
+                with run(Path(folder), kill=end == "killed", config=WRITE_CONFIG) as opened:
+                    expected = write_test_data(opened.address)
                 (Path(folder) / "expected.json").write_text(json.dumps(expected, indent=1))
-                pack(Path(folder), made / f"{way}-{end}.tar.xz")
-    write_history(made / "history.jsonl.xz")
-    write_secured(made / "secured" / "cluster.tar.xz")
-    write_snapshot(made / "snapshot.chronik")
+                pack(Path(folder), set_dir / f"{mode}-{end}.tar.xz")
+    write_history(set_dir / "history.jsonl.xz")
+    write_secured(set_dir / "secured" / "cluster.tar.xz")
+    write_snapshot(set_dir / "snapshot.chronik")
 
 
 if __name__ == "__main__":

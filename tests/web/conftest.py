@@ -35,12 +35,12 @@ def find_chromium() -> str | None:
 # Not for the session: Playwright keeps an event loop running in this thread, and other files start their own.
 @pytest.fixture(scope="module")
 def chromium() -> Generator[Browser]:
-    program = find_chromium()
-    if program is None:
+    executable = find_chromium()
+    if executable is None:
         pytest.skip("no Chromium on PATH; install it (sudo apt-get install chromium), or name it: export CHROMIUM=...")
     expect.set_options(timeout=WAIT_MS)
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=program, args=FLAGS)
+        browser = playwright.chromium.launch(executable_path=executable, args=FLAGS)
         yield browser
         browser.close()
 

@@ -14,7 +14,7 @@ import chronik
 from chronik import Acl
 from chronik.testing import Connection, wait_for
 from tests.support.paths import ROOT
-from tests.support.web import Web
+from tests.support.web import WebClient
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def cluster():
 
 @pytest.fixture
 def web(cluster):
-    return Web(cluster.http_url)
+    return WebClient(cluster.http_url)
 
 
 def write(cluster, values, topic="orders"):
@@ -34,12 +34,12 @@ def write(cluster, values, topic="orders"):
         assert connection.produce(topic, values, timeout_ms=60_000).error_code == 0
 
 
-def test_every_file_of_the_page_is_served(web):
+def test_every_web_ui_file_is_served(web):
     for file in (ROOT / "rust" / "chronik-http" / "page").iterdir():
         assert web.request(f"/{file.name}")[::2] == (200, file.read_text())
 
 
-def test_a_replica_that_is_down_shows_and_the_page_outlives_the_quorum(cluster, web):
+def test_api_reports_a_down_replica_and_still_responds_without_a_quorum(cluster, web):
     write(cluster, [b"a", b"b"])
     first, second = cluster.followers("orders")
     first.kill()
@@ -53,7 +53,7 @@ def test_a_replica_that_is_down_shows_and_the_page_outlives_the_quorum(cluster, 
     assert (web.status("/healthz"), web.status("/metrics"), web.status("/api/records?topic=orders")) == (200, 200, 503)
 
 
-def test_an_idle_controller_whose_peers_have_gone_is_none(cluster, web):
+def test_hibernating_controller_without_a_quorum_is_not_reported_as_controller(cluster, web):
     with Connection(cluster.bootstrap_servers) as connection:
         connection.ask("FindCoordinator", 1, key="billing")
     wait_for(lambda: (now := cluster.stats())["group_sleeps"] - now["group_wakes"] == now["replicas_opened"], 30)
@@ -65,7 +65,7 @@ def test_an_idle_controller_whose_peers_have_gone_is_none(cluster, web):
     assert web.status("/api/group?name=billing") == 503
 
 
-def test_clients_that_say_nothing_make_room(web):
+def test_oldest_idle_connection_is_closed_at_the_connection_limit(web):
     with ExitStack() as stack:
         address = ("127.0.0.1", urlsplit(web.url).port)
         first, *_, last = [stack.enter_context(socket.create_connection(address, timeout=30)) for _ in range(64)]
@@ -75,12 +75,12 @@ def test_clients_that_say_nothing_make_room(web):
         assert last.recv(12) == b"HTTP/1.1 200"
 
 
-def test_an_address_that_kafka_refuses_is_refused():
+def test_address_blocked_for_kafka_clients_is_also_blocked_for_http():
     with chronik.Cluster(1, http=True, config={"max.connections.per.ip.overrides": "127.0.0.1:0"}) as cluster:
-        assert Web(cluster.http_url).status("/api/topics") == 403
+        assert WebClient(cluster.http_url).status("/api/topics") == 403
 
 
-def test_records_come_in_parts_from_any_leader(cluster, web):
+def test_records_are_paginated_and_read_from_a_remote_leader(cluster, web):
     cluster.transfer_leader("orders", 0, 3)
     write(cluster, [b"%d" % number for number in range(120)])
     last, middle = web.api("records", topic="orders"), web.api("records", topic="orders", offset=7)
@@ -91,12 +91,12 @@ def test_records_come_in_parts_from_any_leader(cluster, web):
     assert cluster.stats()["fetches_served_as_leader"] == 0, "looking changes no counter of clients' reads"
 
 
-def test_of_a_record_of_50_mb_the_beginning_is_shown():
+def test_record_of_50_mb_is_truncated():
     with chronik.Cluster(1, http=True) as cluster:
         cluster.create_topic("films", config={"max.message.bytes": 60_000_000})
         write(cluster, [bytes(50_000_000)], "films")
         write(cluster, [b"credits"], "films")
-        found = Web(cluster.http_url).api("records", topic="films")
+        found = WebClient(cluster.http_url).api("records", topic="films")
     [film] = found["records"]
     assert (film["value"]["size"], len(base64.b64decode(film["value"]["base64"]))) == (50_000_000, 64 << 10)
     assert (found["next_offset"], found["note"]) == (1, "reading stopped after 47 MiB, at offset 0")
@@ -134,7 +134,7 @@ def test_groups_have_members_and_lag(cluster, web, protocol):
     ],
     ids=["share", "streams"],
 )
-def test_groups_of_the_other_types_have_members(cluster, web, api, version, fields):
+def test_share_and_streams_groups_show_their_members(cluster, web, api, version, fields):
     with Connection(cluster.node(1).pinned_bootstrap_servers) as connection:
 
         def is_assigned():
@@ -147,7 +147,7 @@ def test_groups_of_the_other_types_have_members(cluster, web, api, version, fiel
     assert api.lower().startswith(web.api("group", name="g")["type"])
 
 
-def test_other_sites_get_nothing_and_nothing_can_be_changed(web):
+def test_api_rejects_cross_site_requests_and_is_read_only(web):
     for path in ("/api/topics", "/metrics"):
         assert web.status(path, Sec_Fetch_Site="same-origin") == web.status(path, Host="localhost:1") == 200
         assert web.status(path, Sec_Fetch_Site="cross-site") == web.status(path, Sec_Fetch_Site="same-site") == 403
@@ -170,7 +170,7 @@ def test_other_sites_get_nothing_and_nothing_can_be_changed(web):
     ],
     ids=range(6),
 )
-def test_bad_requests_are_told_why_beside_a_client_that_says_nothing(web, sent, status):
+def test_bad_request_gets_an_error_response_while_another_client_is_idle(web, sent, status):
     address = ("127.0.0.1", urlsplit(web.url).port)
     with socket.create_connection(address), socket.create_connection(address, timeout=30) as client:
         client.sendall(sent)
@@ -179,27 +179,27 @@ def test_bad_requests_are_told_why_beside_a_client_that_says_nothing(web, sent, 
     assert b'{"error":' in response
 
 
-def test_a_port_in_use_is_named_and_is_free_after_the_stop(cluster):
+def test_http_port_in_use_is_reported_and_is_released_on_stop(cluster):
     port = urlsplit(cluster.http_url).port
     with pytest.raises(chronik.AddressError, match=str(port)):
         chronik.Cluster(1, http=port).start()
     cluster.stop()
     with chronik.Cluster(1, http=port) as other:
-        assert Web(other.http_url).status("/readyz") == 200
+        assert WebClient(other.http_url).status("/readyz") == 200
 
 
-def test_users_and_rights_are_those_of_the_kafka_listener():
-    reads = Acl("alice", "read", topic="orders")
-    acls = [reads, Acl("alice", "describe", topic="prices"), Acl("watcher", "describe", cluster=True)]
+def test_http_uses_the_users_and_acls_of_the_kafka_listener():
+    read_acl = Acl("alice", "read", topic="orders")
+    acls = [read_acl, Acl("alice", "describe", topic="prices"), Acl("watcher", "describe", cluster=True)]
     users = {"alice": "sec:ret", "watcher": "other"}
     with chronik.Cluster(3, http=True, security="SASL_SSL", users=users, acls=acls) as cluster:
         for topic in ("orders", "prices", "plans"):
             cluster.create_topic(topic)
             cluster.transfer_leader(topic, 0, 3)
-        anonymous = Web(cluster.http_url, cluster.client_config("alice", "aiokafka")["ssl_context"])
-        alice, watcher = anonymous.of_user("alice", "sec:ret"), anonymous.of_user("watcher", "other")
+        anonymous = WebClient(cluster.http_url, cluster.client_config("alice", "aiokafka")["ssl_context"])
+        alice, watcher = anonymous.with_credentials("alice", "sec:ret"), anonymous.with_credentials("watcher", "other")
         assert [anonymous.status(path) for path in ("/", "/api/cluster", "/metrics", "/readyz")] == [401, 401, 401, 200]
-        assert anonymous.of_user("alice", "guess").status("/api/cluster") == 401
+        assert anonymous.with_credentials("alice", "guess").status("/api/cluster") == 401
         assert anonymous.status("/api/cluster", Authorization=f"Bearer {cluster.token('alice')}") == 200
         assert anonymous.status("/api/cluster", Authorization=f"Bearer {cluster.token('alice', -3600)}") == 401
 
@@ -224,17 +224,18 @@ def test_users_and_rights_are_those_of_the_kafka_listener():
         assert watcher.scrape().sum("chronik_ready") == 3
         assert "plans" not in watcher.request("/metrics")[2]
 
-        cluster.remove_acls([reads])
+        cluster.remove_acls([read_acl])
         assert alice.status("/api/records?topic=orders") == alice.status("/api/scan?topic=orders") == 403
         cluster.set_password("alice", "new")
         assert alice.status("/api/cluster") == 401
 
 
-def test_a_certificate_says_who_looks_and_secrets_stay_hidden():
+def test_client_certificate_identifies_the_user_and_secret_configs_are_hidden():
     acls = [Acl("alice", "describe_configs", cluster=True)]
     with chronik.Cluster(1, http=True, security="SSL", acls=acls) as cluster:
         alice, bob = (
-            Web(cluster.http_url, cluster.client_config(user, "aiokafka")["ssl_context"]) for user in ("alice", "bob")
+            WebClient(cluster.http_url, cluster.client_config(user, "aiokafka")["ssl_context"])
+            for user in ("alice", "bob")
         )
         assert bob.status("/api/configs?kind=broker&name=1") == 403
         configs = alice.api("configs", kind="broker", name=1)["configs"]

@@ -11,9 +11,9 @@ from confluent_kafka import Producer
 
 import chronik
 from chronik.testing import Connection, wait_for
-from tests.support.web import Web
+from tests.support.web import WebClient
 
-ORDERS = ["newest", "oldest"]
+SORT_ORDERS = ["newest", "oldest"]
 REQUESTS_MAX = 200
 START_MS = 1_704_067_200_000
 
@@ -27,7 +27,7 @@ def cluster():
 
 @pytest.fixture
 def web(cluster):
-    return Web(cluster.http_url)
+    return WebClient(cluster.http_url)
 
 
 @pytest.fixture
@@ -41,7 +41,7 @@ def write(cluster, values, partition=0, topic="orders"):
         assert connection.produce(topic, values, partition=partition, timeout_ms=60_000).error_code == 0
 
 
-def pages(web, topic="orders", **query):
+def scan_pages(web, topic="orders", **query):
     """Follows the cursors to the end."""
     found = [web.api("scan", topic=topic, **query)]
     while found[-1]["cursor"]:
@@ -51,7 +51,7 @@ def pages(web, topic="orders", **query):
 
 
 def scan(web, **query):
-    return [record for page in pages(web, **query) for record in page["records"]]
+    return [record for page in scan_pages(web, **query) for record in page["records"]]
 
 
 def values(records):
@@ -68,13 +68,13 @@ def test_partitions_are_merged_by_timestamp_in_both_directions(web, producer):
     assert values(scan(web, order="oldest")) == numbers
     assert values(scan(web, order="oldest", timestamp=START_MS + 200)) == numbers[200:]
     assert scan(web, order="oldest", timestamp=START_MS + 1000) == []
-    first, second, *_ = pages(web)
+    first, second, *_ = scan_pages(web)
     assert (first["scanned"], first["remaining"], first["reverse_cursor"]) == (50, 180, None)
     back = web.api("scan", topic="orders", order="oldest", cursor=second["reverse_cursor"])
     assert back["records"] == first["records"][::-1]
 
 
-@pytest.mark.parametrize("order", ORDERS)
+@pytest.mark.parametrize("order", SORT_ORDERS)
 def test_every_record_is_returned_once_whatever_its_timestamp_and_size(web, producer, order):
     generator = random.Random(2)
     for number in range(300):
@@ -107,11 +107,11 @@ def test_a_search_matches_keys_and_values_as_the_web_ui_shows_them(web, producer
     assert offsets("alice", partition=0) == offsets("carol") == []
 
 
-@pytest.mark.parametrize("order", ORDERS)
+@pytest.mark.parametrize("order", SORT_ORDERS)
 def test_a_search_stops_at_the_read_limit_and_resumes(cluster, web, order):
     for batch in ([b"needle 0"], [bytes(34 << 20)], [b"needle 2"]):
         write(cluster, batch)
-    found = pages(web, order=order, search="needle")
+    found = scan_pages(web, order=order, search="needle")
     assert (found[0]["limit_reached"], found[-1]["limit_reached"]) == (True, False)
     assert sum(page["scanned"] for page in found) == 3
     assert sorted(record["offset"] for page in found for record in page["records"]) == [0, 2]
@@ -119,7 +119,7 @@ def test_a_search_stops_at_the_read_limit_and_resumes(cluster, web, order):
 
 def test_an_offline_partition_is_reported_and_stays_in_the_cursor():
     with chronik.Cluster(3, http=True) as cluster:
-        web = Web(cluster.http_url)
+        web = WebClient(cluster.http_url)
         cluster.create_topic("orders", 3, replication_factor=1)
         for partition in range(3):
             write(cluster, [b"v"], partition)
@@ -136,7 +136,7 @@ def test_an_offline_partition_is_reported_and_stays_in_the_cursor():
         assert [record["partition"] for record in scan(web, cursor=found["cursor"])] == [1]
 
 
-def test_invalid_parameters_are_named(cluster, web):
+def test_invalid_parameters_are_reported_with_a_reason(cluster, web):
     write(cluster, [b"v"])
     for query, status, text in [
         ("topic=orders&cursor=0.1_x", 400, 'invalid cursor entry "x"'),

@@ -17,9 +17,9 @@ import chronik
 from chronik import cli
 from chronik.testing import Connection, encode_batch, wait_for
 from tests.support.paths import ROOT
-from tests.support.ports import free_ports, listens
+from tests.support.ports import free_ports, is_listening
 from tests.support.processes import SERVER
-from tests.support.web import Web
+from tests.support.web import WebClient
 
 GROUP = 'a "quoted"\\\nname'
 NOT_LEADER_OR_FOLLOWER, COORDINATOR_LOAD_IN_PROGRESS = 6, 14
@@ -39,7 +39,7 @@ def commit(cluster, group, topic, offsets):
         wait_for(is_committed, 30)
 
 
-def test_metrics_count_what_clients_did_once_and_are_all_in_the_manual(tmp_path):
+def test_metrics_count_client_activity_once_and_are_all_documented(tmp_path):
     batch = encode_batch([b"v"] * 10)
     tls = {"listeners": "SSL://127.0.0.1:0"}
     with chronik.Cluster(3, http=True, data_dir=tmp_path, security="PLAINTEXT", config=tls) as cluster:
@@ -50,13 +50,13 @@ def test_metrics_count_what_clients_did_once_and_are_all_in_the_manual(tmp_path)
             connection.fetch("orders")
             connection.fetch("orders", 99)
         commit(cluster, GROUP, "orders", [4])
-        web = Web(cluster.http_url)
+        web = WebClient(cluster.http_url)
         wait_for(lambda: web.scrape().values("chronik_group_lag_records", consumergroup=GROUP) == [6], 30)
         found = web.scrape()
-    flow = [
+    throughput = [
         found.sum(f"kafka_server_brokertopicmetrics_{name}_total") for name in ("messagesin", "bytesin", "bytesout")
     ]
-    assert flow == [10, len(batch), len(batch)]
+    assert throughput == [10, len(batch), len(batch)]
     assert found.values("kafka_network_requestmetrics_requests_total", request="Produce") == [1]
     assert found.values("kafka_network_requestmetrics_requests_total", request="ListGroups") == []
     assert found.values("chronik_request_duration_seconds_bucket", request="Fetch", le="+Inf") == [2]
@@ -75,7 +75,7 @@ def test_series_are_bounded_and_a_scrape_wakes_no_partition():
     with chronik.Cluster(1, http=True) as cluster:
         cluster.create_topic("wide", 1100)
         commit(cluster, "readers", "wide", [0] * 1100)
-        web = Web(cluster.http_url)
+        web = WebClient(cluster.http_url)
         wait_for(lambda: web.scrape().sum("chronik_raft_groups_awake") < 10, 30)
         wakes = cluster.stats()["group_wakes"]
         found = web.scrape()
@@ -85,9 +85,9 @@ def test_series_are_bounded_and_a_scrape_wakes_no_partition():
     assert found.sum("chronik_series_left_out", of="partitions") >= 600
 
 
-def test_replicas_that_move_and_catch_up_tell_how_far_they_are(capfd):
+def test_reassignment_and_catch_up_report_progress(capfd):
     with chronik.Cluster(3, http=True) as cluster, Connection(cluster.node(1).bootstrap_servers) as connection:
-        web = Web(cluster.http_url)
+        web = WebClient(cluster.http_url)
         replicas_by_topic = {"behind": [1, 2, 3], "moved": [1, 2]}
         for name, nodes in replicas_by_topic.items():
             assignments = [{"partition_index": 0, "broker_ids": nodes}]
@@ -101,13 +101,13 @@ def test_replicas_that_move_and_catch_up_tell_how_far_they_are(capfd):
         move = {"name": "moved", "partitions": [{"partition_index": 0, "replicas": [1, 3]}]}
         connection.ask("AlterPartitionReassignments", 0, timeout_ms=2000, topics=[move])
 
-        def work():
+        def unfinished_tasks():
             progress = connection.ask("DescribeLogDirs", 4, topics=[], include_progress=True)["progress"]
-            return {(one["kind"], one["topic"], one["node"]) for one in progress if one["done"] < one["total"]}
+            return {(task["kind"], task["topic"], task["node"]) for task in progress if task["done"] < task["total"]}
 
-        wait_for(lambda: work() == {("moving", "moved", 3), ("catching_up", "behind", 3)}, 30)
+        wait_for(lambda: unfinished_tasks() == {("moving", "moved", 3), ("catching_up", "behind", 3)}, 30)
         assert connection.ask("DescribeLogDirs", 4, topics=[])["progress"] == []
-        assert {one["kind"] for one in web.api("progress")["work"]} == {"moving", "catching_up"}
+        assert {task["kind"] for task in web.api("progress")["work"]} == {"moving", "catching_up"}
         assert web.scrape().values("chronik_work_in_progress", kind="moving", node_id=1) == [1]
         assert cli.main(["cluster", "describe", "-b", connection.address]) == 0
         assert re.search(r"catching up.*behind.*%", capfd.readouterr().out)
@@ -116,19 +116,19 @@ def test_replicas_that_move_and_catch_up_tell_how_far_they_are(capfd):
         wait_for(lambda: web.api("progress")["total"] == 0, 30)
 
 
-def test_a_compaction_tells_how_far_it_is():
+def test_compaction_reports_progress():
     config = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0, "segment.bytes": 1 << 20}
     with chronik.Cluster(1, http=True, config={"log.cleaner.backoff.ms": 10}) as cluster:
         cluster.create_topic("prices", config=config)
-        web = Web(cluster.http_url)
+        web = WebClient(cluster.http_url)
         with Connection(cluster.bootstrap_servers) as connection:
 
             def has_partial_compaction():
                 connection.produce("prices", batch=encode_batch([bytes(500_000)], key=os.urandom(8)))
                 return [
-                    one
-                    for one in web.api("progress")["work"]
-                    if one["kind"] == "compacting" and 0 < one["done"] < one["total"]
+                    task
+                    for task in web.api("progress")["work"]
+                    if task["kind"] == "compacting" and 0 < task["done"] < task["total"]
                 ]
 
             wait_for(has_partial_compaction, 30)
@@ -136,7 +136,7 @@ def test_a_compaction_tells_how_far_it_is():
 
 
 @contextmanager
-def server(folder, *arguments, **variables):
+def run_server(folder, *arguments, **variables):
     """A running server, and what it has logged so far."""
     log = folder / "log"
     with log.open("wb") as file:
@@ -150,45 +150,47 @@ def server(folder, *arguments, **variables):
 
 
 @contextmanager
-def held_up(folder, partition):
+def block_replica_open(folder, partition):
     """The only log of a partition with that number cannot be opened until the file is closed."""
     [state] = folder.glob(f"data/*-{partition}/state")
-    with state.open("rb") as held:
+    with state.open("rb") as leased_file:
         # Whoever else opens the file waits, and the signal that says so is one that does nothing.
-        fcntl.fcntl(held, fcntl.F_SETSIG, signal.SIGURG)
-        fcntl.fcntl(held, fcntl.F_SETLEASE, fcntl.F_WRLCK)
-        yield held
+        fcntl.fcntl(leased_file, fcntl.F_SETSIG, signal.SIGURG)
+        fcntl.fcntl(leased_file, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+        yield leased_file
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="a lease holds the start up")
 def test_groups_are_not_listed_before_all_their_logs_are_open(tmp_path):
     kafka, http = free_ports(2)
     arguments = ("--kafka-port", kafka, "--http", http, "--set", "offsets.topic.num.partitions=2")
-    web = Web(f"http://127.0.0.1:{http}")
+    web = WebClient(f"http://127.0.0.1:{http}")
 
-    def listed():
+    def list_groups_error_code():
         with Connection(f"127.0.0.1:{kafka}") as connection:
             connection.ask("FindCoordinator", 1, key="readers")
             return connection.ask("ListGroups", 2)["error_code"]
 
-    with server(tmp_path, *arguments) as log:
-        wait_for(lambda: "is ready" in log() and listed() == 0 and any(tmp_path.glob("data/*-1/state")), 30)
-    with held_up(tmp_path, partition=1) as held, server(tmp_path, *arguments):
-        wait_for(lambda: listens(http) and "1 of 2 replicas are open" in web.request("/readyz")[2], 30)
-        assert listed() == COORDINATOR_LOAD_IN_PROGRESS
-        held.close()
-        wait_for(lambda: listed() == 0, 30)
+    with run_server(tmp_path, *arguments) as log:
+        wait_for(
+            lambda: "is ready" in log() and list_groups_error_code() == 0 and any(tmp_path.glob("data/*-1/state")), 30
+        )
+    with block_replica_open(tmp_path, partition=1) as leased_file, run_server(tmp_path, *arguments):
+        wait_for(lambda: is_listening(http) and "1 of 2 replicas are open" in web.request("/readyz")[2], 30)
+        assert list_groups_error_code() == COORDINATOR_LOAD_IN_PROGRESS
+        leased_file.close()
+        wait_for(lambda: list_groups_error_code() == 0, 30)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="a lease holds the start up")
-def test_a_server_serves_the_logs_that_are_open_and_tells_how_many_they_are(tmp_path, capfd):
+def test_starting_server_serves_open_replicas_and_reports_progress(tmp_path, capfd):
     kafka, http = free_ports(2)
-    arguments, web = ("--kafka-port", kafka, "--http", http, "--shards", 1), Web(f"http://127.0.0.1:{http}")
-    with server(tmp_path, *arguments) as log:
+    arguments, web = ("--kafka-port", kafka, "--http", http, "--shards", 1), WebClient(f"http://127.0.0.1:{http}")
+    with run_server(tmp_path, *arguments) as log:
         wait_for(lambda: "is ready" in log(), 30)
         with Connection(f"127.0.0.1:{kafka}") as connection:
             connection.create_topic("orders", 5, 1)
-    with held_up(tmp_path, partition=3) as held, server(tmp_path, *arguments) as log:
+    with block_replica_open(tmp_path, partition=3) as leased_file, run_server(tmp_path, *arguments) as log:
         wait_for(lambda: "4 of 5 replicas are open" in log(), 30)
         with Connection(f"127.0.0.1:{kafka}") as connection:
             assert connection.produce("orders", [b"x"], partition=4).error_code == 0
@@ -199,28 +201,28 @@ def test_a_server_serves_the_logs_that_are_open_and_tells_how_many_they_are(tmp_
         assert "is ready" not in log()
         assert web.request("/readyz")[::2] == (503, "node 1 is starting: 4 of 5 replicas are open\n")
         assert web.status("/healthz") == 200
-        assert [(one["done"], one["total"]) for one in web.api("progress")["work"]] == [(4, 5)]
+        assert [(task["done"], task["total"]) for task in web.api("progress")["work"]] == [(4, 5)]
         assert web.scrape().values("chronik_work_done_ratio", kind="opening") == [0.8]
         cli.main(["cluster", "describe", "-b", f"127.0.0.1:{kafka}", "--http", web.url, "--timeout", "1"])
         assert re.search(r"opening.*80 ?%", capfd.readouterr().out)
-        held.close()
+        leased_file.close()
         wait_for(lambda: web.status("/readyz") == 200, 30)
 
 
-def test_the_metrics_port_has_no_page(tmp_path):
+def test_metrics_port_does_not_serve_the_web_ui(tmp_path):
     kafka, port = free_ports(2)
-    with server(tmp_path, "--kafka-port", kafka, "--http-hosts", "one.test", CHRONIK_METRICS_PORT=str(port)) as log:
+    with run_server(tmp_path, "--kafka-port", kafka, "--http-hosts", "one.test", CHRONIK_METRICS_PORT=str(port)) as log:
         wait_for(lambda: "is ready" in log(), 30)
-        web = Web(f"http://127.0.0.1:{port}")
+        web = WebClient(f"http://127.0.0.1:{port}")
         assert [web.status(path) for path in ("/metrics", "/healthz", "/", "/api/topics")] == [200, 200, 404, 404]
         assert (web.status("/metrics", Host="one.test"), web.status("/metrics", Host="two.test")) == (200, 403)
 
 
-def test_a_port_in_use_is_named(tmp_path):
+def test_http_or_metrics_port_in_use_is_logged(tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as other:
         port = other.getsockname()[1]
-        with server(tmp_path, "--kafka-port", 0, "--http", port) as log:
+        with run_server(tmp_path, "--kafka-port", 0, "--http", port) as log:
             wait_for(lambda: re.search(f"port {port} is in use.*--http", log()), 30)
-        with server(tmp_path, "--kafka-port", 0, "--metrics-port", port) as log:
+        with run_server(tmp_path, "--kafka-port", 0, "--metrics-port", port) as log:
             wait_for(lambda: "is ready" in log(), 30)
             assert f"cannot serve metrics on port {port}" in log()

@@ -24,18 +24,20 @@ RULES = [rule for group in yaml.safe_load((FOLDER / "alerts.yml").read_text())["
 def promtool(*arguments: str) -> str:
     if shutil.which("promtool") is None:
         pytest.skip("no promtool on PATH; it comes with Prometheus")
-    done = subprocess.run(["promtool", *arguments], cwd=FOLDER, capture_output=True, text=True, timeout=60, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+    result = subprocess.run(
+        ["promtool", *arguments], cwd=FOLDER, capture_output=True, text=True, timeout=60, check=False
+    )
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout
 
 
 @pytest.mark.extended(reason="needs promtool")
-def test_prometheus_takes_the_configuration_and_its_rules():
+def test_promtool_accepts_the_configuration_and_its_rules():
     assert f"{len(RULES)} rules found" in promtool("check", "config", "prometheus.yml")
 
 
 @pytest.mark.extended(reason="needs promtool")
-def test_every_alert_is_silent_until_its_fault_and_then_fires():
+def test_every_alert_fires_only_after_its_fault():
     cases = yaml.safe_load((FOLDER / "alerts-test.yml").read_text())["tests"]
     assert {case["name"] for case in cases} == {rule["alert"] for rule in RULES}
     promtool("test", "rules", "alerts-test.yml")
@@ -51,7 +53,7 @@ def test_every_query_of_the_dashboard_parses(tmp_path):
     assert f"{len(TARGETS)} rules found" in promtool("check", "rules", str(tmp_path / "rules.yml"))
 
 
-def names_in(query: str, caption: str) -> tuple[set[str], set[str]]:
+def metrics_and_labels(query: str, caption: str) -> tuple[set[str], set[str]]:
     """The metrics and the labels that a query and its legend or summary name."""
     labels = re.findall(r"(\w+)[=!]~?=?\"", query) + re.findall(r"\{\{(?: \$labels\.)?(\w+)", caption)
     labels += re.findall(r"\w+", " ".join(re.findall(r"by \((.*?)\)", query)))
@@ -67,20 +69,20 @@ def test_a_running_cluster_has_every_metric_and_label(chronik_cluster_factory, t
     with Connection(cluster.bootstrap_servers) as connection:
         assert connection.produce("orders", [b"lost"], partition=7).error_code != 0
 
-        def commits() -> bool:
+        def try_commit() -> bool:
             connection.ask("FindCoordinator", 1, key="billing")
             offsets = [{"name": "orders", "partitions": [{"partition_index": 0, "committed_offset": 0}]}]
             response = connection.ask("OffsetCommit", 5, group_id="billing", topics=offsets)
             return response["topics"][0]["partitions"][0]["error_code"] == 0
 
-        cluster.wait_for(commits, 30)
+        cluster.wait_for(try_commit, 30)
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"{cluster.http_url}/metrics") as response:
         families = text_string_to_metric_families(response.read().decode())
     # Prometheus itself adds `up`, `job` and `instance`.
     exposed = {"up": {}} | {sample.name: sample.labels for family in families for sample in family.samples}
     queries = [(target["expr"], target.get("legendFormat", "")) for target in TARGETS]
     for query, caption in queries + [(rule["expr"], rule["annotations"]["summary"]) for rule in RULES]:
-        metrics, labels = names_in(query, caption)
+        metrics, labels = metrics_and_labels(query, caption)
         assert metrics, query
         for metric in metrics:
             assert metric in exposed, query

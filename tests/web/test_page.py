@@ -23,7 +23,7 @@ def open_view(page: Page, cluster: chronik.Cluster, view: str = "") -> None:
     page.goto(f"{cluster.http_url}#/{view}")
 
 
-def follow(page: Page, *links: str) -> None:
+def click_links(page: Page, *links: str) -> None:
     for name in links:
         page.get_by_role("link", name=name, exact=True).last.click()
 
@@ -46,9 +46,9 @@ def test_nodes_and_partitions_show_a_failure_without_a_reload(chronik_cluster, t
     chronik_cluster.node(3).kill()
     write(chronik_cluster, topic, b"a", b"b")
     expect(cell(page, "Node 3", "State")).to_have_text("down")
-    follow(page, "Topics")
+    click_links(page, "Topics")
     expect(cell(page, topic, "State")).to_have_text("1 under-replicated")
-    follow(page, topic)
+    click_links(page, topic)
     expect(cell(page, "Partition 0", "Leader")).to_have_text(str(chronik_cluster.leader(topic).id))
     expect(cell(page, "Partition 0", "End offset")).to_have_text("2")
     expect(cell(page, "Partition 0", "ISR")).not_to_contain_text("3")
@@ -58,7 +58,7 @@ def test_nodes_and_partitions_show_a_failure_without_a_reload(chronik_cluster, t
 
 
 @pytest.mark.chronik(http=True, nodes=1)
-def test_user_topics_are_counted_apart_and_listed_with_records_and_size(chronik_cluster, page):
+def test_user_topics_are_counted_separately_and_listed_with_records_and_size(chronik_cluster, page):
     chronik_cluster.create_topic("orders", 3)
     write(chronik_cluster, "orders", b"a" * 1000, b"b" * 1000)
     with Connection(chronik_cluster.bootstrap_servers) as connection:
@@ -66,16 +66,21 @@ def test_user_topics_are_counted_apart_and_listed_with_records_and_size(chronik_
     open_view(page, chronik_cluster)
     expect(page.locator(".cards dd").nth(1)).to_have_text("1 + 1 internal")
     expect(page.locator(".cards dd").nth(2)).to_have_text(re.compile(r"^3 \+ \d+ internal$"))
-    follow(page, "Topics")
+    click_links(page, "Topics")
     expect(cell(page, "orders", "Size")).to_contain_text("KiB")
-    follow(page, "2")
+    click_links(page, "2")
     expect(page.locator(".record")).to_have_count(2)
 
 
-def test_a_replica_that_moves_has_a_progress_bar(chronik_cluster, page):
+def test_reassignment_shows_a_progress_bar(chronik_cluster, page):
     with Connection(chronik_cluster.node(1).bootstrap_servers) as connection:
-        at_first = {"partition_index": 0, "broker_ids": [1]}
-        created = {"name": "orders", "num_partitions": -1, "replication_factor": -1, "assignments": [at_first]}
+        initial_assignment = {"partition_index": 0, "broker_ids": [1]}
+        created = {
+            "name": "orders",
+            "num_partitions": -1,
+            "replication_factor": -1,
+            "assignments": [initial_assignment],
+        }
         connection.ask("CreateTopics", 5, topics=[created])
         write(chronik_cluster, "orders", b"a")
         chronik_cluster.node(3).kill()
@@ -89,7 +94,7 @@ def test_a_replica_that_moves_has_a_progress_bar(chronik_cluster, page):
     expect(page.get_by_text("No background tasks")).to_be_visible()
 
 
-def test_a_group_shows_members_and_lag_and_leads_to_its_next_record(chronik_cluster, topic, page):
+def test_group_view_shows_members_and_lag_and_links_to_the_next_record(chronik_cluster, topic, page):
     write(chronik_cluster, topic, b"read", b"next", b"last")
     settings = {"group.id": MARKUP, "client.id": MARKUP, "auto.offset.reset": "earliest", "enable.auto.commit": False}
     with Consumer({"bootstrap.servers": chronik_cluster.bootstrap_servers} | settings) as consumer:
@@ -97,16 +102,16 @@ def test_a_group_shows_members_and_lag_and_leads_to_its_next_record(chronik_clus
         consumer.commit(consumer.poll(30), asynchronous=False)
         open_view(page, chronik_cluster, "groups")
         expect(page.get_by_role("cell")).to_contain_text([MARKUP, "Stable", "1", "2"])
-        follow(page, MARKUP)
+        click_links(page, MARKUP)
         expect(page.get_by_label("members").get_by_role("cell")).to_contain_text([MARKUP, "127.0.0.1", f"{topic} 0"])
     expect(page.locator("main img")).to_have_count(0)
     expect(cell(page, f"{topic}-0", "Lag")).to_have_text("2")
-    follow(page, f"{topic}-0")
+    click_links(page, f"{topic}-0")
     expect(page.locator(".value")).to_have_text(["textnext", "textlast"])
 
 
 @pytest.mark.chronik(http=True, nodes=1, config={"log.retention.ms": 7_200_000})
-def test_settings_have_their_sources_and_quotas_their_entities(chronik_cluster, page):
+def test_settings_show_their_sources_and_quotas_show_their_entities(chronik_cluster, page):
     chronik_cluster.create_topic("orders", config={"retention.ms": 60_000})
     quota = {
         "entity": [{"entity_type": "user", "entity_name": None}],
@@ -125,16 +130,16 @@ def test_settings_have_their_sources_and_quotas_their_entities(chronik_cluster, 
     expect(cell(page, "cleanup.policy", "Source")).to_contain_text("default")
     page.get_by_label("Hide defaults").check()
     expect(cell(page, "cleanup.policy", "Source")).to_have_count(0)
-    follow(page, "Quotas")
+    click_links(page, "Quotas")
     expect(page.get_by_role("cell")).to_have_text(["userdefault", "producer_byte_rate 2,048 (2 KiB/s)"])
 
 
-def test_a_long_list_has_pages_and_the_keyboard_finds_its_way(chronik_cluster, page):
+def test_long_list_is_paginated_and_supports_keyboard_navigation(chronik_cluster, page):
     for number in range(120):
         chronik_cluster.create_topic(f"t{number:03}", replication_factor=1)
     open_view(page, chronik_cluster, "topics")
     expect(page.get_by_text("1\N{EN DASH}100 of 120")).to_be_visible()
-    follow(page, "Next")
+    click_links(page, "Next")
     expect(page.locator("tbody tr")).to_have_count(20)
     page.keyboard.type("/042")
     expect(page.locator("td:first-child a")).to_have_text(["t042"])
@@ -162,20 +167,20 @@ def test_a_refresh_keeps_focus_and_selection(chronik_cluster, page):
     expect(page.locator("td:first-child a")).to_have_text(["audit"])
 
 
-def test_errors_are_told_and_old_figures_are_marked(chronik_cluster_factory, new_page):
+def test_errors_are_shown_and_stale_data_is_marked(chronik_cluster_factory, new_page):
     cluster, page = chronik_cluster_factory(1, http=True), new_page(expected="Failed to load resource")
     open_view(page, cluster, "topic?name=nowhere")
     expect(page.get_by_role("alert")).to_contain_text("nowhere")
     open_view(page, cluster, "constructor")
     expect(page.get_by_role("alert")).to_contain_text("page not found")
-    follow(page, "Overview")
+    click_links(page, "Overview")
     expect(page.get_by_role("alert")).to_be_hidden()
     cluster.stop()
     expect(page.get_by_role("alert")).to_contain_text("out of date")
     expect(page.locator("#status")).to_have_text("Retrying")
 
 
-def test_the_views_fit_a_phone_in_dark_and_light(chronik_cluster, new_page):
+def test_views_fit_a_phone_screen_and_the_theme_can_be_switched(chronik_cluster, new_page):
     name = "long" * 50
     chronik_cluster.create_topic(name)
     write(chronik_cluster, name, b"wide" * 500)
@@ -207,20 +212,20 @@ def test_a_user_sees_what_the_acls_allow(chronik_cluster_factory, new_page):
             cluster.create_topic(name)
             producer.produce(name, f"one of the {name}")
 
-    def page_with(password: str) -> Page:
+    def page_with_password(password: str) -> Page:
         credentials = {"username": "alice", "password": password}
         return new_page(expected="status of 40[13]", ignore_https_errors=True, http_credentials=credentials)
 
     assert cluster.http_url.startswith("https://")
-    assert page_with("wrong").goto(f"{cluster.http_url}/api/topics").status == 401
-    page = page_with("secret")
+    assert page_with_password("wrong").goto(f"{cluster.http_url}/api/topics").status == 401
+    page = page_with_password("secret")
     open_view(page, cluster)
     expect(page.locator("main")).to_contain_text("alice")
-    follow(page, "Topics")
+    click_links(page, "Topics")
     expect(page.locator("td:first-child a")).to_have_text(["orders", "plans"])
-    follow(page, "orders", "Records")
+    click_links(page, "orders", "Records")
     expect(page.get_by_text("one of the orders")).to_be_visible()
-    follow(page, "Topics", "plans", "Records")
+    click_links(page, "Topics", "plans", "Records")
     expect(page.get_by_role("alert")).to_contain_text("not authorized to access records of topic plans")
     expect(page.get_by_label("Partition")).to_be_visible()
     cluster.set_password("alice", "new")
@@ -247,6 +252,6 @@ def test_a_page_of_another_origin_can_link_but_not_read(chronik_cluster, new_pag
     page.goto(f"http://{host}:{other_port}/")
     assert [page.evaluate(read, f"{url}/{path}") for path in ("api/cluster", "metrics")] == [None, None]
     assert page.frames[1].locator("header").count() == 0
-    follow(page, "cluster")
+    click_links(page, "cluster")
     expect(page).to_have_title("Overview · chronik")
     assert "cluster_id" in page.evaluate(read, f"{url}/api/cluster")

@@ -45,49 +45,49 @@ def record_type(name: str, /, **fields: object) -> dict:
 
 SCHEMA = record_type("shop.Order", **{name: kind for name, kind, _, _ in FIELDS})
 ORDER = {name: value for name, _, value, _ in FIELDS}
-SHOWN = {name: shown for name, _, _, shown in FIELDS}
+DISPLAYED_ORDER = {name: shown for name, _, _, shown in FIELDS}
 
 
-def avro(schema: object, value: object) -> bytes:
+def encode_avro(schema: object, value: object) -> bytes:
     fastavro.schemaless_writer(written := io.BytesIO(), schema, value)
     return written.getvalue()
 
 
-def container(schema: object, values: list, codec: str) -> bytes:
+def encode_container(schema: object, values: list, codec: str) -> bytes:
     fastavro.writer(written := io.BytesIO(), schema, values, codec)
     return written.getvalue()
 
 
-def with_id(schema_id: int, data: bytes) -> bytes:
+def with_schema_id(schema_id: int, data: bytes) -> bytes:
     return schema_id.to_bytes(5, "big") + data
 
 
-def register(producer: Producer, schema_id: int, schema: object) -> None:
+def register_schema(producer: Producer, schema_id: int, schema: object) -> None:
     subject = {"subject": "orders-value", "version": schema_id}
     value = subject | {"id": schema_id, "schema": json.dumps(schema), "deleted": False}
     producer.produce("_schemas", json.dumps(value), json.dumps(subject | {"keytype": "SCHEMA", "magic": 1}))
 
 
-def opened(page: Page, offset: int) -> Locator:
+def expand_record(page: Page, offset: int) -> Locator:
     record = page.locator(".record", has=page.locator(f'.offset:text-is("{offset}")'))
     record.locator("summary").press("Enter")
     return record
 
 
 def value_at(page: Page, offset: int) -> str:
-    return opened(page, offset).locator("pre").text_content()
+    return expand_record(page, offset).locator("pre").text_content()
 
 
 @pytest.fixture
 def producer(chronik_cluster):
     chronik_cluster.create_topic("orders", partitions=2)
     chronik_cluster.create_topic("_schemas")
-    with Producer({"bootstrap.servers": chronik_cluster.bootstrap_servers}) as made:
-        yield made
+    with Producer({"bootstrap.servers": chronik_cluster.bootstrap_servers}) as new_producer:
+        yield new_producer
 
 
 @pytest.fixture
-def show(chronik_cluster, producer, new_page):
+def show_records(chronik_cluster, producer, new_page):
     """Writes values and gives a page that shows them."""
 
     def produce_and_open(*values: bytes | str | None, expected: str | None = None, query: str = "") -> Page:
@@ -101,27 +101,29 @@ def show(chronik_cluster, producer, new_page):
     return produce_and_open
 
 
-def test_text_stays_text_and_the_rest_is_hex(producer, show):
+def test_text_is_shown_verbatim_and_binary_data_as_hex(producer, show_records):
     producer.produce("orders", MARKUP, MARKUP, partition=0, headers={MARKUP: MARKUP}, timestamp=1_700_000_000_123)
-    page = show('{"b":12345678901234567890,"1":[1.10,{}],"b":"\\",{"}', b"\xff\0A", None, b"", "007", "€" * 100_000)
+    page = show_records(
+        '{"b":12345678901234567890,"1":[1.10,{}],"b":"\\",{"}', b"\xff\0A", None, b"", "007", "€" * 100_000
+    )
     expect(page.locator(".value .badge:first-child")).to_have_text(
         ["text", "text", "empty", "null", "hex", "JSON", "text"]
     )
-    expect(opened(page, 0).locator("pre")).to_have_text([MARKUP] * 3)
+    expect(expand_record(page, 0).locator("pre")).to_have_text([MARKUP] * 3)
     expect(page.get_by_text("2023-11-14 22:13:20.123")).to_be_visible()
     expect(page.locator("main img")).to_have_count(0)
     assert value_at(page, 1) == '{\n  "b": 12345678901234567890,\n  "1": [\n    1.10,\n    {}\n  ],\n  "b": "\\",{"\n}'
     assert value_at(page, 2).split() == ["0000", "ff", "00", "41", "..A"]
-    expect(opened(page, 6)).to_contain_text("first 64 KiB of 293 KiB")
+    expect(expand_record(page, 6)).to_contain_text("first 64 KiB of 293 KiB")
     page.get_by_label("Values as").select_option("hex")
     expect(page.locator(".value").nth(1)).to_contain_text("30 30 37")
 
 
-def test_records_are_followed_and_found_by_offset_time_and_partition(producer, show):
+def test_view_tails_new_records_and_seeks_by_offset_time_and_partition(producer, show_records):
     for minute in range(120):
         producer.produce("orders", b"early", partition=0, timestamp=1_704_067_200_000 + 60_000 * minute)
     producer.produce("orders", b"elsewhere", partition=1)
-    page = show(query="&partition=0")
+    page = show_records(query="&partition=0")
     first = page.locator(".offset").first
     expect(first).to_have_text("119")
     producer.produce("orders", b"late", partition=0)
@@ -139,9 +141,9 @@ def test_records_are_followed_and_found_by_offset_time_and_partition(producer, s
     expect(page.locator("#status")).to_have_text("Paused: record selected")
 
 
-def test_unicode_escapes_are_readable_and_everything_else_stays_as_written(show):
+def test_only_json_escapes_of_printable_unicode_are_decoded(show_records):
     value = {"name": "Zoë 😀", "id": 2**70, "hidden": "\u202e\0\ud800", "path": "\\u00eb"}
-    page = show(json.dumps(value), '["\\u0022"]', "plain \\u00eb")
+    page = show_records(json.dumps(value), '["\\u0022"]', "plain \\u00eb")
     expect(page.locator(".value")).to_contain_text(["plain \\u00eb", '["\\u0022"]', '"name": "Zoë 😀"'])
     shown = value_at(page, 0)
     assert json.loads(shown) == value
@@ -149,16 +151,16 @@ def test_unicode_escapes_are_readable_and_everything_else_stays_as_written(show)
     assert r'"\u202e\u0000\ud800"' in shown
 
 
-def test_all_partitions_are_merged_paged_and_searched(producer, show):
+def test_all_partitions_are_merged_paged_and_searched(producer, show_records):
     for number in range(120):
         key, timestamp = f"customer-{number % 60}", 1_704_067_200_000 + 60_000 * number
         producer.produce("orders", f"order {number}.", key, partition=number % 2, timestamp=timestamp)
-    page = show()
+    page = show_records()
 
-    def shows(numbers):
+    def expect_orders(numbers):
         expect(page.locator(".value")).to_have_text([f"textorder {number}." for number in numbers])
 
-    shows(range(119, 69, -1))
+    expect_orders(range(119, 69, -1))
     expect(page.locator(".partition").first).to_have_text("1")
     expect(page.get_by_label("From offset")).to_be_disabled()
     for link, numbers in [
@@ -169,28 +171,28 @@ def test_all_partitions_are_merged_paged_and_searched(producer, show):
         ("Newer", range(50, 100)),
     ]:
         page.get_by_role("link", name=link).click()
-        shows(numbers)
+        expect_orders(numbers)
     page.get_by_label("Search").fill("CUSTOMER-17")
-    shows([17, 77])
+    expect_orders([17, 77])
     page.get_by_role("link", name="Newest").click()
-    shows([77, 17])
+    expect_orders([77, 17])
     page.get_by_label("Look in").select_option("value")
     expect(page.get_by_text("No records match the search.")).to_be_visible()
     page.get_by_label("Search").fill("9.")
     page.get_by_label("From time").fill("2024-01-01T01:30")
-    shows([99, 109, 119])
+    expect_orders([99, 109, 119])
     page.reload()
-    shows([99, 109, 119])
+    expect_orders([99, 109, 119])
     page.get_by_label("Partition").fill("0")
-    shows([])
+    expect_orders([])
 
 
-def test_a_search_that_reaches_the_read_limit_can_be_continued(chronik_cluster, producer, show):
+def test_a_search_that_reaches_the_read_limit_can_be_continued(chronik_cluster, producer, show_records):
     producer.produce("orders", b"needle", partition=0)
     producer.flush(30)
     for _ in range(40):
         producer.produce("orders", bytes(900_000), partition=0)
-    page = show(query="&search=needle&in=value")
+    page = show_records(query="&search=needle&in=value")
     expect(page.get_by_text("No records match the search in this part of the topic.")).to_be_visible()
     for _ in range(40):
         if page.locator(".record").count():
@@ -201,27 +203,29 @@ def test_a_search_that_reaches_the_read_limit_can_be_continued(chronik_cluster, 
     expect(page.locator(".value")).to_have_text(["textneedle"])
 
 
-def test_the_end_of_a_transaction_is_marked(chronik_cluster, show):
-    with Producer({"bootstrap.servers": chronik_cluster.bootstrap_servers, "transactional.id": "till"}) as till:
-        till.init_transactions(30)
-        till.begin_transaction()
-        till.produce("orders", b"paid", partition=0)
-        till.commit_transaction(30)
-    expect(show().locator(".value")).to_have_text(["commit marker", "textpaid"])
+def test_transaction_commit_marker_is_shown(chronik_cluster, show_records):
+    with Producer(
+        {"bootstrap.servers": chronik_cluster.bootstrap_servers, "transactional.id": "till"}
+    ) as transactional_producer:
+        transactional_producer.init_transactions(30)
+        transactional_producer.begin_transaction()
+        transactional_producer.produce("orders", b"paid", partition=0)
+        transactional_producer.commit_transaction(30)
+    expect(show_records().locator(".value")).to_have_text(["commit marker", "textpaid"])
 
 
-def test_avro_is_read_with_the_schema_of_a_registry(producer, show):
-    register(producer, 7, SCHEMA)
-    data = avro(SCHEMA, ORDER)
-    page = show(with_id(7, data), with_id(8, data), with_id(9, b'{"a":1}'), expected="404")
-    assert json.loads(value_at(page, 0)) == SHOWN
-    expect(opened(page, 1)).to_contain_text("Cannot decode as Avro, schema 8")
+def test_avro_is_read_with_the_schema_of_a_registry(producer, show_records):
+    register_schema(producer, 7, SCHEMA)
+    data = encode_avro(SCHEMA, ORDER)
+    page = show_records(with_schema_id(7, data), with_schema_id(8, data), with_schema_id(9, b'{"a":1}'), expected="404")
+    assert json.loads(value_at(page, 0)) == DISPLAYED_ORDER
+    expect(expand_record(page, 1)).to_contain_text("Cannot decode as Avro, schema 8")
     assert json.loads(value_at(page, 2)) == {"a": 1}
 
 
-def test_avro_is_read_with_a_schema_that_is_pasted_or_picked(producer, show, tmp_path):
-    producer.produce("orders", avro(SCHEMA, ORDER), avro("long", 4711), partition=0)
-    page = show(b"\xc3\x01" + bytes(8) + avro(SCHEMA, ORDER))
+def test_avro_is_read_with_a_pasted_schema_or_a_schema_file(producer, show_records, tmp_path):
+    producer.produce("orders", encode_avro(SCHEMA, ORDER), encode_avro("long", 4711), partition=0)
+    page = show_records(b"\xc3\x01" + bytes(8) + encode_avro(SCHEMA, ORDER))
     formats = page.locator(".value .badge")
     expect(formats).to_have_text(["hex", "hex"])
     page.get_by_text("Avro schemas").click()
@@ -233,42 +237,46 @@ def test_avro_is_read_with_a_schema_that_is_pasted_or_picked(producer, show, tmp
     page.get_by_label("Schema file for values").set_input_files(tmp_path / "order.avsc")
     expect(formats).to_have_text(["Avro", "Avro"])
     page.reload()
-    assert json.loads(value_at(page, 1)) == SHOWN
+    assert json.loads(value_at(page, 1)) == DISPLAYED_ORDER
 
 
-def test_container_files_bring_their_schema(show):
-    page = show(*(container(SCHEMA, [ORDER] * 200, codec) for codec in ("null", "deflate", "snappy", "bzip2")))
+def test_avro_container_files_are_read_with_their_embedded_schema(show_records):
+    page = show_records(
+        *(encode_container(SCHEMA, [ORDER] * 200, codec) for codec in ("null", "deflate", "snappy", "bzip2"))
+    )
     for offset in range(3):
-        assert json.loads(value_at(page, offset)) == [SHOWN] * 200
-    expect(opened(page, 3)).to_contain_text("unsupported codec bzip2")
+        assert json.loads(value_at(page, offset)) == [DISPLAYED_ORDER] * 200
+    expect(expand_record(page, 3)).to_contain_text("unsupported codec bzip2")
 
 
-def test_hostile_avro_ends_at_a_bound(producer, show):
+def test_decoding_of_malformed_or_oversized_avro_is_bounded(producer, show_records):
     doubling = record_type("R0")
     for level in range(1, 60):
         doubling = record_type(f"R{level}", a=doubling, b=f"R{level - 1}")
     cases = [
-        ({"type": "array", "items": "null"}, avro("long", 2**62), "more than 128 KiB of text"),
+        ({"type": "array", "items": "null"}, encode_avro("long", 2**62), "more than 128 KiB of text"),
         (doubling, b"", "more than 128 KiB of text"),
         (record_type("Loop", again="Loop"), b"", "nested more than 100 levels deep"),
-        ("string", avro("long", 2**40), "unexpected end of data"),
-        ("bytes", avro("long", -1), "negative"),
+        ("string", encode_avro("long", 2**40), "unexpected end of data"),
+        ("bytes", encode_avro("long", -1), "negative"),
         ("long", b"\xff" * 1000, "more than 64 bits"),
-        (["null", "int"], avro("long", 2), "out of range"),
+        (["null", "int"], encode_avro("long", 2), "out of range"),
         ("int", b"\2\2", "trailing bytes"),
         (PRICE | {"scale": 10**9}, b"\2\7", '"0x07"'),
     ]
-    values = {container("bytes", [bytes(1_100_000)], codec): "more than 1 MiB" for codec in ("deflate", "snappy")}
+    values = {
+        encode_container("bytes", [bytes(1_100_000)], codec): "more than 1 MiB" for codec in ("deflate", "snappy")
+    }
     for schema_id, (schema, data, expected_text) in enumerate(cases, 1):
-        register(producer, schema_id, schema)
-        values[with_id(schema_id, data)] = expected_text
-    page = show(*values)
+        register_schema(producer, schema_id, schema)
+        values[with_schema_id(schema_id, data)] = expected_text
+    page = show_records(*values)
     for offset, expected_text in enumerate(values.values()):
-        record = opened(page, offset)
+        record = expand_record(page, offset)
         expect(record).to_contain_text(expected_text)
         record.locator("summary").press("Enter")
 
 
-def test_binary_data_does_not_ask_for_a_schema_per_record(show):
-    page = show(*(with_id(number, b"") for number in range(1, 51)), expected="404")
-    expect(opened(page, 0)).to_contain_text("more than 16 schemas")
+def test_schema_lookups_for_binary_records_are_limited(show_records):
+    page = show_records(*(with_schema_id(number, b"") for number in range(1, 51)), expected="404")
+    expect(expand_record(page, 0)).to_contain_text("more than 16 schemas")

@@ -18,7 +18,7 @@ pytestmark = pytest.mark.extended(reason="needs Chromium")
 
 END_MS = 1000
 MARGIN_PX = 12
-PAINTED = "new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))"
+WAIT_FOR_PAINT = "new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))"
 
 
 def event(kind, ms, **fields):
@@ -36,7 +36,7 @@ def leader(ms, node, epoch, topic="orders", partition=0):
 
 
 STEPS = [{"at_us": 405_000, "text": "delayed by the test"}]
-RUN = [
+SAMPLE_EVENTS = [
     leader(0, 1, 1),
     leader(600, 2, 2),
     event("node", 500, node=1, state="down", text="kill"),
@@ -58,7 +58,7 @@ RUN = [
 
 
 @pytest.fixture
-def show(page, tmp_path):
+def show_timeline(page, tmp_path):
     def open_events(events, *, histories=(), extra="", **header):
         lines = map(json.dumps, [{"kind": "timeline", "end_us": END_MS * 1000, **header}, *events])
         logs = map(log_of, histories)
@@ -69,11 +69,11 @@ def show(page, tmp_path):
     return open_events
 
 
-def spot(page: Page, lane: str, ms: float, track: str = "") -> tuple[float, float]:
+def coordinates(page: Page, lane: str, ms: float, track: str = "") -> tuple[float, float]:
     """Where a time is in the first row of a track, while the whole run is shown."""
     row = page.locator(f'.lane[title="{lane}"] small', has_text=track).first
     row.evaluate("(row) => row.scrollIntoView({block: 'nearest'})")
-    page.evaluate(PAINTED)
+    page.evaluate(WAIT_FOR_PAINT)
     box = page.locator("#canvas").bounding_box()
     return box["x"] + MARGIN_PX + (box["width"] - 2 * MARGIN_PX) * ms / END_MS, row.bounding_box()["y"] + 5
 
@@ -84,8 +84,8 @@ def expect_text(page: Page, selector: str, *texts: str) -> None:
         expect(page.locator(selector)).to_contain_text(text)
 
 
-def test_everything_is_in_its_lane_at_its_time_and_tells_its_story(show):
-    page = show(RUN)
+def test_each_event_is_drawn_in_its_lane_at_its_time_with_a_tooltip(show_timeline):
+    page = show_timeline(SAMPLE_EVENTS)
     for position, texts in {
         ("Test steps", 50): ["order paid"],
         ("Faults", 650): ["cut between nodes 1 and 2", "for 400.0 ms"],
@@ -99,24 +99,24 @@ def test_everything_is_in_its_lane_at_its_time_and_tells_its_story(show):
         ("pay", 300): ["aborted", "for 350.0 ms"],
         ("shop", 410): ["NOT_LEADER_OR_FOLLOWER", "after 5.0 msdelayed by the test", "leader node 1", "faultcut"],
     }.items():
-        page.mouse.move(*spot(page, *position))
+        page.mouse.move(*coordinates(page, *position))
         expect_text(page, "#tip", *texts)
-    page.mouse.move(*spot(page, "shop", 700))
+    page.mouse.move(*coordinates(page, "shop", 700))
     expect(page.locator("#tip")).to_be_hidden()
     page.click("#findings button")
     expect_text(page, "#story", "assert 1 == 2", "test_shop.py:7")
 
 
-def lanes(page: Page) -> list[str]:
+def lane_names(page: Page) -> list[str]:
     return page.locator(".lane b").all_text_contents()
 
 
-def test_a_topic_has_its_own_writes_reads_and_errors(show):
+def test_a_topic_has_its_own_writes_reads_and_errors(show_timeline):
     mixed = [
         {"topic": "orders", "partition": 0, "records": 3},
         {"topic": "bills", "partition": 1, "records": 1, "error": "MESSAGE_TOO_LARGE"},
     ]
-    page = show(
+    page = show_timeline(
         [
             leader(0, 1, 1, "orders.dlq"),
             leader(0, 1, 1, "__consumer_offsets"),
@@ -125,7 +125,7 @@ def test_a_topic_has_its_own_writes_reads_and_errors(show):
             request(700, "biller", "Fetch", "orders", closed="the connection was closed by the test"),
         ]
     )
-    assert lanes(page) == ["bills", "orders", "orders.dlq", "biller", "shop", "node 1"]
+    assert lane_names(page) == ["bills", "orders", "orders.dlq", "biller", "shop", "node 1"]
     for topic, tracks in {"bills": ["errors"], "orders": ["writes", "reads", "errors"]}.items():
         expect(page.locator(f'.lane[title="{topic}"] small')).to_have_text(tracks)
     expect_text(page, '.lane[title="orders.dlq"]', "no activity")
@@ -135,38 +135,40 @@ def test_a_topic_has_its_own_writes_reads_and_errors(show):
         ("orders", 710, "errors"): "no response",
         ("bills", 110, "errors"): "Produce bills/1: MESSAGE_TOO_LARGE",
     }.items():
-        page.mouse.move(*spot(page, *position))
+        page.mouse.move(*coordinates(page, *position))
         expect_text(page, "#tip", text)
 
 
-def test_errors_of_different_topics_are_listed_separately(show):
-    page = show([request(number, "shop", "Produce", f"topic-{number}", error="INVALID_RECORD") for number in (1, 2)])
+def test_errors_of_different_topics_are_listed_separately(show_timeline):
+    page = show_timeline(
+        [request(number, "shop", "Produce", f"topic-{number}", error="INVALID_RECORD") for number in (1, 2)]
+    )
     expect(page.locator("#list span")).to_contain_text(["topic-1/0: INVALID_RECORD", "topic-2/0: INVALID_RECORD"])
 
 
 @pytest.mark.parametrize("more_topics", [0, 3, 500])
-def test_topics_groups_and_clients_are_on_the_first_screen(show, page, more_topics):
+def test_topics_groups_and_clients_are_on_the_first_screen(show_timeline, page, more_topics):
     page.set_viewport_size({"width": 1300, "height": 800})
-    show([*RUN, *(request(5, "shop", "Produce", f"a-{number}") for number in range(more_topics))])
+    show_timeline([*SAMPLE_EVENTS, *(request(5, "shop", "Produce", f"a-{number}") for number in range(more_topics))])
     for name in ("orders", "billing", "shop"):
         expect(page.locator(f'.lane[title="{name}"]')).to_be_in_viewport(ratio=0.9)
     headings = page.locator("#lanes h2").all_text_contents()
     assert headings == ["Run", "Topics", "Groups", "Clients", "Transactions", "Nodes"]
     if more_topics == 500:
-        assert "491 other topics" in lanes(page)
+        assert "491 other topics" in lane_names(page)
         page.select_option("#topic", "a-499")
         expect_text(page, '.lane[title="a-499"]', "writes")
 
 
-def test_a_delay_ends_with_the_next_one_of_its_link(show):
+def test_delay_fault_ends_at_the_next_delay_change_on_the_same_link(show_timeline):
     changes = [(100, "delay of 5 ms", [1, 2]), (200, "loss of 0", [1, 2]), (400, "delay of 0 ms", [2, 1])]
-    page = show([event("fault", ms, text=text, nodes=nodes, lasts=ms == 100) for ms, text, nodes in changes])
+    page = show_timeline([event("fault", ms, text=text, nodes=nodes, lasts=ms == 100) for ms, text, nodes in changes])
     page.click("#list >> text=delay of 5 ms")
     expect_text(page, "#story", "for 300.0 ms")
 
 
-def test_filters(show):
-    page = show(RUN)
+def test_filters_restrict_the_lanes_and_the_event_list(show_timeline):
+    page = show_timeline(SAMPLE_EVENTS)
     for name, value, shown, gone in [
         ("topic", "payments", "1 request", "shop"),
         ("group", "billing", "2 requests", "audit"),
@@ -184,9 +186,9 @@ def test_filters(show):
     expect(page.locator("#list span")).to_have_text([re.compile("NOT_LEADER_OR_FOLLOWER")])
 
 
-def test_zoom_by_keys_and_pointer(show):
-    def shows(begin, end):
-        page.evaluate(PAINTED)
+def test_zoom_by_keys_and_pointer(show_timeline):
+    def assert_visible_range(begin, end):
+        page.evaluate(WAIT_FOR_PAINT)
         times = [float(time) for time in re.findall(r"[\d.]+", page.inner_text("#range"))]
         assert times == pytest.approx([begin, end], abs=0.003)
 
@@ -196,19 +198,19 @@ def test_zoom_by_keys_and_pointer(show):
         page.mouse.move(*end)
         page.mouse.up()
 
-    page = show(RUN)
-    page.mouse.click(*spot(page, "shop", 110))
+    page = show_timeline(SAMPLE_EVENTS)
+    page.mouse.click(*coordinates(page, "shop", 110))
     for key, begin, end in [("ArrowRight", 0, 1), ("Enter", 0.39, 0.43), ("-", 0.38, 0.46), ("0", 0, 1)]:
         page.keyboard.press(key)
-        shows(begin, end)
+        assert_visible_range(begin, end)
     page.keyboard.press("ArrowUp")
     expect_text(page, "#story", "JoinGroup billing")
-    left, middle = spot(page, "shop", 250), spot(page, "shop", 500)
+    left, middle = coordinates(page, "shop", 250), coordinates(page, "shop", 500)
     y = page.locator("#overview").bounding_box()["y"] + 10
     drag((left[0], y), (middle[0], y))
-    shows(0.25, 0.5)
+    assert_visible_range(0.25, 0.5)
     drag(middle, left)
-    shows(0.3125, 0.5625)
+    assert_visible_range(0.3125, 0.5625)
     page.click("#all")
     page.mouse.move(*middle)
     page.keyboard.down("Control")
@@ -216,29 +218,31 @@ def test_zoom_by_keys_and_pointer(show):
     expect_text(page, "#range", "0.16", "0.83")
 
 
-def test_dark_light_and_a_phone(show):
-    page = show(RUN)
+def test_page_supports_both_color_schemes_and_a_phone_screen(show_timeline):
+    page = show_timeline(SAMPLE_EVENTS)
     page.set_viewport_size({"width": 390, "height": 800})
     seen = set()
     for scheme in ("dark", "light"):
         page.emulate_media(color_scheme=scheme)
-        page.evaluate(PAINTED)
+        page.evaluate(WAIT_FOR_PAINT)
         seen.add(page.locator("#canvas").evaluate("(canvas) => canvas.toDataURL()"))
     assert len(seen) == 2
     assert page.evaluate("document.documentElement.scrollWidth") <= 390
     x = page.locator("#canvas").bounding_box()["x"]
     page.locator('.lane[title="shop"]').scroll_into_view_if_needed()
-    page.evaluate(PAINTED)
+    page.evaluate(WAIT_FOR_PAINT)
     width = page.locator("#canvas").bounding_box()["width"] - 2 * MARGIN_PX
     page.mouse.click(x + MARGIN_PX + width * 0.41, page.locator('.lane[title="shop"]').bounding_box()["y"] + 12)
     expect_text(page, "#story", "NOT_LEADER_OR_FOLLOWER")
 
 
-def test_names_stay_text_and_nothing_is_loaded(show, page):
+def test_names_are_escaped_and_no_external_resource_is_loaded(show_timeline, page):
     name = "</script><!--<em>x</em>"
     loaded = []
     page.on("request", lambda page_request: loaded.append(page_request.url))
-    show([request(1, name, "Produce", name, group=name, error=name), event("failure", 2, text=name)], title=name)
+    show_timeline(
+        [request(1, name, "Produce", name, group=name, error=name), event("failure", 2, text=name)], title=name
+    )
     page.locator("#list button").first.click()
     for selector in ("#title", "#findings", "#lanes", "#story", "#list", "#topic", "#group", "#client"):
         expect_text(page, selector, name)
@@ -246,36 +250,36 @@ def test_names_stay_text_and_nothing_is_loaded(show, page):
     assert loaded == [page.url]
 
 
-def test_a_large_run_is_summed_up_and_says_what_it_leaves_out(show):
+def test_large_run_is_summarized_and_reports_what_is_omitted(show_timeline):
     events = [leader(0, 1 + number % 2, 1, f"topic-{number // 5}", number % 5) for number in range(5000)]
     events += [request(number / 25, f"client-{number % 250}", "Fetch", "topic-1") for number in range(20_000)]
-    page = show(events, requests_left_out=1234, extra="{torn")
+    page = show_timeline(events, requests_left_out=1234, extra="{torn")
     expect_text(page, "#left-out", "1,234 older requests", "50 lanes", "1 unreadable line")
-    page.mouse.click(*spot(page, "node 1", 500, "leader of"))
+    page.mouse.click(*coordinates(page, "node 1", 500, "leader of"))
     expect_text(page, "#story", "node 1 leads 2,500 partitions", "2,450 more")
     assert page.locator("body *").count() < 4000
-    page.mouse.move(*spot(page, "client-199", 500))
+    page.mouse.move(*coordinates(page, "client-199", 500))
     expect_text(page, "#tip", "client-199")
     page.select_option("#client", "client-249")
     expect_text(page, "#lanes", "client-249")
 
 
-def test_an_empty_run(show):
-    page = show([])
+def test_empty_run_is_rendered(show_timeline):
+    page = show_timeline([])
     page.keyboard.press("ArrowDown")
     expect_text(page, "#summary", "0 requests")
 
 
-def test_an_anomaly_comes_with_its_proof(show):
+def test_anomaly_is_shown_with_the_events_that_prove_it(show_timeline):
     history = History.load(ROOT / "rust/chronik-history/corpus/bad/stale-read-deposed-leader.jsonl")
-    page = show([request(7.5, "reader", "Fetch", "t", connection=77)], histories=[history])
+    page = show_timeline([request(7.5, "reader", "Fetch", "t", connection=77)], histories=[history])
     expect_text(page, "#findings", "stale-read")
     expect_text(page, "#story", "0.008000 s", "Expected", "writer at node 2")
     page.click("#story >> text=reader at node 1")
     expect_text(page, "#story", 'response[0="a"], HW 1', "connection77")
 
 
-def test_the_page_of_a_real_cluster(page, tmp_path):
+def test_timeline_of_a_real_cluster_shows_its_events(page, tmp_path):
     with chronik.Cluster(3) as cluster:
         cluster.create_topic("orders")
         old, new = cluster.leader("orders"), cluster.followers("orders")[0]

@@ -3,6 +3,6 @@
 ``arguments`` declares the commands, and each has a module of its name. They reach brokers through the Kafka client in
 ``_kafka``, which ``properties`` configures, and print through ``terminal``.
 
-This package may import ``_common``, ``_add_cluster_options.base``, ``_add_cluster_options.launch``, the limits in ``_add_cluster_options.options``,
+This package may import ``_common``, ``_cluster.base``, ``_cluster.launch``, the limits in ``_cluster.options``,
 ``_kafka``, ``_formats`` and the public modules. Only ``chronik.cli`` imports it.
 """

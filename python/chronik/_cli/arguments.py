@@ -7,7 +7,7 @@ from argparse import REMAINDER, Namespace
 from collections.abc import Callable
 
 from .. import _chronik
-from .._add_cluster_options.options import NODES_MAX
+from .._cluster.options import NODES_MAX
 from .._common.suggestions import did_you_mean
 from .._formats import times
 from .._formats.records import FORMATS

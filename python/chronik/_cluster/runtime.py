@@ -198,8 +198,8 @@ class Runtime:
         internal_credentials = self._internal_credentials(engine)
         if internal_credentials is not None:
             for node in self.nodes.values():
-                credential_registry.remember(node.bootstrap_servers, internal_credentials)
-                credential_registry.remember(node.pinned_bootstrap_servers, internal_credentials)
+                credential_registry.register(node.bootstrap_servers, internal_credentials)
+                credential_registry.register(node.pinned_bootstrap_servers, internal_credentials)
 
     # Faults and the timeline.
 

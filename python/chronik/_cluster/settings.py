@@ -115,11 +115,13 @@ def _select_host_listener(
     source = "advertised.listeners" if "advertised.listeners" in config else "listeners"
     variable = spellings[source]
     controllers = {name.strip().upper() for name in config.get("controller.listener.names", "CONTROLLER").split(",")}
-    listeners = [one for one in _parse_listeners(variable, config[source]) if one.name not in controllers]
-    selected = next((one for one in listeners if one.host in _LOCAL_HOSTS), None)
+    listeners = [
+        listener for listener in _parse_listeners(variable, config[source]) if listener.name not in controllers
+    ]
+    selected = next((listener for listener in listeners if listener.host in _LOCAL_HOSTS), None)
     if selected is None and len(listeners) == 1 and "listeners" not in config:
         selected = listeners[0]
-    if ignored := [one.name for one in listeners if one is not selected]:
+    if ignored := [listener.name for listener in listeners if listener is not selected]:
         warnings.append(
             f"{variable}: ignoring {', '.join(ignored)}, because only the first listener on localhost is used; "
             'for clients in containers, use the setting names "listeners" and "advertised.listeners"'

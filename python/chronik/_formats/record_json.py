@@ -61,7 +61,7 @@ def _parse_headers(headers: Any) -> list[Header]:
     if isinstance(headers, dict):
         headers = [{"name": name, "value": value} for name, value in headers.items()]
     if not isinstance(headers, list) or not all(
-        isinstance(one, dict) and type(one.get("name")) is str for one in headers
+        isinstance(entry, dict) and type(entry.get("name")) is str for entry in headers
     ):
         raise ValueError('"headers" is invalid; expected [{"name": "...", "value": "..."}]')
     # Encoding refuses half a surrogate pair while the line is still known.

@@ -7,7 +7,7 @@
 
 The rules are not here: the checker is `rust/chronik-history`, the same for the simulator and for real processes.
 
-At run time this package may import `_add_cluster_options`, `_kafka`, `_waiting`, `chronik.errors` and the extension module.
+At run time this package may import `_cluster`, `_kafka`, `_waiting`, `chronik.errors` and the extension module.
 """
 
 from .cluster_recording import ClusterRecording

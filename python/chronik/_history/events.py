@@ -62,10 +62,10 @@ class EventLog:
         with self._lock:
             lines = list(self._lines)
             # A send without an answer may have left its records: whoever reads them is not to be called a liar.
-            under_way = [dict(event) for event in self._sends_in_flight.values()]
+            in_flight = [dict(event) for event in self._sends_in_flight.values()]
         lines += [
             _encode(event | {"t_ret_ns": None, "status": "info", "i": index})
-            for index, event in enumerate(under_way, start=len(lines))
+            for index, event in enumerate(in_flight, start=len(lines))
         ]
         return "".join(line + "\n" for line in lines)
 

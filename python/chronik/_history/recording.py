@@ -69,14 +69,14 @@ class SharedState:
         with self._lock:
             self._ends[partition] = max(self._ends[partition], end)
 
-    def increment(self, what: str) -> None:
+    def increment(self, name: str) -> None:
         """One more of these."""
         with self._lock:
-            self._counts[what] += 1
+            self._counts[name] += 1
 
-    def counter(self, what: str) -> int:
+    def counter(self, name: str) -> int:
         """How many of these there are."""
-        return self._counts[what]
+        return self._counts[name]
 
     def report_failure(self, text: str) -> None:
         """Something no checker sees, for example a client that died."""

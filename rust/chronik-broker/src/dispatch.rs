@@ -113,11 +113,11 @@ apis! {
     ShareGroupDescribe => share_group_describe;
     ShareFetch => share_fetch;
     ShareAcknowledge => share_acknowledge;
-    InitializeShareGroupState => share_group_state for_connection InitializeShareGroupStateRequest;
-    ReadShareGroupState => share_group_state for_connection ReadShareGroupStateRequest;
-    WriteShareGroupState => share_group_state for_connection WriteShareGroupStateRequest;
-    DeleteShareGroupState => share_group_state for_connection DeleteShareGroupStateRequest;
-    ReadShareGroupStateSummary => share_group_state for_connection ReadShareGroupStateSummaryRequest;
+    InitializeShareGroupState => share_group_state of InitializeShareGroupStateRequest;
+    ReadShareGroupState => share_group_state of ReadShareGroupStateRequest;
+    WriteShareGroupState => share_group_state of WriteShareGroupStateRequest;
+    DeleteShareGroupState => share_group_state of DeleteShareGroupStateRequest;
+    ReadShareGroupStateSummary => share_group_state of ReadShareGroupStateSummaryRequest;
     StreamsGroupHeartbeat => streams_group_heartbeat;
     StreamsGroupDescribe => streams_group_describe;
     DescribeShareGroupOffsets => describe_share_group_offsets;

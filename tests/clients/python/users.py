@@ -13,7 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NoReturn
 
-from speech import report
+from reporting import report
 
 ATTEMPT_SECONDS = 45
 
@@ -22,7 +22,7 @@ def run_attempts(folder: str, topics: str, attempt: Callable[[str, dict[str, Any
     """Tries each topic with its settings, which have the names of librdkafka.
 
     These clients try a refused login again and again, some inside their constructor, so each attempt has a process
-    that `give_up` can end.
+    that `report_failure_and_exit` can end.
     """
 
     def run(topic: str) -> None:
@@ -30,7 +30,7 @@ def run_attempts(folder: str, topics: str, attempt: Callable[[str, dict[str, Any
         try:
             attempt(topic, json.loads(Path(folder, topic).read_text()))
         except Exception as error:
-            give_up(repr(error))
+            report_failure_and_exit(repr(error))
 
     logging.basicConfig(handlers=[logging.StreamHandler(), AuthenticationFailureHandler()])
     for topic in topics.split(","):
@@ -41,7 +41,7 @@ def run_attempts(folder: str, topics: str, attempt: Callable[[str, dict[str, Any
             raise RuntimeError(f"the attempt at {topic} ended with status {process.exitcode}")
 
 
-def give_up(error: str) -> NoReturn:
+def report_failure_and_exit(error: str) -> NoReturn:
     """Ends an attempt, from whichever thread."""
     report("refused", error=error)
     os._exit(0)
@@ -52,10 +52,10 @@ class AuthenticationFailureHandler(logging.Handler):
 
     def emit(self, record: logging.LogRecord) -> None:
         if any(marker in record.getMessage() for marker in ("AuthenticationFailed", "socket disconnected")):
-            give_up(record.getMessage())
+            report_failure_and_exit(record.getMessage())
 
 
-def keywords(settings: dict[str, str], token_provider: Callable[[str], object]) -> dict[str, Any]:
+def security_options(settings: dict[str, str], token_provider: Callable[[str], object]) -> dict[str, Any]:
     """The settings as kafka-python and aiokafka take them."""
     context = ssl.create_default_context(cadata=settings["ssl.ca.pem"])
     security = {"security_protocol": settings["security.protocol"], "ssl_context": context}

@@ -9,8 +9,8 @@ from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, ConsumerRebalanceListen
 from aiokafka.abc import AbstractTokenProvider
 from aiokafka.admin import AIOKafkaAdminClient, NewPartitions, NewTopic
 from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
-from speech import HEARTBEAT_MS, MEMBER_POLL_MS, TRANSACTIONS, arguments, input_ended, report, report_record
-from users import keywords, run_attempts
+from reporting import HEARTBEAT_MS, MEMBER_POLL_MS, TRANSACTIONS, parse_arguments, report, report_record, watch_stdin
+from users import run_attempts, security_options
 
 
 async def produce(bootstrap: str, topic: str, partitions: str, values: str, **security: Any) -> None:
@@ -41,10 +41,10 @@ async def read(
 
 
 async def member(bootstrap: str, topic: str, group: str) -> None:
-    ended = input_ended()
+    stdin_closed = watch_stdin()
     async with group_consumer(bootstrap, group) as consumer:
-        consumer.subscribe([topic], listener=Listener())
-        while not ended.is_set():
+        consumer.subscribe([topic], listener=AssignmentReporter())
+        while not stdin_closed.is_set():
             polled = await consumer.getmany(timeout_ms=MEMBER_POLL_MS)
             for records in polled.values():
                 for record in records:
@@ -54,7 +54,7 @@ async def member(bootstrap: str, topic: str, group: str) -> None:
                 report("committed")
 
 
-class Listener(ConsumerRebalanceListener):
+class AssignmentReporter(ConsumerRebalanceListener):
     """Says what is assigned after every rebalance."""
 
     def on_partitions_revoked(self, revoked: Any) -> None:
@@ -77,12 +77,12 @@ def group_consumer(bootstrap: str, group: str, **options: Any) -> AIOKafkaConsum
 
 async def transact(bootstrap: str, topic: str, id: str) -> None:
     async with AIOKafkaProducer(bootstrap_servers=bootstrap, transactional_id=id) as producer:
-        for name, is_kept in TRANSACTIONS:
+        for name, should_commit in TRANSACTIONS:
             await producer.begin_transaction()
             for number in range(2):
                 await producer.send_and_wait(topic, f"{name}-{number}".encode(), partition=0)
-            await (producer.commit_transaction() if is_kept else producer.abort_transaction())
-            report("ended", how="commit" if is_kept else "abort")
+            await (producer.commit_transaction() if should_commit else producer.abort_transaction())
+            report("ended", how="commit" if should_commit else "abort")
 
 
 async def copy(bootstrap: str, topic: str, target: str, group: str, id: str, count: str, end: str) -> None:
@@ -112,10 +112,10 @@ async def admin(bootstrap: str, topic: str) -> None:
     )
     report("created")
     report("listed", found=topic in await client.list_topics())
-    report("config", value=await retention(client, topic))
+    report("config", value=await describe_retention(client, topic))
     await client.alter_configs([ConfigResource(ConfigResourceType.TOPIC, topic, configs={"retention.ms": "120000"})])
     report("altered")
-    report("config", value=await retention(client, topic))
+    report("config", value=await describe_retention(client, topic))
     await client.create_partitions({topic: NewPartitions(4)})
     report("grown")
     report("partitions", count=len((await client.describe_topics([topic]))[0]["partitions"]))
@@ -125,21 +125,21 @@ async def admin(bootstrap: str, topic: str) -> None:
     await client.close()
 
 
-async def retention(client: AIOKafkaAdminClient, topic: str) -> str:
+async def describe_retention(client: AIOKafkaAdminClient, topic: str) -> str:
     described = await client.describe_configs([ConfigResource(ConfigResourceType.TOPIC, topic)])
     return next(entry[1] for entry in described[0].resources[0][4] if entry[0] == "retention.ms")
 
 
 def login(bootstrap: str, folder: str, topics: str) -> None:
     def attempt(topic: str, settings: dict[str, Any]) -> None:
-        security = keywords(settings, Token)
+        security = security_options(settings, StaticTokenProvider)
         asyncio.run(produce(bootstrap, topic, "1", topic, **security))
         asyncio.run(read(bootstrap, topic, "1", **security))
 
     run_attempts(folder, topics, attempt)
 
 
-class Token(AbstractTokenProvider):
+class StaticTokenProvider(AbstractTokenProvider):
     """Always gives the same token."""
 
     def __init__(self, text: str) -> None:
@@ -152,8 +152,8 @@ class Token(AbstractTokenProvider):
 JOBS = {"produce": produce, "read": read, "member": member, "transact": transact, "copy": copy, "admin": admin}
 
 if __name__ == "__main__":
-    job, named = arguments()
+    job, arguments = parse_arguments()
     if job == "login":
-        login(**named)
+        login(**arguments)
     else:
-        asyncio.run(JOBS[job](**named))
+        asyncio.run(JOBS[job](**arguments))

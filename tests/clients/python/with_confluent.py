@@ -16,8 +16,8 @@ from confluent_kafka.admin import (
     NewTopic,
     ResourceType,
 )
-from speech import HEARTBEAT_MS, MEMBER_POLL_MS, TRANSACTIONS, arguments, input_ended, report
-from users import give_up, run_attempts
+from reporting import HEARTBEAT_MS, MEMBER_POLL_MS, TRANSACTIONS, parse_arguments, report, watch_stdin
+from users import report_failure_and_exit, run_attempts
 
 PROTOCOL = os.environ.get("GROUP_PROTOCOL", "classic")
 TOKEN_SECONDS = 600
@@ -75,11 +75,11 @@ def report_records(messages: list[Message]) -> list[Message]:
 
 
 def member(bootstrap: str, topic: str, group: str) -> None:
-    ended = input_ended()
+    stdin_closed = watch_stdin()
     consumer = group_consumer(bootstrap, group)
     consumer.subscribe([topic])
     assigned: list[int] | None = None
-    while not ended.is_set():
+    while not stdin_closed.is_set():
         if report_records(poll(consumer)):
             consumer.commit(asynchronous=False)
             report("committed")
@@ -105,12 +105,12 @@ def group_consumer(bootstrap: str, group: str) -> Consumer:
 
 
 def share(bootstrap: str, topic: str, group: str, release: str = "") -> None:
-    ended = input_ended()
+    stdin_closed = watch_stdin()
     consumer = ShareConsumer(
         {"bootstrap.servers": bootstrap, "group.id": group, "share.acknowledgement.mode": "explicit"}
     )
     consumer.subscribe([topic])
-    while not ended.is_set():
+    while not stdin_closed.is_set():
         messages = list(consumer.poll(timeout=MEMBER_POLL_MS / 1000))
         for message in messages:
             if message.error() is not None:
@@ -131,17 +131,17 @@ def share(bootstrap: str, topic: str, group: str, release: str = "") -> None:
 def transact(bootstrap: str, topic: str, id: str) -> None:
     producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": id})
     producer.init_transactions(30)
-    for name, is_kept in TRANSACTIONS:
+    for name, should_commit in TRANSACTIONS:
         producer.begin_transaction()
         for number in range(2):
             producer.produce(topic, f"{name}-{number}".encode(), partition=0)
         producer.flush(30)
-        end_transaction(producer, is_kept)
-        report("ended", how="commit" if is_kept else "abort")
+        end_transaction(producer, should_commit)
+        report("ended", how="commit" if should_commit else "abort")
 
 
-def end_transaction(producer: Producer, is_kept: bool) -> None:
-    if is_kept:
+def end_transaction(producer: Producer, should_commit: bool) -> None:
+    if should_commit:
         producer.commit_transaction(30)
     else:
         producer.abort_transaction(30)
@@ -170,35 +170,35 @@ def copy(bootstrap: str, topic: str, target: str, group: str, id: str, count: st
 
 def admin(bootstrap: str, topic: str) -> None:
     client = AdminClient({"bootstrap.servers": bootstrap})
-    wait(
+    wait_for_results(
         client.create_topics(
             [NewTopic(topic, num_partitions=2, replication_factor=3, config={"retention.ms": "60000"})]
         )
     )
     report("created")
     report("listed", found=topic in client.list_topics(timeout=30).topics)
-    report("config", value=retention(client, topic))
+    report("config", value=describe_retention(client, topic))
     entry = ConfigEntry("retention.ms", "120000", incremental_operation=AlterConfigOpType.SET)
     resource = ConfigResource(ResourceType.TOPIC, topic, incremental_configs=[entry])
-    wait(client.incremental_alter_configs([resource]))
+    wait_for_results(client.incremental_alter_configs([resource]))
     report("altered")
-    report("config", value=retention(client, topic))
-    wait(client.create_partitions([NewPartitions(topic, 4)]))
+    report("config", value=describe_retention(client, topic))
+    wait_for_results(client.create_partitions([NewPartitions(topic, 4)]))
     report("grown")
     report("partitions", count=len(client.list_topics(timeout=30).topics[topic].partitions))
-    wait(client.delete_topics([topic]))
+    wait_for_results(client.delete_topics([topic]))
     report("deleted")
     report("listed", found=topic in client.list_topics(timeout=30).topics)
 
 
-def wait(futures: dict[Any, Any]) -> Any:
+def wait_for_results(futures: dict[Any, Any]) -> Any:
     """Waits for all answers of the admin client; the last one."""
     results = [future.result(30) for future in futures.values()]
     return results[-1]
 
 
-def retention(client: AdminClient, topic: str) -> str:
-    return wait(client.describe_configs([ConfigResource(ResourceType.TOPIC, topic)]))["retention.ms"].value
+def describe_retention(client: AdminClient, topic: str) -> str:
+    return wait_for_results(client.describe_configs([ConfigResource(ResourceType.TOPIC, topic)]))["retention.ms"].value
 
 
 def login(bootstrap: str, folder: str, topics: str) -> None:
@@ -210,7 +210,7 @@ def login(bootstrap: str, folder: str, topics: str) -> None:
 
     def on_error(error: KafkaError) -> None:
         if error.code() == KafkaError._AUTHENTICATION:
-            give_up(str(error))
+            report_failure_and_exit(str(error))
 
     run_attempts(folder, topics, attempt)
 
@@ -227,5 +227,5 @@ JOBS = {
 }
 
 if __name__ == "__main__":
-    job, named = arguments()
-    JOBS[job](**named)
+    job, arguments = parse_arguments()
+    JOBS[job](**arguments)

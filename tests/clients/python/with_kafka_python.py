@@ -14,11 +14,11 @@ from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import ConfigResource, ConfigResourceType, NewPartitions, NewTopic
 from kafka.consumer.subscription_state import ConsumerRebalanceListener
 from kafka.structs import OffsetAndMetadata
-from speech import HEARTBEAT_MS, TRANSACTIONS, arguments, input_ended, report, report_record
-from users import keywords, run_attempts
+from reporting import HEARTBEAT_MS, TRANSACTIONS, parse_arguments, report, report_record, watch_stdin
+from users import run_attempts, security_options
 
-IS_OLD = kafka.__version__.startswith("2.")
-if IS_OLD:
+IS_VERSION_2 = kafka.__version__.startswith("2.")
+if IS_VERSION_2:
     from kafka.sasl.oauth import AbstractTokenProvider
 else:
     from kafka.net.sasl.oauth import AbstractTokenProvider
@@ -53,10 +53,10 @@ def read(
 
 
 def member(bootstrap: str, topic: str, group: str) -> None:
-    ended = input_ended()
+    stdin_closed = watch_stdin()
     consumer = group_consumer(bootstrap, group)
-    consumer.subscribe([topic], listener=Listener(consumer))
-    while not ended.is_set():
+    consumer.subscribe([topic], listener=AssignmentReporter(consumer))
+    while not stdin_closed.is_set():
         polled = consumer.poll(timeout_ms=JOINING_POLL_MS)
         for records in polled.values():
             for record in records:
@@ -67,7 +67,7 @@ def member(bootstrap: str, topic: str, group: str) -> None:
     consumer.close()
 
 
-class Listener(ConsumerRebalanceListener):
+class AssignmentReporter(ConsumerRebalanceListener):
     """Says what is assigned after every rebalance."""
 
     def __init__(self, consumer: KafkaConsumer) -> None:
@@ -94,18 +94,18 @@ def group_consumer(bootstrap: str, group: str, **options: Any) -> KafkaConsumer:
 def transact(bootstrap: str, topic: str, id: str) -> None:
     producer = KafkaProducer(bootstrap_servers=bootstrap, transactional_id=id)
     producer.init_transactions()
-    for name, is_kept in TRANSACTIONS:
+    for name, should_commit in TRANSACTIONS:
         producer.begin_transaction()
         for number in range(2):
             producer.send(topic, f"{name}-{number}".encode(), partition=0)
         producer.flush()
-        end_transaction(producer, is_kept)
-        report("ended", how="commit" if is_kept else "abort")
+        end_transaction(producer, should_commit)
+        report("ended", how="commit" if should_commit else "abort")
     producer.close()
 
 
-def end_transaction(producer: KafkaProducer, is_kept: bool) -> None:
-    if is_kept:
+def end_transaction(producer: KafkaProducer, should_commit: bool) -> None:
+    if should_commit:
         producer.commit_transaction()
     else:
         producer.abort_transaction()
@@ -128,7 +128,7 @@ def copy(bootstrap: str, topic: str, target: str, group: str, id: str, count: st
         next_offset = records[-1].offset + 1
         producer.send_offsets_to_transaction(
             {TopicPartition(topic, 0): OffsetAndMetadata(next_offset, "", -1)},
-            group if IS_OLD else consumer.group_metadata(),
+            group if IS_VERSION_2 else consumer.group_metadata(),
         )
         producer.flush()
         if end == "commit":
@@ -148,10 +148,10 @@ def admin(bootstrap: str, topic: str) -> None:
     )
     report("created")
     report("listed", found=topic in client.list_topics())
-    report("config", value=retention(client, topic))
+    report("config", value=describe_retention(client, topic))
     client.alter_configs([ConfigResource(ConfigResourceType.TOPIC, topic, configs={"retention.ms": "120000"})])
     report("altered")
-    report("config", value=retention(client, topic))
+    report("config", value=describe_retention(client, topic))
     client.create_partitions({topic: NewPartitions(4)})
     report("grown")
     report("partitions", count=len(client.describe_topics([topic])[0]["partitions"]))
@@ -161,23 +161,23 @@ def admin(bootstrap: str, topic: str) -> None:
     client.close()
 
 
-def retention(client: KafkaAdminClient, topic: str) -> str | None:
+def describe_retention(client: KafkaAdminClient, topic: str) -> str | None:
     described = client.describe_configs([ConfigResource(ConfigResourceType.TOPIC, topic)])
-    if IS_OLD:
+    if IS_VERSION_2:
         return next(entry[1] for entry in described[0].resources[0][4] if entry[0] == "retention.ms")
     return described["topic"][topic]["retention.ms"]["value"]
 
 
 def login(bootstrap: str, folder: str, topics: str) -> None:
     def attempt(topic: str, settings: dict[str, Any]) -> None:
-        security = keywords(settings, Token)
+        security = security_options(settings, StaticTokenProvider)
         produce(bootstrap, topic, "1", topic, **security)
         read(bootstrap, topic, "1", **security)
 
     run_attempts(folder, topics, attempt)
 
 
-class Token(AbstractTokenProvider):
+class StaticTokenProvider(AbstractTokenProvider):
     """Always gives the same token."""
 
     def __init__(self, text: str) -> None:
@@ -198,5 +198,5 @@ JOBS = {
 }
 
 if __name__ == "__main__":
-    job, named = arguments()
-    JOBS[job](**named)
+    job, arguments = parse_arguments()
+    JOBS[job](**arguments)

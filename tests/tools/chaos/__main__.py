@@ -16,8 +16,8 @@ from pathlib import Path
 from tests.tools.parity.reference import missing_tool
 
 from .apache_kafka import run_kafka
-from .run import HISTORY_FILE, TIMELINE_FILE, Outcome, failover_times, quantile, run_for
-from .stock import Stock
+from .preload import PreloadedData
+from .run import HISTORY_FILE, TIMELINE_FILE, RunResult, format_failovers, quantile, run_random_faults
 
 OPERATIONS_PER_SECOND_MIN = 200_000 / 600
 FAILOVER_P99_SECONDS_MAX = 2.0
@@ -25,31 +25,31 @@ SEED_MAX = 2**32
 
 
 def main() -> int:
-    options = arguments()
+    options = parse_arguments()
     # A run takes minutes; what it found is to be seen also where the output goes to a file.
     sys.stdout.reconfigure(line_buffering=True)
     if options.kafka:
         for number in range(options.runs):
             with tempfile.TemporaryDirectory(prefix="chronik-chaos-", dir=options.dir) as name:
-                run_kafka(Path(name), options.seed + number, options.seconds, stock_of(options))
+                run_kafka(Path(name), options.seed + number, options.seconds, preload_from_options(options))
         return 0
     folder = Path(tempfile.mkdtemp(prefix="chronik-chaos-", dir=options.dir))
-    outcomes = []
+    results = []
     for number in range(options.runs):
-        stock = stock_of(options)
-        outcome = run_for(
-            folder / f"run-{number}", options.seed + number, options.seconds, stock, timeline=options.timeline
+        preload = preload_from_options(options)
+        result = run_random_faults(
+            folder / f"run-{number}", options.seed + number, options.seconds, preload, timeline=options.timeline
         )
-        outcomes.append(outcome)
-        if outcome.problems:
-            print(f"seed {outcome.seed}: kept {outcome.folder / HISTORY_FILE} and the logs beside it")
-            print(f"seed {outcome.seed}: timeline {outcome.folder / TIMELINE_FILE}")
+        results.append(result)
+        if result.problems:
+            print(f"seed {result.seed}: kept {result.folder / HISTORY_FILE} and the logs beside it")
+            print(f"seed {result.seed}: timeline {result.folder / TIMELINE_FILE}")
         else:
             if options.timeline:
-                page = (outcome.folder / TIMELINE_FILE).rename(folder / f"seed-{outcome.seed}.html")
-                print(f"seed {outcome.seed}: timeline {page}")
-            shutil.rmtree(outcome.folder)
-    failures = check_limits(outcomes, options.runs * options.seconds)
+                page = (result.folder / TIMELINE_FILE).rename(folder / f"seed-{result.seed}.html")
+                print(f"seed {result.seed}: timeline {page}")
+            shutil.rmtree(result.folder)
+    failures = check_limits(results, options.runs * options.seconds)
     for failure in failures:
         print(f"chaos: {failure}")
     if not any(folder.iterdir()):
@@ -57,7 +57,7 @@ def main() -> int:
     return 1 if failures else 0
 
 
-def arguments() -> argparse.Namespace:
+def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="python -m tests.tools.chaos", description="Chaos on three chronik-server processes."
     )
@@ -77,19 +77,19 @@ def arguments() -> argparse.Namespace:
     return options
 
 
-def stock_of(options: argparse.Namespace) -> Stock | None:
-    return Stock(options.gigabytes, options.partitions) if options.gigabytes or options.partitions else None
+def preload_from_options(options: argparse.Namespace) -> PreloadedData | None:
+    return PreloadedData(options.gigabytes, options.partitions) if options.gigabytes or options.partitions else None
 
 
-def check_limits(outcomes: list[Outcome], seconds: float) -> list[str]:
+def check_limits(results: list[RunResult], seconds: float) -> list[str]:
     """The limits that were not held; prints the sums."""
-    operations = sum(outcome.operations for outcome in outcomes)
-    failovers = [second for outcome in outcomes for second in outcome.failovers_seconds]
+    operations = sum(result.operations for result in results)
+    failovers = [second for result in results for second in result.failovers_seconds]
     p99 = quantile(failovers, 0.99)
-    problems = sum(len(outcome.problems) for outcome in outcomes)
-    seeds = " ".join(str(outcome.seed) for outcome in outcomes)
-    print(f"chaos: seeds {seeds}; {operations} operations, {problems} anomalies; {failover_times(failovers)}")
-    failures = [f"seed {outcome.seed} failed" for outcome in outcomes if outcome.problems]
+    problems = sum(len(result.problems) for result in results)
+    seeds = " ".join(str(result.seed) for result in results)
+    print(f"chaos: seeds {seeds}; {operations} operations, {problems} anomalies; {format_failovers(failovers)}")
+    failures = [f"seed {result.seed} failed" for result in results if result.problems]
     if operations < OPERATIONS_PER_SECOND_MIN * seconds:
         failures.append(f"{operations} operations; at least {OPERATIONS_PER_SECOND_MIN * seconds:.0f} must be checked")
     if p99 > FAILOVER_P99_SECONDS_MAX:

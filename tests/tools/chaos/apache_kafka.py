@@ -10,14 +10,14 @@ from pathlib import Path
 from signal import SIGTERM
 
 from chronik.testing import Recording
-from tests.tools.parity.reference import format_storage, java, settings_of_a_member
+from tests.tools.parity.reference import cluster_node_settings, format_storage, java
 
 from .faults import Faults
-from .run import HISTORY_FILE, TOPIC, create_topics, failover_times, failovers
+from .preload import PreloadedData
+from .run import HISTORY_FILE, TOPIC, create_topics, format_failovers, measure_failovers
 from .servers import NODES, Servers
-from .stock import Stock
 
-FAULTS = (Faults.kill_leader, Faults.kill_some, Faults.kill_all, Faults.freeze, Faults.restart_in_turn)
+FAULTS = (Faults.kill_leader, Faults.kill_node, Faults.kill_all, Faults.freeze, Faults.rolling_restart)
 HEAP = "-Xmx2G"
 
 
@@ -31,18 +31,18 @@ class KafkaServers(Servers):
     def _command(self, id: int) -> list[str]:
         return java(HEAP, "kafka.Kafka", str(self._folder / f"node{id}.properties"))
 
-    def _write_file(self, id: int) -> None:
-        real, controllers = self._real[id], {other: self._real[other].raft for other in NODES}
-        addresses = {"brokers": real.pinned, "clients": real.kafka, "advertised": self.addresses[id]}
-        settings = settings_of_a_member(id, self._folder / f"data{id}", controllers, **addresses)
+    def _write_config(self, id: int) -> None:
+        listen, controllers = self._listen_addresses[id], {other: self._listen_addresses[other].raft for other in NODES}
+        addresses = {"brokers": listen.pinned, "clients": listen.kafka, "advertised": self.addresses[id]}
+        settings = cluster_node_settings(id, self._folder / f"data{id}", controllers, **addresses)
         format_storage(self._folder / f"node{id}.properties", settings)
 
 
-def run_kafka(folder: Path, seed: int, seconds: float, stock: Stock | None) -> None:
+def run_kafka(folder: Path, seed: int, seconds: float, preload: PreloadedData | None) -> None:
     """So many seconds of faults by chance; prints the failovers, and what is missing of the stock."""
     servers = KafkaServers(folder)
     try:
-        create_topics(servers, stock)
+        create_topics(servers, preload)
         history = Recording(servers.addresses, TOPIC, seed=seed)
         faults = Faults(servers, history, TOPIC, seed)
         history.start()
@@ -53,9 +53,11 @@ def run_kafka(folder: Path, seed: int, seconds: float, stock: Stock | None) -> N
         finally:
             history.abandon()
         history.save(folder / HISTORY_FILE)
-        times = failover_times(failovers(folder / HISTORY_FILE, faults.leader_kills_ns))
+        times = format_failovers(measure_failovers(folder / HISTORY_FILE, faults.leader_kills_ns))
         print(f"Apache Kafka, seed {seed}: {faults.counts.total()} faults; {times}")
-        if stock:
-            print("\n".join(stock.missing(servers.bootstrap_servers, seed)) or "no record of the stock is missing")
+        if preload:
+            print(
+                "\n".join(preload.find_problems(servers.bootstrap_servers, seed)) or "no record of the stock is missing"
+            )
     finally:
         servers.close()

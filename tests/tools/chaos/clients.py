@@ -19,7 +19,7 @@ IN_FLIGHT_MAX = 200
 SEND_PAUSE_SECONDS = 0.004
 POLL_MS = 200
 CLOSE_SECONDS = 60.0
-QUICKLY = {
+FAST_RETRIES = {
     "request_timeout_ms": 5000,
     "retry_backoff_ms": 20,
     "reconnect_backoff_ms": 20,
@@ -28,14 +28,14 @@ QUICKLY = {
 }
 
 
-class RealClients:
+class KafkaPythonClients:
     """The clients, each with its thread, until the block ends. `failures` are sends the producer gave up."""
 
     def __init__(self, servers: Servers, history: History, topic: str) -> None:
         self._servers = servers
         self._history = history
         self._topic = topic
-        self._ended = threading.Event()
+        self._stop = threading.Event()
         self._in_flight_slots = threading.BoundedSemaphore(IN_FLIGHT_MAX)
         self.sent = 0
         self.consumed = 0
@@ -43,22 +43,22 @@ class RealClients:
         work: list[tuple[str, Callable[[], None]]] = [("producer", self._produce)]
         work += [(f"rack-{id}", partial(self._consume, id)) for id in NODES]
         self._threads = [
-            threading.Thread(target=self._guard, args=pair, name=f"chaos-{pair[0]}", daemon=True) for pair in work
+            threading.Thread(target=self._run_client, args=pair, name=f"chaos-{pair[0]}", daemon=True) for pair in work
         ]
 
-    def __enter__(self) -> RealClients:
+    def __enter__(self) -> KafkaPythonClients:
         for thread in self._threads:
             thread.start()
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._ended.set()
+        self._stop.set()
         for thread in self._threads:
             thread.join(CLOSE_SECONDS + DELIVERY_MS / 1000)
             if thread.is_alive():
                 self.failures.append(f"{thread.name} did not end")
 
-    def _guard(self, name: str, work: Callable[[], None]) -> None:
+    def _run_client(self, name: str, work: Callable[[], None]) -> None:
         try:
             work()
         except Exception:  # a client that died proves nothing
@@ -66,12 +66,12 @@ class RealClients:
 
     def _produce(self) -> None:
         producer = KafkaProducer(
-            bootstrap_servers=self._servers.bootstrap_servers, delivery_timeout_ms=DELIVERY_MS, **QUICKLY
+            bootstrap_servers=self._servers.bootstrap_servers, delivery_timeout_ms=DELIVERY_MS, **FAST_RETRIES
         )
         recorded = self._history.wrap(producer, client_name="kafka-python")
         try:
             for number in itertools.count():
-                if self._ended.wait(SEND_PAUSE_SECONDS):
+                if self._stop.wait(SEND_PAUSE_SECONDS):
                     break
                 if not self._in_flight_slots.acquire(timeout=0.1):
                     continue
@@ -89,14 +89,14 @@ class RealClients:
             group_id=None,
             auto_offset_reset="earliest",
             client_rack=f"rack-{id}",
-            **QUICKLY,
+            **FAST_RETRIES,
         )
         recorded = self._history.wrap(consumer, client_name=f"kafka-python-rack-{id}")
         try:
             partition = TopicPartition(self._topic, 0)
             recorded.assign([partition])
             recorded.seek(partition, 0)
-            while not self._ended.is_set():
+            while not self._stop.is_set():
                 self.consumed += sum(map(len, recorded.poll(timeout_ms=POLL_MS).values()))
         finally:
             consumer.close()

@@ -19,7 +19,7 @@ PROXY = Path(__file__).with_name("proxy.py")
 
 
 @dataclass(frozen=True)
-class Addresses:
+class ListenAddresses:
     """Where a node really listens."""
 
     kafka: str
@@ -30,10 +30,10 @@ class Addresses:
 class Network:
     """The links, carried by a process of proxies. Until a fault is asked for, all is well."""
 
-    def __init__(self, nodes: Mapping[int, Addresses]) -> None:
+    def __init__(self, nodes: Mapping[int, ListenAddresses]) -> None:
         self._nodes = tuple(nodes)
-        links = [(f"client>{id}", real.kafka) for id, real in nodes.items()]
-        links += [(f"client>{id}-pinned", real.pinned) for id, real in nodes.items()]
+        links = [(f"client>{id}", listen.kafka) for id, listen in nodes.items()]
+        links += [(f"client>{id}-pinned", listen.pinned) for id, listen in nodes.items()]
         links += [(f"{a}>{b}", nodes[b].raft) for a in nodes for b in nodes if a != b]
         self._names = [name for name, _ in links]
         self._lock = threading.Lock()
@@ -45,7 +45,7 @@ class Network:
             bufsize=1,
         )
         self._ports: dict[str, int] = self._read_response()
-        self._shapes = {
+        self._link_states = {
             (name, direction): (False, 0.0) for name in self._names for direction in ("forward", "backward")
         }
 
@@ -64,9 +64,9 @@ class Network:
 
     def cut(self, a: int, b: int, *, one_way: bool = False) -> None:
         """Holds what goes from a to b, and, unless one way, from b to a."""
-        self._shape(f"{a}>{b}", "forward", held=True)
+        self._set_link_state(f"{a}>{b}", "forward", held=True)
         if not one_way:
-            self._shape(f"{b}>{a}", "forward", held=True)
+            self._set_link_state(f"{b}>{a}", "forward", held=True)
 
     def isolate(self, node: int) -> None:
         """Cuts a node off from all others; its clients still reach it."""
@@ -74,31 +74,31 @@ class Network:
             if other != node:
                 self.cut(node, other)
 
-    def cut_clients(self, node: int, ways: Iterable[str]) -> None:
+    def cut_clients(self, node: int, directions: Iterable[str]) -> None:
         """Holds what goes from clients to a node ("forward"), from it to clients ("backward"), or both."""
-        for direction in ways:
-            self._shape(f"client>{node}", direction, held=True)
-            self._shape(f"client>{node}-pinned", direction, held=True)
+        for direction in directions:
+            self._set_link_state(f"client>{node}", direction, held=True)
+            self._set_link_state(f"client>{node}-pinned", direction, held=True)
 
     def delay(self, a: int, b: int, ms: float) -> None:
         """What goes from a to b takes that long, and up to twice that."""
-        self._shape(f"{a}>{b}", "forward", delay_ms=ms)
+        self._set_link_state(f"{a}>{b}", "forward", delay_ms=ms)
 
     def delay_clients(self, node: int, ms: float) -> None:
         """What goes between clients and a node takes that long in each direction, and up to twice that."""
         for direction in ("forward", "backward"):
-            self._shape(f"client>{node}", direction, delay_ms=ms)
-            self._shape(f"client>{node}-pinned", direction, delay_ms=ms)
+            self._set_link_state(f"client>{node}", direction, delay_ms=ms)
+            self._set_link_state(f"client>{node}-pinned", direction, delay_ms=ms)
 
     def reset(self, name: str) -> None:
         """Ends all connections of a link, such as "1>2", "client>1" or "client>1-pinned"."""
-        self._command({"reset": name})
+        self._send_command({"reset": name})
 
     def recover(self) -> None:
         """All links are well again; what they held arrives."""
-        for name, direction in self._shapes:
-            if self._shapes[name, direction] != (False, 0.0):
-                self._shape(name, direction)
+        for name, direction in self._link_states:
+            if self._link_states[name, direction] != (False, 0.0):
+                self._set_link_state(name, direction)
 
     def names(self) -> list[str]:
         """All links."""
@@ -108,11 +108,11 @@ class Network:
         self._process.kill()
         self._process.communicate(timeout=10)
 
-    def _shape(self, name: str, direction: str, *, held: bool = False, delay_ms: float = 0.0) -> None:
-        self._shapes[name, direction] = (held, delay_ms)
-        self._command({"shape": name, "direction": direction, "held": held, "delay_ms": delay_ms})
+    def _set_link_state(self, name: str, direction: str, *, held: bool = False, delay_ms: float = 0.0) -> None:
+        self._link_states[name, direction] = (held, delay_ms)
+        self._send_command({"shape": name, "direction": direction, "held": held, "delay_ms": delay_ms})
 
-    def _command(self, command: dict[str, object]) -> None:
+    def _send_command(self, command: dict[str, object]) -> None:
         with self._lock:
             assert self._process.stdin is not None
             self._process.stdin.write(json.dumps(command) + "\n")

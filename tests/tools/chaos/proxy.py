@@ -40,7 +40,7 @@ class Direction:
         else:
             self._is_open.set()
 
-    async def carry(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def relay(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while data := await reader.read(CHUNK_BYTES):
             if self.delay_seconds:
                 await asyncio.sleep(self.delay_seconds)
@@ -56,58 +56,58 @@ class Link:
         host, _, port = destination.rpartition(":")
         self._destination = (host, int(port))
         self.forward, self.backward = Direction(), Direction()
-        self._carried: set[asyncio.Task[None]] = set()
+        self._connections: set[asyncio.Task[None]] = set()
 
     async def listen(self) -> int:
         server = await asyncio.start_server(self._accept, "127.0.0.1", 0, limit=CHUNK_BYTES)
         return int(server.sockets[0].getsockname()[1])
 
     def reset(self) -> None:
-        for task in self._carried:
+        for task in self._connections:
             task.cancel()
 
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         task = asyncio.current_task()
         assert task is not None
-        self._carried.add(task)
+        self._connections.add(task)
         try:
-            await self._carry(reader, writer)
+            await self._relay_connection(reader, writer)
         except asyncio.CancelledError:
-            break_off(writer)
+            reset_connection(writer)
         except OSError:
             writer.close()
         finally:
-            self._carried.discard(task)
+            self._connections.discard(task)
 
-    async def _carry(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        far_reader, far_writer = await asyncio.open_connection(*self._destination, limit=CHUNK_BYTES)
-        for end in (writer, far_writer):
+    async def _relay_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        upstream_reader, upstream_writer = await asyncio.open_connection(*self._destination, limit=CHUNK_BYTES)
+        for end in (writer, upstream_writer):
             end.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        ways = [
-            asyncio.create_task(self.forward.carry(reader, far_writer)),
-            asyncio.create_task(self.backward.carry(far_reader, writer)),
+        relays = [
+            asyncio.create_task(self.forward.relay(reader, upstream_writer)),
+            asyncio.create_task(self.backward.relay(upstream_reader, writer)),
         ]
         try:
-            await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
-            far_writer.close()
+            await asyncio.wait(relays, return_when=asyncio.FIRST_COMPLETED)
+            upstream_writer.close()
             writer.close()
         except asyncio.CancelledError:
-            break_off(far_writer)
+            reset_connection(upstream_writer)
             raise
         finally:
-            for task in ways:
+            for task in relays:
                 task.cancel()
-            await asyncio.gather(*ways, return_exceptions=True)
+            await asyncio.gather(*relays, return_exceptions=True)
 
 
-def break_off(writer: asyncio.StreamWriter) -> None:
+def reset_connection(writer: asyncio.StreamWriter) -> None:
     """Ends a connection with a reset."""
     with contextlib.suppress(OSError):
         writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET_ON_CLOSE)
     writer.transport.abort()
 
 
-def obey(links: dict[str, Link], command: dict[str, Any]) -> None:
+def execute_command(links: dict[str, Link], command: dict[str, Any]) -> None:
     if "reset" in command:
         links[command["reset"]].reset()
         return
@@ -123,12 +123,12 @@ async def main() -> None:
     loop = asyncio.get_running_loop()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(commands), sys.stdin)
     while line := await commands.readline():
-        obey(links, json.loads(line))
+        execute_command(links, json.loads(line))
         print_json("done")
 
 
-def print_json(what: object) -> None:
-    sys.stdout.write(json.dumps(what) + "\n")
+def print_json(value: object) -> None:
+    sys.stdout.write(json.dumps(value) + "\n")
     sys.stdout.flush()
 
 

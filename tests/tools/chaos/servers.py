@@ -15,13 +15,13 @@ import chronik
 from chronik.testing import Connection, wait_for
 from tests.support.ports import free_ports
 
-from .network import Addresses, Network
+from .network import ListenAddresses, Network
 from .timeline import Timeline
 
 NODES = (1, 2, 3)
 LISTENERS = ("kafka", "pinned", "raft")
-NOWHERE = "127.0.0.1:1"
-PROGRAM = Path(sys.executable).parent / "chronik-server"
+UNREACHABLE_ADDRESS = "127.0.0.1:1"
+SERVER_BINARY = Path(sys.executable).parent / "chronik-server"
 
 
 class Servers:
@@ -37,8 +37,8 @@ class Servers:
         self._read_gate = read_gate
         self.timeline = Timeline()
         ports = iter(free_ports(len(NODES) * len(LISTENERS)))
-        self._real = {id: Addresses(*(f"127.0.0.1:{next(ports)}" for _ in LISTENERS)) for id in NODES}
-        self.network = Network(self._real)
+        self._listen_addresses = {id: ListenAddresses(*(f"127.0.0.1:{next(ports)}" for _ in LISTENERS)) for id in NODES}
+        self.network = Network(self._listen_addresses)
         self.addresses = {id: f"127.0.0.1:{self.network.kafka_port(id)}" for id in NODES}
         self.pinned_addresses = {id: f"127.0.0.1:{self.network.pinned_port(id)}" for id in NODES}
         self.bootstrap_servers = ",".join(self.addresses.values())
@@ -47,9 +47,9 @@ class Servers:
         self._removal: threading.Thread | None = None
         try:
             for id in NODES:
-                self._write_file(id)
+                self._write_config(id)
                 self.start(id)
-            self.wait_until_whole()
+            self.wait_until_healthy()
         except BaseException:
             self.close()
             raise
@@ -68,17 +68,17 @@ class Servers:
             process = subprocess.Popen(self._command(id), env=environment, stdout=log, stderr=log)
         with self._lock:
             self._running[id] = process
-        self.timeline.node(id, "running", "started")
+        self.timeline.record_node_state(id, "running", "started")
 
     def kill(self, *ids: int) -> None:
         """`kill -9`, all at once, and waits until they are gone."""
         with self._lock:
-            ending = [process for id in ids if (process := self._running.pop(id, None)) is not None]
-        for process in ending:
+            processes = [process for id in ids if (process := self._running.pop(id, None)) is not None]
+        for process in processes:
             process.kill()
         for id in ids:
-            self.timeline.node(id, "down", "kill -9")
-        for process in ending:
+            self.timeline.record_node_state(id, "down", "kill -9")
+        for process in processes:
             process.wait(10)
 
     def terminate(self, id: int) -> int:
@@ -87,16 +87,16 @@ class Servers:
             process = self._running.pop(id)
         process.terminate()
         status = process.wait(self.recovery_seconds)
-        self.timeline.node(id, "down", "SIGTERM")
+        self.timeline.record_node_state(id, "down", "SIGTERM")
         return status
 
     def freeze(self, id: int) -> None:
         self._running[id].send_signal(signal.SIGSTOP)
-        self.timeline.node(id, "frozen", "SIGSTOP")
+        self.timeline.record_node_state(id, "frozen", "SIGSTOP")
 
     def thaw(self, id: int) -> None:
         self._running[id].send_signal(signal.SIGCONT)
-        self.timeline.node(id, "running", "SIGCONT")
+        self.timeline.record_node_state(id, "running", "SIGCONT")
 
     def fill_disk(self, id: int, file_bytes_max: int) -> None:
         """No file of this node grows beyond that: writes fail as on a full disk."""
@@ -128,8 +128,10 @@ class Servers:
     def unexpected_exits(self) -> list[str]:
         """Processes that ended and were not told to."""
         with self._lock:
-            ended = {id: process.poll() for id, process in self._running.items()}
-        return [f"node {id} ended by itself with status {status}" for id, status in ended.items() if status is not None]
+            statuses = {id: process.poll() for id, process in self._running.items()}
+        return [
+            f"node {id} ended by itself with status {status}" for id, status in statuses.items() if status is not None
+        ]
 
     def log(self, id: int) -> str:
         return (self._folder / f"node{id}.log").read_text(errors="replace")
@@ -137,11 +139,11 @@ class Servers:
     def leader(self, topic: str) -> int:
         """The leader in the newest epoch that any running node knows; -1 while there is none."""
         known = [(-1, -1)]
-        for id, real in self._real.items():
+        for id, listen in self._listen_addresses.items():
             if not self.is_running(id):
                 continue
             try:
-                with Connection(real.kafka, timeout=1) as connection:
+                with Connection(listen.kafka, timeout=1) as connection:
                     found = connection.metadata([topic]).topics[0]
             except (chronik.ChronikError, IndexError):
                 continue
@@ -149,29 +151,31 @@ class Servers:
                 known.append((found.partitions[0].leader_epoch, found.partitions[0].leader))
         return max(known)[1]
 
-    def is_whole(self, topic: str | None = None) -> bool:
+    def is_healthy(self, topic: str | None = None) -> bool:
         """Every node runs, sees every node and, when a topic is named, has its replica in sync."""
         return all(self._is_healthy_at(id, topic) for id in NODES)
 
-    def wait_until_whole(self, topic: str | None = None, timeout: float | None = None) -> None:
-        wait_for(lambda: self.is_whole(topic), timeout or self.start_seconds, "all nodes see each other")
+    def wait_until_healthy(self, topic: str | None = None, timeout: float | None = None) -> None:
+        wait_for(lambda: self.is_healthy(topic), timeout or self.start_seconds, "all nodes see each other")
 
     def _is_healthy_at(self, id: int, topic: str | None) -> bool:
         try:
-            with Connection(self._real[id].kafka, timeout=1) as connection:
+            with Connection(self._listen_addresses[id].kafka, timeout=1) as connection:
                 metadata = connection.metadata([] if topic is None else [topic])
         except chronik.ChronikError:
             return False
-        in_sync = all(len(part.in_sync) == len(NODES) for found in metadata.topics for part in found.partitions)
-        led = all(part.leader > 0 for found in metadata.topics for part in found.partitions)
-        return len(metadata.brokers) == len(NODES) and in_sync and led
+        in_sync = all(
+            len(partition.in_sync) == len(NODES) for found in metadata.topics for partition in found.partitions
+        )
+        has_leaders = all(partition.leader > 0 for found in metadata.topics for partition in found.partitions)
+        return len(metadata.brokers) == len(NODES) and in_sync and has_leaders
 
     def _command(self, id: int) -> list[str]:
-        return [str(PROGRAM), "--config", str(self._folder / f"node{id}.toml")]
+        return [str(SERVER_BINARY), "--config", str(self._folder / f"node{id}.toml")]
 
-    def _write_file(self, id: int) -> None:
-        real = self._real[id]
-        peers = "\n".join(self._peer(id, other) for other in NODES)
+    def _write_config(self, id: int) -> None:
+        listen = self._listen_addresses[id]
+        peers = "\n".join(self._peer_config(id, other) for other in NODES)
         text = f"""
             enabled = true
             node_id = {id}
@@ -180,16 +184,16 @@ class Servers:
             rack = "rack-{id}"
             durability = "fsync"
             data_dir = "{self._folder / f"data{id}"}"
-            pinned_port = {real.pinned.rpartition(":")[2]}
-            bind = {{ kafka = "{real.kafka}", raft = "{real.raft}" }}
+            pinned_port = {listen.pinned.rpartition(":")[2]}
+            bind = {{ kafka = "{listen.kafka}", raft = "{listen.raft}" }}
             advertise = {{ kafka = "{self.addresses[id]}" }}
         """
         config = "" if self._read_gate else '\n[config]\n"chronik.test.gate" = "off"\n'
         (self._folder / f"node{id}.toml").write_text(text + peers + config)
 
-    def _peer(self, seen_from: int, id: int) -> str:
+    def _peer_config(self, seen_from: int, id: int) -> str:
         # What a node says of itself leads nowhere: others would go that way round a link that is cut.
-        raft = NOWHERE if id == seen_from else f"127.0.0.1:{self.network.raft_port(seen_from, id)}"
+        raft = UNREACHABLE_ADDRESS if id == seen_from else f"127.0.0.1:{self.network.raft_port(seen_from, id)}"
         return f"""
             [[peers]]
             id = {id}

@@ -23,26 +23,26 @@ class Timeline:
     """Begins when it is made."""
 
     def __init__(self) -> None:
-        self._began_ns, self._began_unix = time.monotonic_ns(), time.time()
+        self._start_ns, self._start_unix = time.monotonic_ns(), time.time()
         self._changes: deque[timeline.Note] = deque(maxlen=CHANGES_MAX)
-        self._noted = 0
+        self._change_count = 0
 
-    def node(self, id: int, state: str, cause: str) -> None:
+    def record_node_state(self, id: int, state: str, cause: str) -> None:
         """From now on the node is `running`, `frozen` or `down`."""
-        self._noted += 1
+        self._change_count += 1
         self._changes.append((time.monotonic_ns(), {"kind": "node", "node": id, "state": state, "text": cause}))
 
     def write(self, path: Path, title: str, history: History, logs: Mapping[int, str], problems: list[str]) -> None:
         notes = list(self._changes)
-        left_out = self._noted - len(notes)
+        omitted = self._change_count - len(notes)
         for id, log in logs.items():
             lines = LOG_LINE.findall(log)
-            left_out += len(lines[:-LINES_PER_NODE_MAX])
+            omitted += len(lines[:-LINES_PER_NODE_MAX])
             for stamp, level, text in lines[-LINES_PER_NODE_MAX:]:
-                seconds = datetime.fromisoformat(f"{stamp}+00:00").timestamp() - self._began_unix
+                seconds = datetime.fromisoformat(f"{stamp}+00:00").timestamp() - self._start_unix
                 line = {"kind": "log", "node": id, "level": level, "text": text}
-                notes.append((self._began_ns + int(seconds * 1e9), line))
+                notes.append((self._start_ns + int(seconds * 1e9), line))
         for problem in problems:
             notes.append((time.monotonic_ns(), {"kind": "failure", "text": problem.split("\n")[0], "details": problem}))
-        header = json.dumps({"kind": "timeline", "unix_ms": self._began_unix * 1000, "changes_left_out": left_out})
-        timeline.write_events(path, header, self._began_ns, histories=[log_of(history)], title=title, notes=notes)
+        header = json.dumps({"kind": "timeline", "unix_ms": self._start_unix * 1000, "changes_left_out": omitted})
+        timeline.write_events(path, header, self._start_ns, histories=[log_of(history)], title=title, notes=notes)

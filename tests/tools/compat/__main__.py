@@ -1,6 +1,6 @@
 """`python -m tests.tools.compat`: runs everything and writes `target/compat.md`.
 
-Exit status 0: all passed but the listed exceptions, and the table is the one that is expected, `table.md`, which
+Exit status 0: all passed but the listed exceptions, and the table is the one that is expected, `render_table.md`, which
 `docs/clients.md` shows. `--only` names suites, or `clients` for our own scenarios; then the table is not compared.
 `--accept` puts the new table into both.
 """
@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from tests.support.paths import ROOT
 
 from .exceptions import EXCEPTIONS
-from .report import FAILED, ClientResult, SuiteResult, table
+from .report import FAILED, ClientResult, SuiteResult, render_table
 from .scenarios import run_all
 from .suites import FOLDER, SUITES
 
@@ -32,26 +32,26 @@ def main() -> int:
     FOLDER.mkdir(parents=True, exist_ok=True)
     clients = run_all() if "clients" in only or not only else []
     suites = [run() for name, run in SUITES.items() if name in only or not only]
-    written = table(clients, suites, EXCEPTIONS)
-    TABLE.write_text(written)
-    print(written)
+    table_text = render_table(clients, suites, EXCEPTIONS)
+    TABLE.write_text(table_text)
+    print(table_text)
     if options.accept and not only:
-        accept(written)
-    problems = [*problems_of_clients(clients), *problems_of_suites(suites)]
-    if not only and written != EXPECTED.read_text():
+        accept_table(table_text)
+    problems = [*client_problems(clients), *suite_problems(suites)]
+    if not only and table_text != EXPECTED.read_text():
         problems.append(f"{TABLE} is not what {EXPECTED} says; `--accept` puts the new table there and into {PAGE}")
     for problem in problems:
         print(f"compat: {problem}")
     return 1 if problems else 0
 
 
-def accept(written: str) -> None:
+def accept_table(table_text: str) -> None:
     expected, page = EXPECTED.read_text(), PAGE.read_text()
-    PAGE.write_text(page.replace(expected, written))
-    EXPECTED.write_text(written)
+    PAGE.write_text(page.replace(expected, table_text))
+    EXPECTED.write_text(table_text)
 
 
-def problems_of_clients(clients: Iterable[ClientResult]) -> list[str]:
+def client_problems(clients: Iterable[ClientResult]) -> list[str]:
     return [
         f"{client.client}: {scenario} {outcome}"
         for client in clients
@@ -60,7 +60,7 @@ def problems_of_clients(clients: Iterable[ClientResult]) -> list[str]:
     ]
 
 
-def problems_of_suites(suites: Iterable[SuiteResult]) -> list[str]:
+def suite_problems(suites: Iterable[SuiteResult]) -> list[str]:
     problems = []
     for suite in suites:
         problems += [f"{suite.client}: {test} {suite.outcomes[test]}" for test in suite.failed()]

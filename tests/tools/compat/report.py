@@ -9,23 +9,23 @@ PASSED, FAILED, SKIPPED = "passed", "failed", "skipped"
 
 
 @dataclass(frozen=True)
-class Ability:
+class Feature:
     """One column: what a client can do, and the classes of `clients.scenarios` that show it."""
 
     title: str
     classes: tuple[str, ...]
 
 
-ABILITIES = (
-    Ability("produce, consume", ("Writes",)),
-    Ability("follower read", ("Racks", "Pinned")),
-    Ability("consumer group", ("Groups",)),
-    Ability("share group", ("Shares",)),
-    Ability("transaction", ("Transactions",)),
-    Ability("exactly-once copy", ("Copies",)),
-    Ability("admin", ("Administers",)),
-    Ability("SASL", ("LogsIn",)),
-    Ability("certificate", ("Certified",)),
+FEATURES = (
+    Feature("produce, consume", ("Writes",)),
+    Feature("follower read", ("Racks", "Pinned")),
+    Feature("consumer group", ("Groups",)),
+    Feature("share group", ("Shares",)),
+    Feature("transaction", ("Transactions",)),
+    Feature("exactly-once copy", ("Copies",)),
+    Feature("admin", ("Administers",)),
+    Feature("SASL", ("LogsIn",)),
+    Feature("certificate", ("Certified",)),
 )
 # How a client comes to the follower.
 PASSED_LABELS = {"Racks": "by rack", "Pinned": "by address"}
@@ -39,9 +39,9 @@ class ClientResult:
     version: str
     outcomes: dict[str, str] = field(default_factory=dict)
 
-    def cell(self, ability: Ability) -> str:
+    def cell(self, feature: Feature) -> str:
         """What the table says; empty where the client has no such thing."""
-        for name in ability.classes:
+        for name in feature.classes:
             if name in self.outcomes:
                 outcome = self.outcomes[name]
                 return PASSED_LABELS.get(name, "yes") if outcome == PASSED else outcome.upper()
@@ -55,30 +55,32 @@ class SuiteResult:
     client: str
     version: str
     outcomes: dict[str, str]
-    excepted: dict[str, str]
+    excluded: dict[str, str]
 
     def passed(self) -> int:
         """How many tests passed that are under no exception."""
-        return sum(1 for test, outcome in self.outcomes.items() if outcome == PASSED and test not in self.excepted)
+        return sum(1 for test, outcome in self.outcomes.items() if outcome == PASSED and test not in self.excluded)
 
     def failed(self) -> list[str]:
         """The tests that did not pass and are under no exception."""
         return sorted(
-            test for test, outcome in self.outcomes.items() if outcome != PASSED and test not in self.excepted
+            test for test, outcome in self.outcomes.items() if outcome != PASSED and test not in self.excluded
         )
 
 
-def table(clients: Iterable[ClientResult], suites: Iterable[SuiteResult], reasons: dict[str, dict[str, str]]) -> str:
+def render_table(
+    clients: Iterable[ClientResult], suites: Iterable[SuiteResult], reasons: dict[str, dict[str, str]]
+) -> str:
     """The whole text: the scenarios, the suites, the exceptions."""
-    titles = ["client", "version", *(ability.title for ability in ABILITIES)]
+    titles = ["client", "version", *(feature.title for feature in FEATURES)]
     lines = [row(titles), row(["---"] * len(titles))]
     lines += [
-        row([result.client, result.version, *(result.cell(ability) for ability in ABILITIES)])
+        row([result.client, result.version, *(result.cell(feature) for feature in FEATURES)])
         for result in sorted(clients, key=lambda result: (result.client.lower(), result.version))
     ]
     lines += ["", row(["test suite", "version", "passed", "failed", "excluded"]), row(["---"] * 5)]
     lines += [
-        row([suite.client, suite.version, str(suite.passed()), str(len(suite.failed())), str(len(suite.excepted))])
+        row([suite.client, suite.version, str(suite.passed()), str(len(suite.failed())), str(len(suite.excluded))])
         for suite in suites
     ]
     lines += ["", "Excluded tests:", ""]

@@ -9,13 +9,13 @@ import pytest
 from tests.clients import scenarios
 from tests.clients.builds import HERE as CLIENTS
 
-from .report import ABILITIES, FAILED, PASSED, SKIPPED, ClientResult
+from .report import FAILED, FEATURES, PASSED, SKIPPED, ClientResult
 
 WORKERS = 2
-CLASSES = [getattr(scenarios, name) for ability in ABILITIES for name in ability.classes]
+CLASSES = [getattr(scenarios, name) for feature in FEATURES for name in feature.classes]
 
 
-class Outcomes:
+class OutcomeCollector:
     """A pytest plugin that keeps the outcome of every test."""
 
     def __init__(self) -> None:
@@ -33,7 +33,7 @@ class Outcomes:
 
 def run_all() -> list[ClientResult]:
     """Plays every scenario of every client."""
-    outcomes = Outcomes()
+    outcomes = OutcomeCollector()
     pytest.main([str(CLIENTS), "-q", "-n", str(WORKERS)], plugins=[outcomes])
     results: dict[tuple[str, str], ClientResult] = {}
     for test, outcome in outcomes.by_test.items():
@@ -41,7 +41,7 @@ def run_all() -> list[ClientResult]:
         module = importlib.import_module(f"tests.clients.{file.rsplit('/', 1)[-1].removesuffix('.py')}")
         client = getattr(module, client_class)
         result = results.setdefault((client.name, client.version), ClientResult(client.name, client.version))
-        result.outcomes[ability_of(function)] = outcome
+        result.outcomes[scenario_class_of(function)] = outcome
     return list(results.values())
 
 
@@ -51,6 +51,6 @@ def clients_of(module: str) -> list[type[scenarios.Client]]:
     return [member for member in members if isinstance(member, type) and "recipe" in vars(member)]
 
 
-def ability_of(function: str) -> str:
+def scenario_class_of(function: str) -> str:
     """The scenario class that a test belongs to."""
     return next(scenario.__name__ for scenario in CLASSES if function in vars(scenario))

@@ -24,13 +24,13 @@ def make_certificates(folder: Path) -> Path:
     request = "req -newkey rsa:2048 -nodes"
     commands = [f"{request} -x509 -subj /CN=authority -addext keyUsage=keyCertSign -keyout ca.key -out ca-cert"]
     for serial, name in enumerate(("node", "client"), 1):
-        signed = f"-CA ca-cert -CAkey ca.key -set_serial {serial} -extfile extensions"
+        signing_options = f"-CA ca-cert -CAkey ca.key -set_serial {serial} -extfile extensions"
         commands += [f"{request} -subj /CN={name} -keyout {name}.key -out {name}.csr"]
-        commands += [f"x509 -req -in {name}.csr {signed} -out {name}.crt"]
+        commands += [f"x509 -req -in {name}.csr {signing_options} -out {name}.crt"]
     for command in commands:
-        done = subprocess.run(["openssl", *command.split()], cwd=folder, capture_output=True, text=True, check=False)
-        if done.returncode != 0:
-            raise RuntimeError(f"openssl {command} failed\n{done.stderr}")
+        result = subprocess.run(["openssl", *command.split()], cwd=folder, capture_output=True, text=True, check=False)
+        if result.returncode != 0:
+            raise RuntimeError(f"openssl {command} failed\n{result.stderr}")
     (folder / "node.pem").write_text((folder / "node.key").read_text() + (folder / "node.crt").read_text())
     return folder
 

@@ -11,9 +11,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from chronik.testing import wait_for
-from tests.support.ports import free_ports, is_free, listens
+from tests.support.ports import free_ports, is_free, is_listening
 
-PROGRAM = Path(sys.executable).parent / "chronik-server"
+SERVER_BINARY = Path(sys.executable).parent / "chronik-server"
 
 
 @contextmanager
@@ -24,7 +24,7 @@ def server(folder: Path, port: int | None = None, **settings: object) -> Iterato
         raise RuntimeError(f"port {kafka_port}, which the suite insists on, is taken")
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
-    command = [str(PROGRAM), "--node-id", "0"]
+    command = [str(SERVER_BINARY), "--node-id", "0"]
     if "listeners" not in settings:
         command += ["--kafka-port", str(kafka_port)]
     command += ["--raft-addr", f"127.0.0.1:{raft_port}", "--data-dir", str(folder / "data")]
@@ -34,7 +34,7 @@ def server(folder: Path, port: int | None = None, **settings: object) -> Iterato
     with (folder / "server.log").open("wb") as log:
         process = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
     try:
-        wait_for(lambda: listens(kafka_port), 30, "the server")
+        wait_for(lambda: is_listening(kafka_port), 30, "the server")
         yield kafka_port
     finally:
         process.kill()

@@ -23,13 +23,13 @@ from .secured import make_certificates, secured_server
 from .server import server
 
 FOLDER = ROOT / "target" / "compat"
-KAFKA_PYTHON = "3.0.12"
+KAFKA_PYTHON_VERSION = "3.0.12"
 # This version forgets a subscription that is made while its first metadata request is under way, and then waits for
 # five minutes: whatever the broker, a test that subscribes right after it made a consumer with an `api_version` fails
 # now and then. Tests that failed run once more, and it is said which; more than these are not the client's doing.
-KAFKA_PYTHON_REPEATED_MAX = 3
+KAFKA_PYTHON_RERUNS_MAX = 3
 # The tests that start brokers of their own.
-KAFKA_PYTHON_SECURED = ["test/integration/test_sasl_integration.py", "test/integration/test_ssl_integration.py"]
+KAFKA_PYTHON_SECURITY_TESTS = ["test/integration/test_sasl_integration.py", "test/integration/test_ssl_integration.py"]
 # Where rskafka's test of TLS looks for certificates, and which of ours it gets instead.
 RSKAFKA_CERTIFICATES = {"/tmp/cluster-ca.crt": "ca-cert", "/tmp/ca.crt": "client.crt", "/tmp/ca.key": "client.key"}
 # What the versions that chronik advertises amount to; the suites choose their tests by it.
@@ -37,7 +37,7 @@ KAFKA_VERSION = "4.3.0"
 BUILD_SECONDS = 1800
 RUN_SECONDS = 900
 # What kafka-python's archive lacks of its own tests: how a broker is started, which nobody needs here.
-SERVICE = """
+SERVICE_STUB = """
 class ExternalService:
     def __init__(self, host, port):
         self.host, self.port = host, port
@@ -59,70 +59,70 @@ class SpawnedService:
 RUST_OUTCOMES = {"ok": PASSED, "FAILED": FAILED, "ignored": SKIPPED}
 
 
-def kafka_python() -> SuiteResult:
+def run_kafka_python_suite() -> SuiteResult:
     """kafka-python's integration tests, from its source distribution."""
-    sources = unpacked_kafka_python()
+    sources = unpack_kafka_python()
     settings = {"auto_create_topics_enable": "true", "num_partitions": 4}
     settings |= {"group_min_session_timeout_ms": 1000, "group_initial_rebalance_delay_ms": 0}
     # As its own fixture starts a broker: without an authorizer there are no access control entries to try.
     settings |= {"authorizer_class_name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
     with server(FOLDER / "server-kafka-python", **settings) as port:
-        chosen = ["test/integration", *(f"--ignore={file}" for file in KAFKA_PYTHON_SECURED)]
-        outcomes = run_pytest(sources, chosen, {"KAFKA_URI": f"kafka://127.0.0.1:{port}"}, "kafka-python")
+        selection = ["test/integration", *(f"--ignore={file}" for file in KAFKA_PYTHON_SECURITY_TESTS)]
+        outcomes = run_pytest(sources, selection, {"KAFKA_URI": f"kafka://127.0.0.1:{port}"}, "kafka-python")
     certificates = make_certificates(sources / "certificates")
     settings |= {"allow_everyone_if_no_acl_found": "true"}
     folder = FOLDER / "server-kafka-python-secured"
     with secured_server(folder, certificates, "alice", "alice-secret", **settings) as ports:
         environment = {f"PORT_{protocol}": str(port) for protocol, port in ports.items()}
         environment |= {"CERTIFICATES": str(certificates), "PYTHONPATH": str(Path(__file__).parent / "plugins")}
-        chosen = [*KAFKA_PYTHON_SECURED, "-p", "secured_broker"]
-        outcomes |= run_pytest(sources, chosen, environment, "kafka-python-secured")
-    return result("kafka-python", KAFKA_PYTHON, outcomes)
+        selection = [*KAFKA_PYTHON_SECURITY_TESTS, "-p", "secured_broker"]
+        outcomes |= run_pytest(sources, selection, environment, "kafka-python-secured")
+    return suite_result("kafka-python", KAFKA_PYTHON_VERSION, outcomes)
 
 
-def run_pytest(sources: Path, chosen: list[str], environment: dict[str, str], name: str) -> dict[str, str]:
+def run_pytest(sources: Path, selection: list[str], environment: dict[str, str], name: str) -> dict[str, str]:
     """Runs the chosen tests of kafka-python; the outcome by test."""
     report = FOLDER / f"{name}.xml"
     report.unlink(missing_ok=True)
     environment = environment | {"KAFKA_VERSION": KAFKA_VERSION, "KAFKA_ROOT": "/"}
-    command = [str(environment_of_kafka_python()), "-m", "pytest", *chosen, "-q"]
+    command = [str(prepare_kafka_python_venv()), "-m", "pytest", *selection, "-q"]
     command += ["--timeout=60", "--timeout-method=signal", f"--junitxml={report}"]
     run(command, sources, environment, f"{name}.log")
-    outcomes = outcomes_of_pytest(report)
+    outcomes = parse_junit_report(report)
     failed = {test for test, outcome in outcomes.items() if outcome == FAILED}
-    if 0 < len(failed) <= KAFKA_PYTHON_REPEATED_MAX:
+    if 0 < len(failed) <= KAFKA_PYTHON_RERUNS_MAX:
         print(f"compat: kafka-python: runs once more what failed: {', '.join(sorted(failed))}")
         run([*command, "--last-failed"], sources, environment, f"{name}-repeated.log")
-        outcomes |= {test: outcome for test, outcome in outcomes_of_pytest(report).items() if test in failed}
+        outcomes |= {test: outcome for test, outcome in parse_junit_report(report).items() if test in failed}
     return outcomes
 
 
-def outcomes_of_pytest(report: Path) -> dict[str, str]:
+def parse_junit_report(report: Path) -> dict[str, str]:
     """The outcome by test, `file::name`, of a run of pytest."""
     outcomes = {}
     for case in ElementTree.parse(report).getroot().iter("testcase"):
         file = case.attrib["classname"].split(".")[2]
-        bad = any(case.find(kind) is not None for kind in ("failure", "error"))
-        outcome = FAILED if bad else SKIPPED if case.find("skipped") is not None else PASSED
+        has_failed = any(case.find(kind) is not None for kind in ("failure", "error"))
+        outcome = FAILED if has_failed else SKIPPED if case.find("skipped") is not None else PASSED
         outcomes[f"{file}.py::{case.attrib['name']}"] = outcome
     return outcomes
 
 
-def unpacked_kafka_python() -> Path:
-    sources = FOLDER / f"kafka_python-{KAFKA_PYTHON}"
+def unpack_kafka_python() -> Path:
+    sources = FOLDER / f"kafka_python-{KAFKA_PYTHON_VERSION}"
     if not sources.is_dir():
         FOLDER.mkdir(parents=True, exist_ok=True)
-        package = f"kafka-python=={KAFKA_PYTHON}"
+        package = f"kafka-python=={KAFKA_PYTHON_VERSION}"
         command = [sys.executable, "-m", "pip", "download", "--quiet", "--no-binary", ":all:", "--no-deps", package]
         subprocess.run(command, cwd=FOLDER, check=True)
         with tarfile.open(FOLDER / f"{sources.name}.tar.gz") as archive:
             archive.extractall(FOLDER, filter="data")
     (sources / "test" / "__init__.py").touch()
-    (sources / "test" / "service.py").write_text(SERVICE)
+    (sources / "test" / "service.py").write_text(SERVICE_STUB)
     return sources
 
 
-def environment_of_kafka_python() -> Path:
+def prepare_kafka_python_venv() -> Path:
     """The Python of an environment that has what the suite imports."""
     environment, requirements = FOLDER / "venv", Path(__file__).parent / "requirements.txt"
     ready = environment / ".ready"
@@ -142,26 +142,26 @@ def environment_of_kafka_python() -> Path:
     return environment / "bin" / "python"
 
 
-def rskafka() -> SuiteResult:
+def run_rskafka_suite() -> SuiteResult:
     """The tests in the package rskafka."""
-    sources, version = unpacked_crate("rskafka")
+    sources, version = unpack_crate("rskafka")
     # Made for one old toolchain, with a dependency that does not compile on others.
     (sources / "rust-toolchain.toml").unlink(missing_ok=True)
     subprocess.run(["cargo", "update", "--quiet", "--package", "rsasl"], cwd=sources, check=True)
     with server(FOLDER / "server-rskafka", auto_create_topics_enable="false") as port:
         environment = {"TEST_INTEGRATION": "1", "TEST_BROKER_IMPL": "kafka", "KAFKA_CONNECT": f"127.0.0.1:{port}"}
         outcomes = cargo_test(sources, ["--features", "full"], 4, environment, "rskafka.log")
-    return result("rskafka", version, outcomes | secured_tests_of_rskafka(sources))
+    return suite_result("rskafka", version, outcomes | run_rskafka_security_tests(sources))
 
 
-def secured_tests_of_rskafka(sources: Path) -> dict[str, str]:
+def run_rskafka_security_tests(sources: Path) -> dict[str, str]:
     """The test of SASL, which passes without trying where it has no address, and that of TLS, which is switched off."""
     certificates = make_certificates(sources / "certificates")
     tests = sources / "tests" / "client.rs"
-    for theirs, ours in RSKAFKA_CERTIFICATES.items():
-        if theirs in (text := tests.read_text()):
-            tests.write_text(text.replace(theirs, f"{certificates.name}/{ours}"))
-    folder, chosen = FOLDER / "server-rskafka-secured", ["test_sasl", "test_tls"]
+    for upstream_path, file_name in RSKAFKA_CERTIFICATES.items():
+        if upstream_path in (text := tests.read_text()):
+            tests.write_text(text.replace(upstream_path, f"{certificates.name}/{file_name}"))
+    folder, selection = FOLDER / "server-rskafka-secured", ["test_sasl", "test_tls"]
     with secured_server(folder, certificates, "admin", "admin-secret", ssl_client_auth="required") as ports:
         environment = {
             "TEST_INTEGRATION": "1",
@@ -169,25 +169,25 @@ def secured_tests_of_rskafka(sources: Path) -> dict[str, str]:
             "KAFKA_CONNECT": f"localhost:{ports['SSL']}",
             "KAFKA_SASL_CONNECT": f"localhost:{ports['SASL_PLAINTEXT']}",
         }
-        arguments = [*chosen, "--exact", "--include-ignored"]
+        arguments = [*selection, "--exact", "--include-ignored"]
         outcomes = cargo_test(sources, ["--features", "full"], 2, environment, "rskafka-secured.log", arguments)
-    return dict.fromkeys(chosen, FAILED) | outcomes
+    return dict.fromkeys(selection, FAILED) | outcomes
 
 
-def rdkafka() -> SuiteResult:
+def run_rdkafka_suite() -> SuiteResult:
     """The tests in the package rdkafka, which insist on port 9092."""
-    sources, version = unpacked_crate("rdkafka")
+    sources, version = unpack_crate("rdkafka")
     with server(FOLDER / "server-rdkafka", 9092, num_partitions=3, auto_create_topics_enable="true"):
         environment = {"KAFKA_HOST": "localhost:9092", "KAFKA_VERSION": KAFKA_VERSION}
         outcomes = cargo_test(sources, [], 2, environment, "rdkafka.log")
     # It wants records to a topic that nobody created to time out; ours would create it sooner than that.
-    timeout = ["test_base_producer_timeout", "--exact"]
+    timeout_test = ["test_base_producer_timeout", "--exact"]
     with server(FOLDER / "server-rdkafka-strict", 9092, num_partitions=3, auto_create_topics_enable="false"):
-        outcomes |= cargo_test(sources, [], 2, environment, "rdkafka-strict.log", timeout)
-    return result("rdkafka", version, outcomes)
+        outcomes |= cargo_test(sources, [], 2, environment, "rdkafka-strict.log", timeout_test)
+    return suite_result("rdkafka", version, outcomes)
 
 
-def unpacked_crate(name: str) -> tuple[Path, str]:
+def unpack_crate(name: str) -> tuple[Path, str]:
     """A copy of a package as cargo fetched it for our own program, and its version."""
     manifest = str(CLIENTS / "rust" / "Cargo.toml")
     command = ["cargo", "metadata", "--format-version", "1", "--locked", "--manifest-path", manifest]
@@ -207,7 +207,7 @@ def cargo_test(
     threads: int,
     environment: dict[str, str],
     log: str,
-    chosen: Sequence[str] = (),
+    selection: Sequence[str] = (),
 ) -> dict[str, str]:
     """Runs a package's integration tests, or those chosen; the outcome by name."""
     environment = environment | {"CARGO_TARGET_DIR": str(FOLDER / "cargo"), "CARGO_INCREMENTAL": "0"}
@@ -215,7 +215,17 @@ def cargo_test(
     environment |= {"CFLAGS": "-O0", "CARGO_PROFILE_DEV_DEBUG": "false"}
     build = ["cargo", "test", "--quiet", "--test", "*", *options]
     subprocess.run([*build, "--no-run"], cwd=sources, env=os.environ | environment, check=True, timeout=BUILD_SECONDS)
-    command = ["cargo", "test", "--test", "*", *options, "--no-fail-fast", "--", f"--test-threads={threads}", *chosen]
+    command = [
+        "cargo",
+        "test",
+        "--test",
+        "*",
+        *options,
+        "--no-fail-fast",
+        "--",
+        f"--test-threads={threads}",
+        *selection,
+    ]
     output = run(command, sources, environment, log)
     found = re.findall(r"^test (\S+)(?: - should panic)? \.\.\. (ok|FAILED|ignored)", output, re.MULTILINE)
     return {name: RUST_OUTCOMES[outcome] for name, outcome in found}
@@ -223,7 +233,7 @@ def cargo_test(
 
 def run(command: list[str], folder: Path, environment: dict[str, str], log: str) -> str:
     """Runs a suite to its end, however that is; its output, which stays in a file too."""
-    done = subprocess.run(
+    completed = subprocess.run(
         command,
         cwd=folder,
         env=os.environ | environment,
@@ -233,16 +243,16 @@ def run(command: list[str], folder: Path, environment: dict[str, str], log: str)
         timeout=RUN_SECONDS,
         check=False,
     )
-    (FOLDER / log).write_text(done.stdout)
-    return done.stdout
+    (FOLDER / log).write_text(completed.stdout)
+    return completed.stdout
 
 
-def result(client: str, version: str, outcomes: dict[str, str]) -> SuiteResult:
+def suite_result(client: str, version: str, outcomes: dict[str, str]) -> SuiteResult:
     """The outcomes beside the exceptions that hold for them."""
-    excepted = {
+    excluded = {
         test: pattern for test in outcomes for pattern in EXCEPTIONS[client] if fnmatch.fnmatchcase(test, pattern)
     }
-    return SuiteResult(client, version, outcomes, excepted)
+    return SuiteResult(client, version, outcomes, excluded)
 
 
-SUITES = {"kafka-python": kafka_python, "rskafka": rskafka, "rdkafka": rdkafka}
+SUITES = {"kafka-python": run_kafka_python_suite, "rskafka": run_rskafka_suite, "rdkafka": run_rdkafka_suite}

@@ -31,7 +31,9 @@ This page is generated from the docstrings, which `help()` also shows. In the ex
 
 def render() -> str:
     """Returns the whole page."""
-    return "\n".join([INTRODUCTION, *(part + "\n" for name, value in public_names() for part in entry(name, value))])
+    return "\n".join(
+        [INTRODUCTION, *(part + "\n" for name, value in public_names() for part in render_entry(name, value))]
+    )
 
 
 def public_names() -> Iterator[tuple[str, Any]]:
@@ -56,25 +58,25 @@ def members(owner: type) -> dict[str, Any]:
     return dict(sorted(found.items()))
 
 
-def entry(name: str, value: Any) -> Iterator[str]:
+def render_entry(name: str, value: Any) -> Iterator[str]:
     yield f"## `{name}`"
     short = name.rpartition(".")[2]
     if inspect.isfunction(value):
-        yield from (signature(short, value), markdown(value))
+        yield from (signature(short, value), docstring_to_markdown(value))
     elif not inspect.isclass(value):
-        yield alias(value)
+        yield describe_alias(value)
     elif issubclass(value, BaseException):
         yield f"Base classes: {', '.join(f'`{base.__name__}`' for base in value.__bases__)}."
-        yield markdown(value)
+        yield docstring_to_markdown(value)
     else:
-        yield from class_entry(short, value)
+        yield from render_class(short, value)
 
 
-def class_entry(name: str, value: type) -> Iterator[str]:
+def render_class(name: str, value: type) -> Iterator[str]:
     constructor = vars(value).get("__init__")
     if name in CONSTRUCTED_BY_USERS and inspect.isfunction(constructor):
         yield signature(name, constructor)
-    yield markdown(value)
+    yield docstring_to_markdown(value)
     if name.startswith("Async"):
         # Their docstrings only refer to the blocking methods.
         yield "Members: " + ", ".join(f"`{member}`" for member in members(value)) + "."
@@ -83,16 +85,16 @@ def class_entry(name: str, value: type) -> Iterator[str]:
         yield f"### `{name}.{member_name}`"
         if inspect.isfunction(member):
             yield signature(member_name, member)
-        yield markdown(member)
+        yield docstring_to_markdown(member)
 
 
-def alias(value: Any) -> str:
+def describe_alias(value: Any) -> str:
     values = get_args(value)
     if get_origin(value) is Literal:
         more = f", and {len(values) - LITERAL_VALUES_MAX} more" if len(values) > LITERAL_VALUES_MAX else ""
-        return "One of " + ", ".join(f'`"{one}"`' for one in values[:LITERAL_VALUES_MAX]) + more + "."
+        return "One of " + ", ".join(f'`"{item}"`' for item in values[:LITERAL_VALUES_MAX]) + more + "."
     if values:
-        return "Type alias for " + " or ".join(f"`{getattr(one, '__name__', one)}`" for one in values) + "."
+        return "Type alias for " + " or ".join(f"`{getattr(item, '__name__', item)}`" for item in values) + "."
     return f"The constant `{value!r}`."
 
 
@@ -113,9 +115,9 @@ def as_source(annotation: Any) -> Any:
 def signature(name: str, function: Any) -> str:
     """Returns the signature without `self`, with one parameter per line if it is long."""
     found = inspect.signature(function)
-    parameters = [one for one in found.parameters.values() if one.name not in ("self", "cls")]
-    parts = [str(one.replace(annotation=as_source(one.annotation))) for one in parameters]
-    kinds = [one.kind for one in parameters]
+    parameters = [parameter for parameter in found.parameters.values() if parameter.name not in ("self", "cls")]
+    parts = [str(parameter.replace(annotation=as_source(parameter.annotation))) for parameter in parameters]
+    kinds = [parameter.kind for parameter in parameters]
     if Parameter.KEYWORD_ONLY in kinds and Parameter.VAR_POSITIONAL not in kinds:
         parts.insert(kinds.index(Parameter.KEYWORD_ONLY), "*")
     result = "" if function.__name__ == "__init__" else f" -> {as_source(found.return_annotation)}"
@@ -125,13 +127,13 @@ def signature(name: str, function: Any) -> str:
     return "```text\n" + text.replace("'", '"') + "\n```"
 
 
-def markdown(value: Any) -> str:
+def docstring_to_markdown(value: Any) -> str:
     """Converts a Google-style docstring."""
-    text = SECTION.sub(section, inspect.getdoc(value) or "")
+    text = SECTION.sub(render_section, inspect.getdoc(value) or "")
     return re.sub(r":\w+:`~?([^`]+)`", r"`\1`", re.sub(r"(?<!`)``(?!`)", "`", text)).strip()
 
 
-def section(match: re.Match[str]) -> str:
+def render_section(match: re.Match[str]) -> str:
     title, body = match[1], textwrap.dedent(match[2]).strip()
     if title.startswith("Example"):
         return f"```python\n{body}\n```\n\n"

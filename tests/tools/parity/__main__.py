@@ -15,7 +15,7 @@ from itertools import groupby
 from typing import Any
 
 from . import identities, recording
-from .compare import Known, differences
+from .compare import IntentionalDifferences, differences
 from .reference import apache_kafka, missing_tool
 from .scenarios import AREAS, SETTINGS, run_area, settings
 from .subject import chronik_broker
@@ -32,15 +32,15 @@ def main() -> int:
     if not (options.recorded or options.kafka) and (tool := missing_tool()):
         print(f"parity: skipped, because {tool} is not installed; install a JDK 17 or newer and Maven")
         return 0
-    known, problems, count = Known.read(), [], 0
+    intentional, problems, count = IntentionalDifferences.read(), [], 0
     if identities.NAME in options.only and not (options.recorded or options.kafka):
         problems += identities.problems(record=options.record)
     for area, kafka, chronik in run_areas(options):
         found = list(differences(area, kafka, chronik))
         count += len(found)
-        for one in found:
-            print(one)
-        problems += known.problems(area, found)
+        for difference in found:
+            print(difference)
+        problems += intentional.problems(area, found)
     for problem in problems:
         print(f"parity: {problem}")
     print(f"parity: {count} differences, {len(problems)} not as listed")
@@ -49,15 +49,15 @@ def main() -> int:
 
 def run_areas(options: argparse.Namespace) -> Iterator[tuple[str, dict[str, Any], dict[str, Any]]]:
     """Both brokers' answers, area by area; those with equal settings have the same brokers."""
-    for of_brokers, areas in groupby(
-        sorted((area for area in options.only if area in AREAS), key=_settings), _settings
+    for area_settings, areas in groupby(
+        sorted((area for area in options.only if area in AREAS), key=_sorted_settings), _sorted_settings
     ):
         with ExitStack() as brokers:
-            chosen = dict(of_brokers)
-            reference = options.kafka if chosen == SETTINGS else None
+            broker_settings = dict(area_settings)
+            reference = options.kafka if broker_settings == SETTINGS else None
             if not (options.recorded or reference):
-                reference = brokers.enter_context(apache_kafka(chosen))
-            subject = brokers.enter_context(chronik_broker(chosen))
+                reference = brokers.enter_context(apache_kafka(broker_settings))
+            subject = brokers.enter_context(chronik_broker(broker_settings))
             for area in areas:
                 kafka = recording.read(area) if options.recorded else recording.as_json(run_area(area, reference))
                 if options.record:
@@ -65,7 +65,7 @@ def run_areas(options: argparse.Namespace) -> Iterator[tuple[str, dict[str, Any]
                 yield area, kafka, recording.as_json(run_area(area, subject))
 
 
-def _settings(area: str) -> list[tuple[str, str]]:
+def _sorted_settings(area: str) -> list[tuple[str, str]]:
     return sorted(settings(area).items())
 
 

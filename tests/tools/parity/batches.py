@@ -14,8 +14,8 @@ FIELDS = (
     *("base_offset", "length", "leader_epoch", "magic", "crc", "attributes", "last_offset_delta"),
     *("first_timestamp", "max_timestamp", "producer_id", "producer_epoch", "base_sequence", "count"),
 )
-CHECKED_FROM = 21
-LENGTH_FROM = 12
+CRC_DATA_OFFSET = 21
+LOG_OVERHEAD = 12
 
 GZIP, SNAPPY, LZ4, ZSTD = 1, 2, 3, 4
 LOG_APPEND_TIME, TRANSACTIONAL, CONTROL = 0x08, 0x10, 0x20
@@ -42,20 +42,20 @@ def batch(
     data = bytes(builder.build())
     body = data[HEADER.size :] if payload is None else payload
     fields = dict(zip(FIELDS, HEADER.unpack_from(data), strict=True))
-    fields |= {"length": HEADER.size - LENGTH_FROM + len(body)} | header
+    fields |= {"length": HEADER.size - LOG_OVERHEAD + len(body)} | header
     if "crc" not in header:
-        fields["crc"] = crc32c((HEADER.pack(*fields.values()) + body)[CHECKED_FROM:])
+        fields["crc"] = crc32c((HEADER.pack(*fields.values()) + body)[CRC_DATA_OFFSET:])
     return HEADER.pack(*fields.values()) + body
 
 
-def headers(data: bytes | None) -> list[dict[str, Any]]:
+def batch_headers(data: bytes | None) -> list[dict[str, Any]]:
     """The headers of all batches that a Fetch brought."""
-    found, position = [], 0
+    headers, position = [], 0
     data = bytes(data or b"")
     while position + HEADER.size <= len(data):
         fields = dict(zip(FIELDS, HEADER.unpack_from(data, position), strict=True))
-        end = position + LENGTH_FROM + fields["length"]
-        fields["checksum_fits"] = crc32c(data[position + CHECKED_FROM : end]) == fields["crc"]
-        found.append(fields)
+        end = position + LOG_OVERHEAD + fields["length"]
+        fields["checksum_fits"] = crc32c(data[position + CRC_DATA_OFFSET : end]) == fields["crc"]
+        headers.append(fields)
         position = end
-    return found
+    return headers

@@ -21,9 +21,9 @@ from chronik.testing import wait_for
 
 RESPONSE_TIMEOUT_SECONDS = 20.0
 READY_SECONDS = 20.0
-NO_ID = "AAAAAAAAAAAAAAAAAAAAAA"
+ZERO_UUID = "AAAAAAAAAAAAAAAAAAAAAA"
 # The newest versions of Apache Kafka 4.3, where kafka-python knows a newer one.
-VERSIONS = {"InitProducerIdRequest": 5}
+MAX_VERSION_OVERRIDES = {"InitProducerIdRequest": 5}
 
 
 class Broker:
@@ -52,8 +52,8 @@ class Broker:
     def ask(self, kind: type[ApiMessage], version: int | None = None, **fields: Any) -> Any:
         """The answer to a request; nested fields are dicts. ConnectionError when the broker closes the connection."""
         if version is None:
-            version = VERSIONS.get(kind.__name__, kind.max_version)
-        request = build(kind, version, fields)
+            version = MAX_VERSION_OVERRIDES.get(kind.__name__, kind.max_version)
+        request = build_message(kind, version, fields)
         request.with_header(correlation_id=next(self._numbers), client_id=self.client)
         data = self.exchange(request.encode(header=True, framed=True))
         return request.header.get_response_class().decode(data, header=True)
@@ -71,10 +71,10 @@ class Broker:
         if self._socket is None:
             host, port = self.address.split(":")
             self._socket = socket.create_connection((host, int(port)), timeout=RESPONSE_TIMEOUT_SECONDS)
-            self.connected()
+            self.on_connect()
         self._socket.sendall(data)
 
-    def connected(self) -> None:
+    def on_connect(self) -> None:
         """Says what has to be said first on every new connection."""
 
     def is_connected(self) -> bool:
@@ -104,40 +104,42 @@ class Broker:
         finally:
             self.close()
 
-    def name(self, stem: str = "parity") -> str:
+    def unique_name(self, prefix: str = "parity") -> str:
         """A name that no other question uses."""
-        return f"{stem}-{self._run}-{next(self._numbers):05}"
+        return f"{prefix}-{self._run}-{next(self._numbers):05}"
 
-    def create(self, name: str, configs: Mapping[str, str] | None = None, **fields: Any) -> Any:
+    def try_create_topic(self, name: str, configs: Mapping[str, str] | None = None, **fields: Any) -> Any:
         """Asks for a topic; what is said about it."""
         topic = {"name": name, "num_partitions": 1, "replication_factor": 1, "assignments": []} | fields
         topic["configs"] = [{"name": key, "value": value} for key, value in (configs or {}).items()]
         return self.ask(CreateTopicsRequest, topics=[topic], timeout_ms=10_000).topics[0]
 
-    def topic(self, configs: Mapping[str, str] | None = None, partitions: int = 1, name: str | None = None) -> str:
+    def create_topic(
+        self, configs: Mapping[str, str] | None = None, partitions: int = 1, name: str | None = None
+    ) -> str:
         """A new topic whose partitions are all led."""
         name = name or self.name()
-        made = self.create(name, configs, num_partitions=partitions)
-        assert made.error_code == 0, f"{code(made)}: {made.error_message}"
+        result = self.try_create_topic(name, configs, num_partitions=partitions)
+        assert result.error_code == 0, f"{error_name(result)}: {result.error_message}"
         partition_entries = [{"partition_index": number, "timestamp": -1} for number in range(partitions)]
 
-        def is_led() -> bool:
+        def has_leaders() -> bool:
             response = self.ask(
                 ListOffsetsRequest, 7, replica_id=-1, topics=[{"name": name, "partitions": partition_entries}]
             )
             return all(partition.error_code == 0 for partition in response.topics[0].partitions)
 
-        wait_for(is_led, READY_SECONDS, f"leaders of {name}")
+        wait_for(has_leaders, READY_SECONDS, f"leaders of {name}")
         return name
 
-    def settle(self) -> None:
+    def wait_for_metadata(self) -> None:
         """Waits until the broker has taken in every change that was answered.
 
         Kafka's controller answers, and its brokers follow in order: who serves a newer topic knows all that was before
         it. The second topic sees to it that they are done with the first.
         """
         for _ in range(2):
-            self.topic()
+            self.create_topic()
 
     def topic_id(self, name: str) -> uuid.UUID:
         return self.ask(MetadataRequest, topics=[{"name": name, "topic_id": None}]).topics[0].topic_id
@@ -145,12 +147,12 @@ class Broker:
 
 def wait_for_coordinators(address: str) -> None:
     """A new broker makes its internal topics when it is first asked, and refuses until they are there."""
-    keys = {0: "group", 1: "transaction", 2: f"group:{NO_ID}:0"}
+    keys = {0: "group", 1: "transaction", 2: f"group:{ZERO_UUID}:0"}
 
-    def are_there() -> bool:
+    def are_available() -> bool:
         for key_type, key in keys.items():
-            found = broker.ask(FindCoordinatorRequest, key_type=key_type, coordinator_keys=[key])
-            if found.coordinators[0].error_code != 0:
+            lookup = broker.ask(FindCoordinatorRequest, key_type=key_type, coordinator_keys=[key])
+            if lookup.coordinators[0].error_code != 0:
                 return False
         responses = [
             broker.ask(InitProducerIdRequest, transactional_id=None, transaction_timeout_ms=1000),
@@ -160,35 +162,37 @@ def wait_for_coordinators(address: str) -> None:
         return all(response.error_code == 0 for response in responses)
 
     with Broker(address) as broker:
-        wait_for(are_there, READY_SECONDS, "the coordinators")
+        wait_for(are_available, READY_SECONDS, "the coordinators")
 
 
-def build(kind: Any, version: int, values: Mapping[str, Any]) -> Any:
+def build_message(kind: Any, version: int, values: Mapping[str, Any]) -> Any:
     """A message or a part of it, from dicts."""
-    made = {}
+    arguments = {}
     for name, value in values.items():
         field = kind.fields[name]
         if value is not None and field.is_struct_array():
-            made[name] = [build(field.data_class, version, item) for item in value]
+            arguments[name] = [build_message(field.data_class, version, item) for item in value]
         elif value is not None and field.is_struct():
-            made[name] = build(field.data_class, version, value)
+            arguments[name] = build_message(field.data_class, version, value)
         else:
-            made[name] = value
-    return kind(version=version, **made)
+            arguments[name] = value
+    return kind(version=version, **arguments)
 
 
-def fitting(kind: Any, version: int, values: Mapping[str, Any]) -> dict[str, Any]:
+def fields_for_version(kind: Any, version: int, values: Mapping[str, Any]) -> dict[str, Any]:
     """Only the fields of this version."""
     kept = {}
     for name, field in kind.fields.items():
         if name in values and field.for_version_q(version):
             value = values[name]
-            has_parts = value is not None and field.is_struct_array()
-            kept[name] = [fitting(field.data_class, version, part) for part in value] if has_parts else value
+            is_struct_array = value is not None and field.is_struct_array()
+            kept[name] = (
+                [fields_for_version(field.data_class, version, part) for part in value] if is_struct_array else value
+            )
     return kept
 
 
-def code(response: Any) -> str:
+def error_name(response: Any) -> str:
     """The name of an answer's error, or of a number."""
     number = response if isinstance(response, int) else response.error_code
     if number == 0:

@@ -33,8 +33,8 @@ class Difference:
 
 def differences(name: str, kafka: Any, chronik: Any) -> Iterator[Difference]:
     """Goes into dicts and takes all else as one value, and so an answer with another error."""
-    both = isinstance(kafka, dict) and isinstance(chronik, dict)
-    if both and kafka.get("error_code") == chronik.get("error_code"):
+    both_dicts = isinstance(kafka, dict) and isinstance(chronik, dict)
+    if both_dicts and kafka.get("error_code") == chronik.get("error_code"):
         for key in {**kafka, **chronik}:
             yield from differences(f"{name}/{key}", kafka.get(key, ABSENT), chronik.get(key, ABSENT))
     elif kafka != chronik:
@@ -42,30 +42,41 @@ def differences(name: str, kafka: Any, chronik: Any) -> Iterator[Difference]:
 
 
 @dataclass(frozen=True)
-class Known:
+class IntentionalDifferences:
     """The differences on purpose: patterns of names, each with its reason."""
 
-    on_purpose: Mapping[str, str]
+    reasons: Mapping[str, str]
 
     @classmethod
-    def read(cls) -> Known:
-        return cls({name: entry["why"] for entry in on_purpose() for name in entry["answers"]})
+    def read(cls) -> IntentionalDifferences:
+        return cls({name: entry["why"] for entry in read_intentional_differences() for name in entry["answers"]})
 
     def problems(self, area: str, found: Iterable[Difference]) -> list[str]:
         """Differences of an area that the list does not have, and its entries that name none."""
         found = list(found)
-        unlisted = [str(one) for one in found if not any(fnmatchcase(one.name, name) for name in self.on_purpose)]
-        own = [pattern for pattern in self.on_purpose if pattern.startswith(f"{area}/")]
-        agreed = [pattern for pattern in own if not any(fnmatchcase(one.name, pattern) for one in found)]
-        return unlisted + [f"{pattern}\n    agrees by now; take it out of on_purpose.toml" for pattern in agreed]
+        unlisted = [
+            str(difference)
+            for difference in found
+            if not any(fnmatchcase(difference.name, name) for name in self.reasons)
+        ]
+        area_patterns = [pattern for pattern in self.reasons if pattern.startswith(f"{area}/")]
+        stale = [
+            pattern
+            for pattern in area_patterns
+            if not any(fnmatchcase(difference.name, pattern) for difference in found)
+        ]
+        return unlisted + [f"{pattern}\n    agrees by now; take it out of on_purpose.toml" for pattern in stale]
 
 
-def on_purpose() -> list[dict[str, Any]]:
+def read_intentional_differences() -> list[dict[str, Any]]:
     """The differences on purpose, as `on_purpose.toml` has them."""
     return tomllib.loads((HERE / "on_purpose.toml").read_text()).get("difference", [])
 
 
-def table() -> str:
+def markdown_table() -> str:
     """The same as a table for the documentation."""
-    rows = [f"| {entry['what']} | {entry['kafka']} | {entry['chronik']} | {entry['why']} |" for entry in on_purpose()]
+    rows = [
+        f"| {entry['what']} | {entry['kafka']} | {entry['chronik']} | {entry['why']} |"
+        for entry in read_intentional_differences()
+    ]
     return "\n".join(["| Case | Apache Kafka | chronik | Reason |", "|---|---|---|---|", *rows]) + "\n"

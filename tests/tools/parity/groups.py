@@ -15,45 +15,52 @@ from kafka.protocol.consumer import (
     SyncGroupRequest,
 )
 
-from .broker import Broker, code
+from .broker import Broker, error_name
 
 # A subscription to nothing, in the consumer protocol.
-RANGE = (("range", bytes(2 + 4 + 4)),)
+RANGE_PROTOCOL = (("range", bytes(2 + 4 + 4)),)
 
 
 def join(
-    broker: Broker, group: str, member: str = "", *, protocols: Sequence[tuple[str, bytes]] = RANGE, **fields: Any
+    broker: Broker,
+    group: str,
+    member: str = "",
+    *,
+    protocols: Sequence[tuple[str, bytes]] = RANGE_PROTOCOL,
+    **fields: Any,
 ) -> Any:
     fields = {"session_timeout_ms": 30_000, "rebalance_timeout_ms": 30_000, "protocol_type": "consumer"} | fields
-    offered = [{"name": name, "metadata": metadata} for name, metadata in protocols]
-    return broker.ask(JoinGroupRequest, 9, group_id=group, member_id=member, protocols=offered, **fields)
+    protocol_entries = [{"name": name, "metadata": metadata} for name, metadata in protocols]
+    return broker.ask(JoinGroupRequest, 9, group_id=group, member_id=member, protocols=protocol_entries, **fields)
 
 
-def sync(broker: Broker, group: str, generation: int, member: str, assignment: bytes | None = None, **of: Any) -> Any:
+def sync(
+    broker: Broker, group: str, generation: int, member: str, assignment: bytes | None = None, **overrides: Any
+) -> Any:
     assignments = [] if assignment is None else [{"member_id": member, "assignment": assignment}]
     fields = {"group_id": group, "generation_id": generation, "member_id": member, "assignments": assignments}
-    return broker.ask(SyncGroupRequest, **fields | {"protocol_type": "consumer", "protocol_name": "range"} | of)
+    return broker.ask(SyncGroupRequest, **fields | {"protocol_type": "consumer", "protocol_name": "range"} | overrides)
 
 
 def heartbeat(broker: Broker, group: str, generation: int, member: str, instance: str | None = None) -> str:
     fields = {"group_id": group, "generation_id": generation, "member_id": member, "group_instance_id": instance}
-    return code(broker.ask(HeartbeatRequest, **fields))
+    return error_name(broker.ask(HeartbeatRequest, **fields))
 
 
 def leave(broker: Broker, group: str, *members: tuple[str, str | None]) -> Any:
-    left = [{"member_id": member, "group_instance_id": instance} for member, instance in members]
-    return broker.ask(LeaveGroupRequest, group_id=group, members=left)
+    leaving = [{"member_id": member, "group_instance_id": instance} for member, instance in members]
+    return broker.ask(LeaveGroupRequest, group_id=group, members=leaving)
 
 
-def joined(broker: Broker, group: str, given: bytes = b"", **fields: Any) -> Any:
+def join_and_sync(broker: Broker, group: str, assignment: bytes = b"", **fields: Any) -> Any:
     """A member that went the whole way; it leads a group of its own, in its generation 1."""
     member = join(broker, group, **fields).member_id
     response = join(broker, group, member, **fields)
-    sync(broker, group, response.generation_id, response.member_id, given or assignment())
+    sync(broker, group, response.generation_id, response.member_id, assignment or encode_assignment())
     return response
 
 
-def assignment(*topics: str) -> bytes:
+def encode_assignment(*topics: str) -> bytes:
     """What the consumer protocol gives to a member: partition 0 of each topic."""
     names = b"".join(struct.pack(">h", len(topic)) + topic.encode() + struct.pack(">ii", 1, 0) for topic in topics)
     return struct.pack(">hi", 0, len(topics)) + names + struct.pack(">i", -1)
@@ -66,16 +73,23 @@ def encode_subscription(*topics: str) -> bytes:
 
 
 def commit(
-    broker: Broker, group: str, topic: str, offset: int = 5, *, partition: int = 0, metadata: str | None = "", **of: Any
+    broker: Broker,
+    group: str,
+    topic: str,
+    offset: int = 5,
+    *,
+    partition: int = 0,
+    metadata: str | None = "",
+    **overrides: Any,
 ) -> str:
     """The error of a commit by name; without a member it is one of a client that assigns by itself."""
     partition_entry = {"partition_index": partition, "committed_offset": offset, "committed_metadata": metadata}
-    fields = {"group_id": group, "generation_id_or_member_epoch": -1, "member_id": ""} | of
+    fields = {"group_id": group, "generation_id_or_member_epoch": -1, "member_id": ""} | overrides
     response = broker.ask(OffsetCommitRequest, 9, topics=[{"name": topic, "partitions": [partition_entry]}], **fields)
-    return code(response.topics[0].partitions[0])
+    return error_name(response.topics[0].partitions[0])
 
 
-def committed(broker: Broker, group: str, *topics: str, version: int = 9, **fields: Any) -> Any:
+def fetch_offsets(broker: Broker, group: str, *topics: str, version: int = 9, **fields: Any) -> Any:
     """The answer about one group; without topics it is about all that the group has."""
     topic_entries = [{"name": topic, "partition_indexes": [0]} for topic in topics] or None
     group_entry = {"group_id": group, "topics": topic_entries} | fields

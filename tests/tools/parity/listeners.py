@@ -4,23 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from tests.support.ports import free_ports, listens
+from tests.support.ports import free_ports, is_listening
 
 HOST = "127.0.0.1"
-PROTOCOLS = "listener.security.protocol.map"
+PROTOCOL_MAP_KEY = "listener.security.protocol.map"
 
 
 class Listeners:
-    """Gives a port to each listener in `PROTOCOLS`; `plain` are the ports of those without security, by name."""
+    """Gives a port to each listener in `PROTOCOL_MAP_KEY`; `plain` are the ports of those without security, by name."""
 
     def __init__(self, settings: Mapping[str, str], **plain: int) -> None:
-        secured = dict(entry.split(":") for entry in settings.get(PROTOCOLS, "").split(",") if entry)
+        secured = dict(entry.split(":") for entry in settings.get(PROTOCOL_MAP_KEY, "").split(",") if entry)
         protocols = dict.fromkeys(plain, "PLAINTEXT") | secured
         self.ports = plain | dict(zip(secured, free_ports(len(secured)), strict=True))
         self.settings = dict(settings) | {
             "listeners": ",".join(f"{name}://{HOST}:{port}" for name, port in self.ports.items()),
-            PROTOCOLS: ",".join(f"{name}:{protocol}" for name, protocol in protocols.items()),
+            PROTOCOL_MAP_KEY: ",".join(f"{name}:{protocol}" for name, protocol in protocols.items()),
         }
 
     def are_listening(self) -> bool:
-        return all(map(listens, self.ports.values()))
+        return all(map(is_listening, self.ports.values()))

@@ -12,56 +12,64 @@ from chronik.testing import wait_for
 from .broker import READY_SECONDS, Broker
 from .messages import ConsumerGroupHeartbeatRequest, ShareGroupHeartbeatRequest
 
-LEAVES, LEAVES_FOR_NOW = -1, -2
+LEAVE_EPOCH, STATIC_LEAVE_EPOCH = -1, -2
 
 
-def beat(broker: Broker, group: str, member: str, epoch: int, **fields: Any) -> Any:
+def consumer_heartbeat(broker: Broker, group: str, member: str, epoch: int, **fields: Any) -> Any:
     """A heartbeat; epoch 0 joins."""
-    return _beat(broker, ConsumerGroupHeartbeatRequest, group, member, epoch, fields)
+    return _send_heartbeat(broker, ConsumerGroupHeartbeatRequest, group, member, epoch, fields)
 
 
-def share_beat(broker: Broker, group: str, member: str, epoch: int, **fields: Any) -> Any:
-    return _beat(broker, ShareGroupHeartbeatRequest, group, member, epoch, fields)
+def share_heartbeat(broker: Broker, group: str, member: str, epoch: int, **fields: Any) -> Any:
+    return _send_heartbeat(broker, ShareGroupHeartbeatRequest, group, member, epoch, fields)
 
 
-def _beat(broker: Broker, kind: type[ApiMessage], group: str, member: str, epoch: int, fields: dict[str, Any]) -> Any:
+def _send_heartbeat(
+    broker: Broker, kind: type[ApiMessage], group: str, member: str, epoch: int, fields: dict[str, Any]
+) -> Any:
     return broker.ask(kind, 1, group_id=group, member_id=member, member_epoch=epoch, **fields)
 
 
 class Member:
     """One that does all as it should."""
 
-    def __init__(self, broker: Broker, group: str, *, shares: bool = False) -> None:
+    def __init__(self, broker: Broker, group: str, *, in_share_group: bool = False) -> None:
         self.id = str(uuid.uuid4())
-        self.epoch = self.before = 0
+        self.epoch = self.previous_epoch = 0
         self.partitions: dict[uuid.UUID, list[int]] = {}
-        self._broker, self._group, self._beat = broker, group, share_beat if shares else beat
-        self._shares = shares
+        self._broker, self._group, self._send_heartbeat = (
+            broker,
+            group,
+            share_heartbeat if in_share_group else consumer_heartbeat,
+        )
+        self._in_share_group = in_share_group
 
     def join(self, *topics: str, **fields: Any) -> Any:
-        if not self._shares:
+        if not self._in_share_group:
             fields = {"rebalance_timeout_ms": 30_000, "topic_partitions": []} | fields
-        return self.beat(**{"subscribed_topic_names": list(topics)} | fields)
+        return self.heartbeat(**{"subscribed_topic_names": list(topics)} | fields)
 
-    def beat(self, **fields: Any) -> Any:
-        response = self._beat(self._broker, self._group, self.id, self.epoch, **fields)
+    def heartbeat(self, **fields: Any) -> Any:
+        response = self._send_heartbeat(self._broker, self._group, self.id, self.epoch, **fields)
         if response.error_code == 0:
             if response.member_epoch != self.epoch:
-                self.before, self.epoch = self.epoch, response.member_epoch
+                self.previous_epoch, self.epoch = self.epoch, response.member_epoch
             if response.assignment is not None:
-                self.partitions = {one.topic_id: sorted(one.partitions) for one in response.assignment.topic_partitions}
+                self.partitions = {
+                    topic.topic_id: sorted(topic.partitions) for topic in response.assignment.topic_partitions
+                }
         return response
 
-    def owned(self) -> list[dict[str, Any]]:
+    def owned_partitions(self) -> list[dict[str, Any]]:
         """Its partitions as a heartbeat names them."""
         return [{"topic_id": topic, "partitions": numbers} for topic, numbers in self.partitions.items()]
 
-    def owns(self, count: int) -> None:
+    def wait_for_partitions(self, count: int) -> None:
         """Beats until it has so many partitions, and says that it has them."""
 
-        def has_them() -> bool:
-            self.beat(**{} if self._shares else {"topic_partitions": self.owned()})
+        def has_partitions() -> bool:
+            self.heartbeat(**{} if self._in_share_group else {"topic_partitions": self.owned_partitions()})
             return sum(map(len, self.partitions.values())) == count
 
-        wait_for(has_them, READY_SECONDS, f"{count} partitions of {self._group}")
-        has_them()
+        wait_for(has_partitions, READY_SECONDS, f"{count} partitions of {self._group}")
+        has_partitions()

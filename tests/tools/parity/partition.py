@@ -8,21 +8,21 @@ from typing import Any
 from kafka.protocol.consumer import FetchRequest, ListOffsetsRequest, OffsetForLeaderEpochRequest
 from kafka.protocol.producer import InitProducerIdRequest, ProduceRequest
 
-from .batches import batch, headers
-from .broker import Broker, code
+from .batches import batch, batch_headers
+from .broker import Broker, error_name
 
 # The last versions that name topics; later ones have ids.
 PRODUCE_VERSION, FETCH_VERSION = 12, 12
 DAY_MS = 86_400_000
 
 
-def now() -> int:
+def now_ms() -> int:
     return int(time.time() * 1000)
 
 
-def plain(count: int = 1, timestamp: int | None = None) -> bytes:
+def valid_batch(count: int = 1, timestamp: int | None = None) -> bytes:
     """A batch nobody could object to."""
-    timestamp = now() if timestamp is None else timestamp
+    timestamp = now_ms() if timestamp is None else timestamp
     return batch((b"k", b"v%d" % number, timestamp) for number in range(count))
 
 
@@ -34,15 +34,15 @@ def produce(
     return broker.ask(ProduceRequest, version, topic_data=[data], **fields).responses[0].partition_responses[0]
 
 
-def outcome(broker: Broker, topic: str, records: bytes, **options: Any) -> dict[str, Any]:
+def produce_outcome(broker: Broker, topic: str, records: bytes, **options: Any) -> dict[str, Any]:
     """What a producer is told: where the records are, or which of them were refused."""
     response = produce(broker, topic, records, **options)
-    told = {"code": code(response), "offset": response.base_offset}
+    outcome = {"code": error_name(response), "offset": response.base_offset}
     if response.record_errors:
-        told["refused"] = [one.batch_index for one in response.record_errors]
+        outcome["refused"] = [error.batch_index for error in response.record_errors]
     if response.log_append_time_ms != -1:
-        told["append_time"] = "now" if abs(response.log_append_time_ms - now()) < DAY_MS else "another"
-    return told
+        outcome["append_time"] = "now" if abs(response.log_append_time_ms - now_ms()) < DAY_MS else "another"
+    return outcome
 
 
 def fetch_topics(broker: Broker, topics: list[dict[str, Any]], **fields: Any) -> Any:
@@ -62,9 +62,9 @@ def fetch(broker: Broker, topic: str, offset: int = 0, *, isolation_level: int =
     return response.responses[0].partitions[0]
 
 
-def stored(broker: Broker, topic: str) -> list[dict[str, Any]]:
+def stored_headers(broker: Broker, topic: str) -> list[dict[str, Any]]:
     """The headers of the batches in partition 0."""
-    return headers(fetch(broker, topic).records)
+    return batch_headers(fetch(broker, topic).records)
 
 
 def list_offsets(
@@ -76,7 +76,7 @@ def list_offsets(
     return broker.ask(ListOffsetsRequest, version, **request).topics[0].partitions[0]
 
 
-def end_of_epoch(broker: Broker, topic: str, epoch: int, *, partition: int = 0, current: int = -1) -> Any:
+def offset_for_leader_epoch(broker: Broker, topic: str, epoch: int, *, partition: int = 0, current: int = -1) -> Any:
     partition_entry = {"partition": partition, "current_leader_epoch": current, "leader_epoch": epoch}
     response = broker.ask(
         OffsetForLeaderEpochRequest, replica_id=-1, topics=[{"topic": topic, "partitions": [partition_entry]}]
@@ -88,6 +88,6 @@ def leader_epoch(broker: Broker, topic: str) -> int:
     return list_offsets(broker, topic, -1).leader_epoch
 
 
-def producer_id(broker: Broker, transactional_id: str | None = None, **fields: Any) -> Any:
+def init_producer_id(broker: Broker, transactional_id: str | None = None, **fields: Any) -> Any:
     fields = {"transaction_timeout_ms": 60_000, "producer_id": -1, "producer_epoch": -1} | fields
     return broker.ask(InitProducerIdRequest, transactional_id=transactional_id, **fields)

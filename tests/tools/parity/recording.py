@@ -18,7 +18,7 @@ def read(area: str) -> dict[str, Any]:
 
 def write(area: str, results: dict[str, Any]) -> None:
     FOLDER.mkdir(exist_ok=True)
-    (FOLDER / f"{area}.json").write_text(_lines(results) + "\n")
+    (FOLDER / f"{area}.json").write_text(_format_json(results) + "\n")
 
 
 def as_json(results: dict[str, Any]) -> dict[str, Any]:
@@ -26,11 +26,11 @@ def as_json(results: dict[str, Any]) -> dict[str, Any]:
     return json.loads(json.dumps(results))
 
 
-def _lines(value: Any, indent: str = "", used: int = 0) -> str:
+def _format_json(value: Any, indent: str = "", used: int = 0) -> str:
     """JSON in which whatever fits stands on one line, so that a changed answer is a changed line."""
     line = json.dumps(value)
     if not isinstance(value, dict) or len(indent) + used + len(line) < WIDTH:
         return line
     inner = indent + " "
     names = ((f"{inner}{json.dumps(name)}: ", part) for name, part in value.items())
-    return "{\n" + ",\n".join(name + _lines(part, inner, len(name)) for name, part in names) + f"\n{indent}}}"
+    return "{\n" + ",\n".join(name + _format_json(part, inner, len(name)) for name, part in names) + f"\n{indent}}}"

@@ -49,11 +49,11 @@ def format_storage(properties: Path, settings: Mapping[str, str]) -> None:
     subprocess.run(command, check=True, timeout=START_SECONDS, stdout=subprocess.DEVNULL)
 
 
-def settings_of_a_member(
+def cluster_node_settings(
     id: int, data: Path, controllers: Mapping[int, str], *, brokers: str, clients: str, advertised: str
 ) -> dict[str, str]:
     """Of one of several nodes, each broker and controller; with its addresses for other brokers and for clients."""
-    between_nodes = f"BROKERS://{brokers},CONTROLLER://{controllers[id]}"
+    internal_listeners = f"BROKERS://{brokers},CONTROLLER://{controllers[id]}"
     return {
         "process.roles": "broker,controller",
         "node.id": str(id),
@@ -64,8 +64,8 @@ def settings_of_a_member(
         "controller.listener.names": "CONTROLLER",
         "inter.broker.listener.name": "BROKERS",
         "listener.security.protocol.map": "CLIENTS:PLAINTEXT,BROKERS:PLAINTEXT,CONTROLLER:PLAINTEXT",
-        "listeners": f"CLIENTS://{clients},{between_nodes}",
-        "advertised.listeners": f"CLIENTS://{advertised},{between_nodes}",
+        "listeners": f"CLIENTS://{clients},{internal_listeners}",
+        "advertised.listeners": f"CLIENTS://{advertised},{internal_listeners}",
     }
 
 
@@ -79,7 +79,7 @@ class ApacheKafka:
         self._process: subprocess.Popen[bytes] | None = None
         self._properties = FOLDER / "server.properties"
         self.listeners = Listeners(settings, PLAINTEXT=self._port, CONTROLLER=controller_port)
-        lines = {
+        properties = {
             "process.roles": "broker,controller",
             "node.id": "1",
             "controller.quorum.voters": f"1@127.0.0.1:{controller_port}",
@@ -93,7 +93,7 @@ class ApacheKafka:
             "share.coordinator.state.topic.min.isr": "1",
         } | self.listeners.settings
         shutil.rmtree(data, ignore_errors=True)
-        format_storage(self._properties, lines)
+        format_storage(self._properties, properties)
 
     def start(self) -> int:
         """Returns when it answers; its process id."""
@@ -128,11 +128,11 @@ def _jars() -> Path:
     """The folder with the class path, downloaded when it is not there."""
     jars = FOLDER / f"kafka-{VERSION}"
     if not jars.is_dir():
-        partly = FOLDER / "download"
-        shutil.rmtree(partly, ignore_errors=True)
-        partly.mkdir(parents=True)
-        (partly / "pom.xml").write_text(POM)
+        download_dir = FOLDER / "download"
+        shutil.rmtree(download_dir, ignore_errors=True)
+        download_dir.mkdir(parents=True)
+        (download_dir / "pom.xml").write_text(POM)
         command = ("mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=jars")
-        subprocess.run(command, cwd=partly, check=True, timeout=DOWNLOAD_SECONDS, stdin=subprocess.DEVNULL)
-        (partly / "jars").rename(jars)
+        subprocess.run(command, cwd=download_dir, check=True, timeout=DOWNLOAD_SECONDS, stdin=subprocess.DEVNULL)
+        (download_dir / "jars").rename(jars)
     return jars

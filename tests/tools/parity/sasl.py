@@ -14,7 +14,7 @@ from typing import Any
 from kafka.protocol.metadata import MetadataRequest
 from kafka.protocol.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 
-from .broker import Broker, code
+from .broker import Broker, error_name
 
 PLAIN, SHA_256, SHA_512, BEARER = "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"
 HASHES = {SHA_256: "sha256", SHA_512: "sha512"}
@@ -23,16 +23,16 @@ HOUR_MS = 3_600_000
 Token = bytes | Callable[[bytes], bytes]
 
 
-def plain(user: str, password: str, acts_as: str = "") -> bytes:
+def plain_token(user: str, password: str, authorization_id: str = "") -> bytes:
     """RFC 4616."""
-    return f"{acts_as}\0{user}\0{password}".encode()
+    return f"{authorization_id}\0{user}\0{password}".encode()
 
 
-def salted(mechanism: str, password: str, salt: bytes, iterations: int) -> bytes:
+def salt_password(mechanism: str, password: str, salt: bytes, iterations: int) -> bytes:
     return hashlib.pbkdf2_hmac(HASHES[mechanism], password.encode(), salt, iterations)
 
 
-def scram(
+def scram_tokens(
     user: str, password: str, mechanism: str = SHA_256, *, header: str = "n,,", extensions: str = "", nonce: str = "{}"
 ) -> tuple[Token, Token]:
     """Both tokens of RFC 5802; `nonce` is the format in which the broker's is said again."""
@@ -42,7 +42,7 @@ def scram(
     def final(challenge: bytes) -> bytes:
         attributes = dict(part.split("=", 1) for part in challenge.decode().split(","))
         key = hmac.digest(
-            salted(mechanism, password, b64decode(attributes["s"]), int(attributes["i"])), b"Client Key", digest
+            salt_password(mechanism, password, b64decode(attributes["s"]), int(attributes["i"])), b"Client Key", digest
         )
         text = f"c={b64encode(header.encode()).decode()},r={nonce.format(attributes['r'])}"
         signature = hmac.digest(
@@ -53,14 +53,14 @@ def scram(
     return (header + first).encode(), final
 
 
-def unsecured(algorithm: str = "none", **claims: Any) -> str:
+def unsecured_jwt(algorithm: str = "none", **claims: Any) -> str:
     """A JWT without a signature, for alice and two hours unless the claims say otherwise; None leaves one out."""
     claims = {"sub": "alice", "iat": int(time.time()) - 5, "exp": int(time.time()) + 7200} | claims
     parts = ({"alg": algorithm}, {name: value for name, value in claims.items() if value is not None})
     return "".join(urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip("=") + "." for part in parts)
 
 
-def bearer(jwt: str, *, header: str = "n,,", scheme: str = "Bearer", extensions: str = "") -> bytes:
+def bearer_token(jwt: str, *, header: str = "n,,", scheme: str = "Bearer", extensions: str = "") -> bytes:
     """RFC 7628."""
     return f"{header}\x01auth={scheme} {jwt}\x01{extensions}\x01".encode()
 
@@ -70,14 +70,14 @@ def authenticate(client: Broker, mechanism: str | None, *tokens: Token, version:
     statuses, challenge, remaining = [], b"", list(tokens)
     try:
         if mechanism is not None:
-            statuses.append(code(client.ask(SaslHandshakeRequest, 1, mechanism=mechanism)))
+            statuses.append(error_name(client.ask(SaslHandshakeRequest, 1, mechanism=mechanism)))
             if statuses != ["NONE"]:
                 return statuses
         while remaining:
             token = remaining.pop(0)
-            response = client.ask(SaslAuthenticateRequest, version, auth_bytes=_made(token, challenge))
+            response = client.ask(SaslAuthenticateRequest, version, auth_bytes=_resolve_token(token, challenge))
             challenge = bytes(response.auth_bytes or b"")
-            statuses.append(code(response))
+            statuses.append(error_name(response))
             if response.error_code:
                 break
             if response.session_lifetime_ms:
@@ -91,14 +91,14 @@ def authenticate(client: Broker, mechanism: str | None, *tokens: Token, version:
     return statuses
 
 
-def log_in_bare(client: Broker, mechanism: str, *tokens: Token) -> list[str]:
+def authenticate_raw(client: Broker, mechanism: str, *tokens: Token) -> list[str]:
     """The same as before KIP-152, with tokens that have a length and no header."""
     statuses, challenge = [], b""
     try:
-        statuses.append(code(client.ask(SaslHandshakeRequest, 0, mechanism=mechanism)))
+        statuses.append(error_name(client.ask(SaslHandshakeRequest, 0, mechanism=mechanism)))
         for token in tokens:
-            made = _made(token, challenge)
-            challenge = client.exchange(struct.pack(">i", len(made)) + made)
+            data = _resolve_token(token, challenge)
+            challenge = client.exchange(struct.pack(">i", len(data)) + data)
             statuses.append("answered")
     except ConnectionError:
         statuses.append("closed")
@@ -113,16 +113,16 @@ def is_served(client: Broker) -> bool:
         return False
 
 
-def outcome(client: Broker, statuses: list[str]) -> dict[str, Any]:
+def authentication_outcome(client: Broker, statuses: list[str]) -> dict[str, Any]:
     """Two values, so that a refusal that is said otherwise on purpose still has to be one."""
     return {"said": ", ".join(statuses), "served": is_served(client)}
 
 
-def attempt(address: str, mechanism: str | None, *tokens: Token, version: int = 2) -> dict[str, Any]:
+def try_authentication(address: str, mechanism: str | None, *tokens: Token, version: int = 2) -> dict[str, Any]:
     """The outcome of a login on a new connection."""
     with Broker(address) as client:
-        return outcome(client, authenticate(client, mechanism, *tokens, version=version))
+        return authentication_outcome(client, authenticate(client, mechanism, *tokens, version=version))
 
 
-def _made(token: Token, challenge: bytes) -> bytes:
+def _resolve_token(token: Token, challenge: bytes) -> bytes:
     return token(challenge) if callable(token) else token

@@ -11,12 +11,12 @@ from typing import Any
 from kafka.protocol.admin import AlterUserScramCredentialsRequest, CreateAclsRequest
 
 from . import configs
-from .broker import Broker, code
-from .listeners import PROTOCOLS
-from .sasl import BEARER, HOUR_MS, PLAIN, SHA_256, SHA_512, Token, authenticate, salted, scram
+from .broker import Broker, error_name
+from .listeners import PROTOCOL_MAP_KEY
+from .sasl import BEARER, HOUR_MS, PLAIN, SHA_256, SHA_512, Token, authenticate, salt_password, scram_tokens
 
 PASSWORD = "secret"
-MODULES = {
+LOGIN_MODULES = {
     PLAIN: f'plain.PlainLoginModule required user_alice="{PASSWORD}" user_bob="{PASSWORD}"',
     SHA_256: "scram.ScramLoginModule required",
     SHA_512: "scram.ScramLoginModule required",
@@ -35,11 +35,11 @@ Operation = IntEnum(
 )
 
 
-def secured(*mechanisms: str) -> dict[str, str]:
+def secured_settings(*mechanisms: str) -> dict[str, str]:
     """Settings of three listeners, at which a login counts for ever, for an hour, and for a millisecond."""
     listeners = {"SASL": mechanisms, "HOUR": mechanisms, "BRIEF": (PLAIN,)}
     settings = {
-        PROTOCOLS: ",".join(f"{name}:SASL_PLAINTEXT" for name in listeners),
+        PROTOCOL_MAP_KEY: ",".join(f"{name}:SASL_PLAINTEXT" for name in listeners),
         "listener.name.hour.connections.max.reauth.ms": str(HOUR_MS),
         "listener.name.brief.connections.max.reauth.ms": "1",
         "connection.failed.authentication.delay.ms": "0",
@@ -53,68 +53,74 @@ def secured(*mechanisms: str) -> dict[str, str]:
     for name, enabled in listeners.items():
         prefix = f"listener.name.{name.lower()}"
         settings[f"{prefix}.sasl.enabled.mechanisms"] = ",".join(enabled)
-        for one in enabled:
-            settings[f"{prefix}.{one.lower()}.sasl.jaas.config"] = f"org.apache.kafka.common.security.{MODULES[one]};"
+        for mechanism in enabled:
+            settings[f"{prefix}.{mechanism.lower()}.sasl.jaas.config"] = (
+                f"org.apache.kafka.common.security.{LOGIN_MODULES[mechanism]};"
+            )
     return settings
 
 
-BY_PASSWORD = secured(PLAIN, SHA_256, SHA_512)
+PASSWORD_AUTH_SETTINGS = secured_settings(PLAIN, SHA_256, SHA_512)
 
 
-def listener(broker: Broker, name: str = "SASL") -> str:
+def listener_address(broker: Broker, name: str = "SASL") -> str:
     """The address of another listener of the same broker."""
     listeners = configs.describe(broker, configs.BROKER, "1", ["listeners"]).configs[0].value
     return dict(entry.split("://") for entry in listeners.split(","))[name]
 
 
-class Session(Broker):
+class SaslConnection(Broker):
     """A connection that logs in whenever it is made."""
 
     def __init__(self, address: str, user: str, mechanism: str, *tokens: Token) -> None:
         super().__init__(address)
         self.user, self._mechanism, self._tokens = user, mechanism, tokens
 
-    def connected(self) -> None:
+    def on_connect(self) -> None:
         statuses = authenticate(self, self._mechanism, *self._tokens)
-        assert all(one.startswith(("NONE", "for ")) for one in statuses), f"{self.user} is not let in: {statuses}"
+        assert all(status.startswith(("NONE", "for ")) for status in statuses), f"{self.user} is not let in: {statuses}"
 
 
 def credential(name: str, password: str = PASSWORD, mechanism: str = SHA_256, iterations: int = 4096) -> dict[str, Any]:
     """As AlterUserScramCredentials sets it."""
     fields = {"name": name, "mechanism": MECHANISM_NUMBERS[mechanism], "iterations": iterations, "salt": b"salt"}
-    return fields | {"salted_password": salted(mechanism, password, b"salt", iterations)}
+    return fields | {"salted_password": salt_password(mechanism, password, b"salt", iterations)}
 
 
 def set_credentials(broker: Broker, *credentials: dict[str, Any]) -> None:
     """Returns when logins go by them."""
-    for one in credentials:
-        _upsert(broker, one)
-    broker.settle()
+    for upsertion in credentials:
+        _upsert(broker, upsertion)
+    broker.wait_for_metadata()
 
 
 def acl(operation: Operation, resource: Resource, name: str = "kafka-cluster", **fields: Any) -> dict[str, Any]:
     """An access control entry without its principal; `name*` stands for all that begin with the name."""
     pattern = PREFIXED if name.endswith("*") and name != "*" else LITERAL
-    of = {"resource_type": resource, "resource_name": name.rstrip("*") or name, "resource_pattern_type": pattern}
-    return of | {"operation": operation, "permission_type": ALLOW, "host": "*"} | fields
+    resource_fields = {
+        "resource_type": resource,
+        "resource_name": name.rstrip("*") or name,
+        "resource_pattern_type": pattern,
+    }
+    return resource_fields | {"operation": operation, "permission_type": ALLOW, "host": "*"} | fields
 
 
 def grant(broker: Broker, name: str, *acls: dict[str, Any]) -> None:
     """Returns when the user has them."""
     if acls:
-        response = broker.ask(CreateAclsRequest, creations=[{"principal": f"User:{name}"} | one for one in acls])
-        assert {code(one) for one in response.results} == {"NONE"}, response
-    broker.settle()
+        response = broker.ask(CreateAclsRequest, creations=[{"principal": f"User:{name}"} | entry for entry in acls])
+        assert {error_name(result) for result in response.results} == {"NONE"}, response
+    broker.wait_for_metadata()
 
 
-def user(broker: Broker, *acls: dict[str, Any], stem: str = "user") -> Session:
+def create_user(broker: Broker, *acls: dict[str, Any], prefix: str = "user") -> SaslConnection:
     """The connection of a new user who has these rights and no others."""
-    name = broker.name(stem)
+    name = broker.name(prefix)
     _upsert(broker, credential(name))
     grant(broker, name, *acls)
-    return Session(listener(broker), name, SHA_256, *scram(name, PASSWORD))
+    return SaslConnection(listener_address(broker), name, SHA_256, *scram_tokens(name, PASSWORD))
 
 
 def _upsert(broker: Broker, upsertion: dict[str, Any]) -> None:
     response = broker.ask(AlterUserScramCredentialsRequest, upsertions=[upsertion], deletions=[])
-    assert code(response.results[0]) == "NONE", response
+    assert error_name(response.results[0]) == "NONE", response

@@ -9,37 +9,42 @@ from .broker import Broker
 from .configs import GROUP, SET, alter
 from .members import Member
 from .messages import ShareAcknowledgeRequest, ShareFetchRequest
-from .normalize import reply
-from .partition import plain, produce
+from .normalize import ask_normalized
+from .partition import produce, valid_batch
 
 # The first offset, the last, and what becomes of each record or of all.
-Acknowledged = tuple[int, int, Sequence[int]]
+AcknowledgementBatch = tuple[int, int, Sequence[int]]
 
 
 class ShareReader:
     """A member with ten records before it, all of one batch."""
 
     def __init__(self, broker: Broker) -> None:
-        self._broker, self.group = broker, broker.name()
+        self._broker, self.group = broker, broker.unique_name()
         alter(broker, GROUP, self.group, ("share.auto.offset.reset", SET, "earliest"))
-        broker.settle()
+        broker.wait_for_metadata()
         self.topic = broker.topic()
-        produce(broker, self.topic, plain(10))
+        produce(broker, self.topic, valid_batch(10))
         self._topic_id = broker.topic_id(self.topic)
-        self._member = Member(broker, self.group, shares=True)
+        self._member = Member(broker, self.group, in_share_group=True)
         self._member.join(self.topic)
-        self._member.owns(1)
+        self._member.wait_for_partitions(1)
 
-    def fetch(self, epoch: int, *of: Acknowledged, **fields: Any) -> Any:
+    def fetch(self, epoch: int, *acknowledgements: AcknowledgementBatch, **fields: Any) -> Any:
         limits = {"max_wait_ms": 500, "min_bytes": 1, "max_bytes": 1 << 20, "max_records": 100, "batch_size": 100}
-        return self._ask(ShareFetchRequest, epoch, of, limits | {"forgotten_topics_data": []} | fields)
+        return self._ask(ShareFetchRequest, epoch, acknowledgements, limits | {"forgotten_topics_data": []} | fields)
 
-    def acknowledge(self, epoch: int, *of: Acknowledged) -> Any:
-        return self._ask(ShareAcknowledgeRequest, epoch, of, {})
+    def acknowledge(self, epoch: int, *acknowledgements: AcknowledgementBatch) -> Any:
+        return self._ask(ShareAcknowledgeRequest, epoch, acknowledgements, {})
 
-    def _ask(self, kind: Any, epoch: int, of: Sequence[Acknowledged], fields: dict[str, Any]) -> Any:
-        batches = [{"first_offset": first, "last_offset": last, "acknowledge_types": [*how]} for first, last, how in of]
+    def _ask(
+        self, kind: Any, epoch: int, acknowledgements: Sequence[AcknowledgementBatch], fields: dict[str, Any]
+    ) -> Any:
+        batches = [
+            {"first_offset": first, "last_offset": last, "acknowledge_types": [*types]}
+            for first, last, types in acknowledgements
+        ]
         partition_entry = {"partition_index": 0, "acknowledgement_batches": batches}
         topics = [{"topic_id": self._topic_id, "partitions": [partition_entry]}]
         session = {"group_id": self.group, "member_id": self._member.id, "share_session_epoch": epoch}
-        return reply(self._broker, kind, 2, **{"topics": topics} | session | fields)
+        return ask_normalized(self._broker, kind, 2, **{"topics": topics} | session | fields)

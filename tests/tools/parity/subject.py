@@ -15,19 +15,19 @@ from chronik.testing import wait_for
 from tests.support.ports import free_ports
 
 from .broker import READY_SECONDS, wait_for_coordinators
-from .listeners import HOST, PROTOCOLS, Listeners
+from .listeners import HOST, PROTOCOL_MAP_KEY, Listeners
 
 
 @contextmanager
 def chronik_broker(settings: Mapping[str, str]) -> Iterator[str]:
     """A running node; its address. Only a server has several listeners."""
-    with (_server if PROTOCOLS in settings else _in_this_process)(settings) as address:
+    with (_server_process if PROTOCOL_MAP_KEY in settings else _embedded_cluster)(settings) as address:
         wait_for_coordinators(address)
         yield address
 
 
 @contextmanager
-def _in_this_process(settings: Mapping[str, str]) -> Iterator[str]:
+def _embedded_cluster(settings: Mapping[str, str]) -> Iterator[str]:
     cluster = chronik.Cluster(1, config=settings)
     with ExitStack() as stack:
         with warnings.catch_warnings():
@@ -38,7 +38,7 @@ def _in_this_process(settings: Mapping[str, str]) -> Iterator[str]:
 
 
 @contextmanager
-def _server(settings: Mapping[str, str]) -> Iterator[str]:
+def _server_process(settings: Mapping[str, str]) -> Iterator[str]:
     port, raft_port = free_ports(2)
     listeners = Listeners(settings, PLAINTEXT=port)
     with tempfile.TemporaryDirectory(prefix="chronik-parity-") as folder:

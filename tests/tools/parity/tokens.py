@@ -13,8 +13,8 @@ from .messages import (
     RenewDelegationTokenRequest,
 )
 from .normalize import normalize
-from .partition import now
-from .sasl import HOUR_MS, SHA_256, Token, scram
+from .partition import now_ms
+from .sasl import HOUR_MS, SHA_256, Token, scram_tokens
 
 
 def principals(*names: str, kind: str = "User") -> list[dict[str, str]]:
@@ -22,16 +22,20 @@ def principals(*names: str, kind: str = "User") -> list[dict[str, str]]:
 
 
 def create(client: Broker, owner: str | None = None, version: int = 3, **fields: Any) -> Any:
-    of = {"owner_principal_type": None if owner is None else "User", "owner_principal_name": owner}
-    return client.ask(CreateDelegationTokenRequest, version, **of | {"renewers": [], "max_lifetime_ms": -1} | fields)
+    owner_fields = {"owner_principal_type": None if owner is None else "User", "owner_principal_name": owner}
+    return client.ask(
+        CreateDelegationTokenRequest, version, **owner_fields | {"renewers": [], "max_lifetime_ms": -1} | fields
+    )
 
 
 def renew(client: Broker, hmac: bytes, period_ms: int = -1, version: int = 2) -> Any:
-    return shown(client.ask(RenewDelegationTokenRequest, version, hmac=hmac, renew_period_ms=period_ms))
+    return normalize_token(client.ask(RenewDelegationTokenRequest, version, hmac=hmac, renew_period_ms=period_ms))
 
 
 def expire(client: Broker, hmac: bytes, period_ms: int = -1, version: int = 2) -> Any:
-    return shown(client.ask(ExpireDelegationTokenRequest, version, hmac=hmac, expiry_time_period_ms=period_ms))
+    return normalize_token(
+        client.ask(ExpireDelegationTokenRequest, version, hmac=hmac, expiry_time_period_ms=period_ms)
+    )
 
 
 def describe(client: Broker, token_id: str, owners: list[dict[str, str]] | None = None, version: int = 3) -> Any:
@@ -39,13 +43,13 @@ def describe(client: Broker, token_id: str, owners: list[dict[str, str]] | None 
     response = client.ask(DescribeDelegationTokenRequest, version, owners=owners)
     if response.error_code:
         return normalize(response)
-    return next((shown(one) for one in response.tokens if one.token_id == token_id), "not listed")
+    return next((normalize_token(token) for token in response.tokens if token.token_id == token_id), "not listed")
 
 
-def every_request(client: Broker, hmac: bytes = b"x" * 64) -> Any:
+def send_all_token_requests(client: Broker, hmac: bytes = b"x" * 64) -> Any:
     return {
-        "create": shown(create(client)),
-        "create_for_another": shown(create(client, "another")),
+        "create": normalize_token(create(client)),
+        "create_for_another": normalize_token(create(client, "another")),
         "renew": renew(client, hmac),
         "expire": expire(client, hmac),
         "describe": describe(client, ""),
@@ -56,18 +60,20 @@ def every_request(client: Broker, hmac: bytes = b"x" * 64) -> Any:
 def token_scram_messages(
     token: Any, mechanism: str = SHA_256, extensions: str = ",tokenauth=true"
 ) -> tuple[Token, Token]:
-    return scram(token.token_id, b64encode(token.hmac).decode(), mechanism, extensions=extensions)
+    return scram_tokens(token.token_id, b64encode(token.hmac).decode(), mechanism, extensions=extensions)
 
 
-def shown(part: Any) -> Any:
+def normalize_token(part: Any) -> Any:
     """An answer or a token of a list; of what is random, only the length. Kafka says "no time" by 0 and by -1."""
     times = {name: getattr(part, name) for name in part.fields if "timestamp" in name}
-    found = normalize(part, "hmac", "token_id", "renewers", *times)
-    if not isinstance(found, dict):
-        found = {"error_code": found}
-    found |= {name: f"in {round((at - now()) / HOUR_MS)} h" for name, at in times.items() if at > 0}
+    result = normalize(part, "hmac", "token_id", "renewers", *times)
+    if not isinstance(result, dict):
+        result = {"error_code": result}
+    result |= {
+        name: f"in {round((timestamp - now_ms()) / HOUR_MS)} h" for name, timestamp in times.items() if timestamp > 0
+    }
     if "hmac" in part.fields:
-        found["lengths_of_id_and_hmac"] = [len(part.token_id), len(part.hmac)]
+        result["lengths_of_id_and_hmac"] = [len(part.token_id), len(part.hmac)]
     if "renewers" in part.fields:
-        found["renewers"] = [normalize(one) for one in part.renewers]
-    return found
+        result["renewers"] = [normalize(renewer) for renewer in part.renewers]
+    return result

@@ -17,64 +17,69 @@ from pathlib import Path
 from tests.tools.parity.reference import ApacheKafka, missing_tool
 
 from . import tls
-from .brokers import Broker, Chronik, wait_for_quiet_disk
-from .clusters import in_flight, returning, stopped
-from .measurements import deletion, old_reads, partitions, segments, starts
+from .brokers import Broker, Chronik, wait_for_idle_disk
+from .clusters import measure_catch_up, measure_memory_after_stop, measure_overload
+from .measurements import measure_cold_reads, measure_deletion, measure_partitions, measure_segments, measure_startup
 from .nodes import Nodes, chronik_nodes, kafka_nodes
 
 DESCRIPTORS = 1_024
 # Else Kafka only renames the files, and removes them a minute after the measurement.
-DELETES_AT_ONCE = {"log.segment.delete.delay.ms": "0"}
+IMMEDIATE_DELETION = {"log.segment.delete.delay.ms": "0"}
 Figures = Iterator[tuple[str, str]]
-OF_A_BROKER = ("starts", "deletion", "old-reads", "segments", "partitions")
-OF_A_CLUSTER = ("returning", "in-flight", "stopped")
+BROKER_MEASUREMENTS = ("starts", "deletion", "old-reads", "segments", "partitions")
+CLUSTER_MEASUREMENTS = ("returning", "in-flight", "stopped")
 
 
 def main() -> int:
-    options = arguments()
+    options = parse_arguments()
     gigabytes = options.gigabytes
-    of_a_broker: dict[str, Callable[[Broker], Figures]] = {
-        "starts": lambda broker: starts(broker, gigabytes),
-        "deletion": lambda broker: deletion(broker, gigabytes / 2),
-        "old-reads": lambda broker: old_reads(broker, gigabytes / 4),
+    broker_measurements: dict[str, Callable[[Broker], Figures]] = {
+        "starts": lambda broker: measure_startup(broker, gigabytes),
+        "deletion": lambda broker: measure_deletion(broker, gigabytes / 2),
+        "old-reads": lambda broker: measure_cold_reads(broker, gigabytes / 4),
         "segments": lambda broker: segments(broker, options.segments),
         "partitions": lambda broker: partitions(broker, options.partitions),
     }
-    of_a_cluster: dict[str, Callable[[Nodes], Figures]] = {
-        "returning": lambda nodes: returning(nodes, gigabytes * 3 / 8),
-        "in-flight": lambda nodes: in_flight(nodes, gigabytes / 8),
+    cluster_measurements: dict[str, Callable[[Nodes], Figures]] = {
+        "returning": lambda nodes: measure_catch_up(nodes, gigabytes * 3 / 8),
+        "in-flight": lambda nodes: measure_overload(nodes, gigabytes / 8),
     }
     sys.stdout.reconfigure(line_buffering=True)
     with_kafka = not options.only_chronik and missing_tool() is None
     print("| | chronik | Apache Kafka |\n|---|---|---|")
     for name in options.only:
-        others = {}
-        if name in of_a_cluster:
-            own = measured_on_three(of_a_cluster[name], chronik_nodes)
+        kafka_figures = {}
+        if name in cluster_measurements:
+            chronik_figures = run_on_cluster(cluster_measurements[name], chronik_nodes)
             if with_kafka:
-                others = measured_on_three(of_a_cluster[name], kafka_nodes)
+                kafka_figures = run_on_cluster(cluster_measurements[name], kafka_nodes)
         elif name == "stopped":
-            own = dict(stopped(gigabytes / 4))
+            chronik_figures = dict(measure_memory_after_stop(gigabytes / 4))
         elif name == "tls":
             # Kafka does not sync either, and waits for the disk would hide what TLS costs.
-            own = measured(
-                tls.costs, lambda data: Chronik(data, DESCRIPTORS, tls.settings(data.parent), "--durability", "os")
+            chronik_figures = run_on_broker(
+                tls.measure_overhead,
+                lambda data: Chronik(data, DESCRIPTORS, tls.settings(data.parent), "--durability", "os"),
             )
             if with_kafka:
-                others = measured(tls.costs, lambda data: ApacheKafka(tls.settings(data.parent), data))
+                kafka_figures = run_on_broker(
+                    tls.measure_overhead, lambda data: ApacheKafka(tls.settings(data.parent), data)
+                )
         else:
-            own = measured(of_a_broker[name], lambda data: Chronik(data, DESCRIPTORS))
+            chronik_figures = run_on_broker(broker_measurements[name], lambda data: Chronik(data, DESCRIPTORS))
             if with_kafka:
                 # As many descriptors as the system allows: it keeps several for each segment.
-                others = measured(of_a_broker[name], lambda data: ApacheKafka(DELETES_AT_ONCE, data))
-        for what, figure in own.items():
-            print(f"| {what} | {figure} | {others.get(what, 'not measured')} |")
+                kafka_figures = run_on_broker(
+                    broker_measurements[name], lambda data: ApacheKafka(IMMEDIATE_DELETION, data)
+                )
+        for label, figure in chronik_figures.items():
+            print(f"| {label} | {figure} | {kafka_figures.get(label, 'not measured')} |")
     return 0
 
 
-def measured(measurement: Callable[[Broker], Figures], start: Callable[[Path], Broker]) -> dict[str, str]:
+def run_on_broker(measurement: Callable[[Broker], Figures], start: Callable[[Path], Broker]) -> dict[str, str]:
     folder = Path(tempfile.mkdtemp(prefix="chronik-scale-"))
-    wait_for_quiet_disk(folder)
+    wait_for_idle_disk(folder)
     broker = start(folder / "data")
     try:
         return dict(measurement(broker))
@@ -83,20 +88,20 @@ def measured(measurement: Callable[[Broker], Figures], start: Callable[[Path], B
         shutil.rmtree(folder)
 
 
-def measured_on_three(
+def run_on_cluster(
     measurement: Callable[[Nodes], Figures], start: Callable[[Path], AbstractContextManager[Nodes]]
 ) -> dict[str, str]:
     with tempfile.TemporaryDirectory(prefix="chronik-scale-") as folder:
-        wait_for_quiet_disk(Path(folder))
+        wait_for_idle_disk(Path(folder))
         with start(Path(folder)) as nodes:
             return dict(measurement(nodes))
 
 
-def arguments() -> argparse.Namespace:
+def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="python -m tests.tools.scale", description="A server with much data, beside Kafka."
     )
-    names = (*OF_A_BROKER, *OF_A_CLUSTER, "tls")
+    names = (*BROKER_MEASUREMENTS, *CLUSTER_MEASUREMENTS, "tls")
     parser.add_argument("--only", nargs="*", choices=names, default=names, metavar="NAME", help=", ".join(names))
     parser.add_argument("--gigabytes", type=float, default=8.0)
     parser.add_argument("--segments", type=int, default=12_000)

@@ -21,7 +21,7 @@ from tests.tools.parity.listeners import Listeners
 START_SECONDS = 600.0
 # A client that waits longer after each refusal measures its own patience.
 FAST_RETRIES = {"reconnect_backoff_ms": 10, "reconnect_backoff_max_ms": 20, "retry_backoff_ms": 10}
-QUIET_SECONDS, BUSY_SECONDS_MAX, SLOW_SYNC_SECONDS = 5.0, 120.0, 0.02
+IDLE_SECONDS, BUSY_SECONDS_MAX, SLOW_SYNC_SECONDS = 5.0, 120.0, 0.02
 CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 
 
@@ -73,7 +73,7 @@ def wait_until_served(broker: Broker, topic: str, index: int = 0) -> None:
     """Returns when a client is told where a partition of the topic ends."""
     partition = TopicPartition(topic, index)
 
-    def served() -> bool:
+    def is_served() -> bool:
         try:
             consumer = KafkaConsumer(
                 bootstrap_servers=broker.address, api_version=(2, 6), request_timeout_ms=2_000, **FAST_RETRIES
@@ -87,10 +87,10 @@ def wait_until_served(broker: Broker, topic: str, index: int = 0) -> None:
         finally:
             consumer.close()
 
-    wait_for(served, START_SECONDS, f"{topic} to be served")
+    wait_for(is_served, START_SECONDS, f"{topic} to be served")
 
 
-def forget_cached_files(folder: Path) -> None:
+def evict_from_page_cache(folder: Path) -> None:
     """The system has to read them from the disk again."""
     for path in folder.rglob("*"):
         if path.is_file():
@@ -100,26 +100,26 @@ def forget_cached_files(folder: Path) -> None:
             os.close(file)
 
 
-def wait_for_quiet_disk(folder: Path, seconds_min: float = 0.0) -> None:
+def wait_for_idle_disk(folder: Path, seconds_min: float = 0.0) -> None:
     """Returns when syncs are quick again: a disk may be busy for a while with the space of files that were removed."""
     path = folder / "quiet"
-    began = quiet_since = time.monotonic()
+    began = idle_since = time.monotonic()
     with path.open("wb", buffering=0) as file:
         while (now := time.monotonic()) - began < BUSY_SECONDS_MAX:
-            if now - quiet_since >= QUIET_SECONDS and now - began >= seconds_min:
+            if now - idle_since >= IDLE_SECONDS and now - began >= seconds_min:
                 break
             file.write(b"x")
             os.fdatasync(file.fileno())
             if time.monotonic() - now > SLOW_SYNC_SECONDS:
-                quiet_since = time.monotonic()
+                idle_since = time.monotonic()
             time.sleep(SLOW_SYNC_SECONDS / 10)
     path.unlink()
 
 
-def cpu_seconds(process: int) -> float:
-    fields = Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()
+def cpu_seconds(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / CLOCK_TICKS
 
 
-def resident_bytes(process: int) -> int:
-    return int(Path(f"/proc/{process}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+def resident_bytes(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")

@@ -13,7 +13,7 @@ class _Background:
     """Does a step again and again until it is left."""
 
     def __init__(self) -> None:
-        self._ended = Event()
+        self._stop = Event()
         self._thread = Thread(target=self._run)
 
     def __enter__(self):
@@ -23,23 +23,23 @@ class _Background:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        self._ended.set()
+        self._stop.set()
         self._thread.join()
 
     def _run(self) -> None:
-        while not self._ended.is_set():
+        while not self._stop.is_set():
             self.step()
 
     def step(self) -> None:
         raise NotImplementedError
 
 
-class LoneProducer(_Background):
+class LatencyProbe(_Background):
     """Writes one small record at a time."""
 
     def __init__(self, address: str, topic: str) -> None:
         super().__init__()
-        self.waits: list[float] = []
+        self.latencies: list[float] = []
         """Seconds until each was acknowledged."""
         self._topic = topic
         self._producer = Producer({"bootstrap.servers": address, "linger.ms": 0})
@@ -48,18 +48,18 @@ class LoneProducer(_Background):
         began = time.monotonic()
         self._producer.produce(self._topic, b"x", partition=0)
         self._producer.flush()
-        self.waits.append(time.monotonic() - began)
+        self.latencies.append(time.monotonic() - began)
 
 
-class Reader(_Background):
+class BackgroundReader(_Background):
     """Reads a topic from some part of it on."""
 
-    def __init__(self, address: str, topic: str, part: float) -> None:
+    def __init__(self, address: str, topic: str, start_fraction: float) -> None:
         super().__init__()
         self.bytes = 0
         self._consumer = Consumer({"bootstrap.servers": address, "group.id": "readers", "enable.auto.commit": False})
         _, end = self._consumer.get_watermark_offsets(TopicPartition(topic, 0), timeout=60)
-        self._consumer.assign([TopicPartition(topic, 0, int(end * part))])
+        self._consumer.assign([TopicPartition(topic, 0, int(end * start_fraction))])
 
     def _run(self) -> None:
         super()._run()

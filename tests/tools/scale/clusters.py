@@ -13,7 +13,7 @@ from chronik._kafka.protocol.messages import PartitionInfo
 from chronik.testing import Connection, wait_for
 
 from .brokers import resident_bytes
-from .measurements import VALUE, create_topic, write
+from .measurements import VALUE, create_topic, write_records
 from .nodes import NODES, Nodes
 
 RETURN_SECONDS = 600.0
@@ -22,21 +22,21 @@ REQUEST_BYTES = 256_000
 IN_FLIGHT = 256
 
 
-def returning(nodes: Nodes, gigabytes: float) -> Iterator[tuple[str, str]]:
+def measure_catch_up(nodes: Nodes, gigabytes: float) -> Iterator[tuple[str, str]]:
     """A node that was down while much was written."""
-    (partition,) = create_led(nodes, 1)
+    (partition,) = create_replicated_topic(nodes, 1)
     leader = nodes.addresses[partition.leader]
-    away = next(id for id in NODES if id != partition.leader)
-    nodes.kill(away)
-    wait_for(lambda: away not in partitions_at(leader)[0].in_sync, RETURN_SECONDS, f"node {away} to be missed")
-    write(leader, "large", int(gigabytes * 1e9 / len(VALUE)))
+    follower = next(id for id in NODES if id != partition.leader)
+    nodes.kill(follower)
+    wait_for(lambda: follower not in partitions_at(leader)[0].in_sync, RETURN_SECONDS, f"node {follower} to be missed")
+    write_records(leader, "large", int(gigabytes * 1e9 / len(VALUE)))
     began = time.monotonic()
-    nodes.start(away)
-    wait_for(lambda: away in partitions_at(leader)[0].in_sync, RETURN_SECONDS, f"node {away} to be in sync")
+    nodes.start(follower)
+    wait_for(lambda: follower in partitions_at(leader)[0].in_sync, RETURN_SECONDS, f"node {follower} to be in sync")
     yield f"a node comes back {gigabytes:g} GB behind: until it is in sync", f"{time.monotonic() - began:.0f} s"
 
 
-def in_flight(nodes: Nodes, gigabytes: float) -> Iterator[tuple[str, str]]:
+def measure_overload(nodes: Nodes, gigabytes: float) -> Iterator[tuple[str, str]]:
     """Large requests, far more at once than the disk can take, on two partitions."""
     failed: list[KafkaError] = []
 
@@ -46,7 +46,7 @@ def in_flight(nodes: Nodes, gigabytes: float) -> Iterator[tuple[str, str]]:
 
     limits = {"batch.size": 1, "max.in.flight": IN_FLIGHT, "queue.buffering.max.messages": IN_FLIGHT, "retries": 0}
     address = nodes.addresses[NODES[0]]
-    before = sum(partition.leader_epoch for partition in create_led(nodes, 2))
+    before = sum(partition.leader_epoch for partition in create_replicated_topic(nodes, 2))
     producer = Producer({"bootstrap.servers": address, **limits})
     count = int(gigabytes * 1e9 / REQUEST_BYTES)
     for number in range(count):
@@ -57,30 +57,33 @@ def in_flight(nodes: Nodes, gigabytes: float) -> Iterator[tuple[str, str]]:
             except BufferError:
                 producer.poll(0.05)
     producer.flush()
-    moves = sum(partition.leader_epoch for partition in partitions_at(address)) - before
-    what = f"{IN_FLIGHT} requests of {REQUEST_BYTES // 1000} KB at a time: refused, and leaders that moved"
-    yield what, f"{len(failed)} of {count}, and {moves}"
+    leader_changes = sum(partition.leader_epoch for partition in partitions_at(address)) - before
+    label = f"{IN_FLIGHT} requests of {REQUEST_BYTES // 1000} KB at a time: refused, and leaders that moved"
+    yield label, f"{len(failed)} of {count}, and {leader_changes}"
 
 
-def stopped(gigabytes: float) -> Iterator[tuple[str, str]]:
+def measure_memory_after_stop(gigabytes: float) -> Iterator[tuple[str, str]]:
     """A cluster in memory that is stopped and still referred to."""
     before = resident_bytes(os.getpid())
     with chronik.Cluster(3) as cluster:
         cluster.create_topic("large")
-        write(cluster.bootstrap_servers, "large", int(gigabytes * 1e9 / len(cluster.nodes) / len(VALUE)))
-        held = resident_bytes(os.getpid()) - before
-    kept = resident_bytes(os.getpid()) - before
-    yield "memory of a cluster before `stop()`, and after it", f"{held / 1e6:,.0f} MB, {kept / 1e6:,.0f} MB"
+        write_records(cluster.bootstrap_servers, "large", int(gigabytes * 1e9 / len(cluster.nodes) / len(VALUE)))
+        running_bytes = resident_bytes(os.getpid()) - before
+    stopped_bytes = resident_bytes(os.getpid()) - before
+    yield (
+        "memory of a cluster before `stop()`, and after it",
+        f"{running_bytes / 1e6:,.0f} MB, {stopped_bytes / 1e6:,.0f} MB",
+    )
 
 
-def create_led(nodes: Nodes, count: int) -> list[PartitionInfo]:
+def create_replicated_topic(nodes: Nodes, count: int) -> list[PartitionInfo]:
     """Creates the topic; its partitions, once every node knows that all their replicas are in sync."""
     create_topic(nodes.addresses[NODES[0]], "large", count, replicas=len(NODES))
 
-    def is_whole_at(address: str) -> bool:
+    def has_full_isr_at(address: str) -> bool:
         return [len(partition.in_sync) for partition in partitions_at(address)] == [len(NODES)] * count
 
-    wait_for(lambda: all(map(is_whole_at, nodes.addresses.values())), LEADERS_SECONDS, "the new topic")
+    wait_for(lambda: all(map(has_full_isr_at, nodes.addresses.values())), LEADERS_SECONDS, "the new topic")
     return partitions_at(nodes.addresses[NODES[0]])
 
 

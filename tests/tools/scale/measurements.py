@@ -20,17 +20,17 @@ from .brokers import (
     START_SECONDS,
     Broker,
     cpu_seconds,
-    forget_cached_files,
+    evict_from_page_cache,
     resident_bytes,
-    wait_for_quiet_disk,
+    wait_for_idle_disk,
     wait_until_served,
 )
-from .clients import LoneProducer, Reader
+from .clients import BackgroundReader, LatencyProbe
 from .slow_disk import slow_reads
 
 VALUE = b"x" * 60_000
 SEGMENT_BYTES = 60_000
-PARTITIONS_OF_A_TOPIC = 1_000
+PARTITIONS_PER_TOPIC = 1_000
 WIDE_PARTITIONS = 400
 WARM_UP_SECONDS = 3.0
 DELETION_SECONDS = 15.0
@@ -41,21 +41,21 @@ READING_ROUNDS = 5
 READING_SECONDS = 4.0
 
 
-def starts(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
+def measure_startup(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
     """Seconds from the start of the process until a client is served, with files that are not in memory."""
     broker.start()
     create_topic(broker.address, "large")
-    write(broker.address, "large", int(gigabytes * 1e9 / len(VALUE)))
+    write_records(broker.address, "large", int(gigabytes * 1e9 / len(VALUE)))
     for name, signal in (("after a clean stop", SIGTERM), ("after `kill -9`", SIGKILL)):
         broker.end(signal)
-        forget_cached_files(broker.data)
+        evict_from_page_cache(broker.data)
         began = time.monotonic()
         broker.start()
         wait_until_served(broker, "large")
         yield f"start with {gigabytes:g} GB on disk, {name}", f"{time.monotonic() - began:.1f} s"
 
 
-def deletion(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
+def measure_deletion(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
     """The longest wait of a lone producer while a large topic goes.
 
     What is deleted from memory is free there, and a virtual machine that hands memory back to its host holds up its
@@ -65,109 +65,109 @@ def deletion(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
     create_topic(broker.address, "small")
     admin = AdminClient({"bootstrap.servers": broker.address})
     kinds = {"old": "on the disk alone", "wide": f"there in {WIDE_PARTITIONS} partitions", "new": "in memory too"}
-    for topic, where in kinds.items():
-        width = WIDE_PARTITIONS if topic == "wide" else 1
-        create_topic(broker.address, topic, width)
-        write(broker.address, topic, int(gigabytes * 1e9 / len(VALUE)), width)
+    for topic, description in kinds.items():
+        partition_count = WIDE_PARTITIONS if topic == "wide" else 1
+        create_topic(broker.address, topic, partition_count)
+        write_records(broker.address, topic, int(gigabytes * 1e9 / len(VALUE)), partition_count)
         if topic != "new":
-            forget_cached_files(broker.data)
-        wait = longest_wait(broker, lambda topic=topic: admin.delete_topics([topic])[topic].result())
-        yield f"longest wait of a producer while {gigabytes:g} GB are deleted that are {where}", wait
+            evict_from_page_cache(broker.data)
+        latency = highest_latency_during(broker, lambda topic=topic: admin.delete_topics([topic])[topic].result())
+        yield f"longest wait of a producer while {gigabytes:g} GB are deleted that are {description}", latency
     memory = bytearray(b"x") * int(gigabytes * 1e9)
-    yield "the same while another program frees as much memory", longest_wait(broker, memory.clear)
+    yield "the same while another program frees as much memory", highest_latency_during(broker, memory.clear)
 
 
-def longest_wait(broker: Broker, disturb: Callable[[], object]) -> str:
-    wait_for_quiet_disk(broker.data.parent, SETTLING_SECONDS)
-    with other_process() as other:
-        waits = other.submit(waits_of_a_producer, broker.address, DELETION_SECONDS)
+def highest_latency_during(broker: Broker, action: Callable[[], object]) -> str:
+    wait_for_idle_disk(broker.data.parent, SETTLING_SECONDS)
+    with probe_process() as executor:
+        latencies = executor.submit(measure_produce_latencies, broker.address, DELETION_SECONDS)
         time.sleep(WARM_UP_SECONDS + 1)
-        disturb()
-        return f"{max(waits.result()) * 1_000:.0f} ms"
+        action()
+        return f"{max(latencies.result()) * 1_000:.0f} ms"
 
 
 @contextmanager
-def other_process() -> Iterator[Executor]:
+def probe_process() -> Iterator[Executor]:
     """For the producer whose waits count: here it would also wait for the interpreter's lock."""
-    with ProcessPoolExecutor(1, get_context("spawn")) as other:
-        other.submit(time.monotonic).result()
-        yield other
+    with ProcessPoolExecutor(1, get_context("spawn")) as executor:
+        executor.submit(time.monotonic).result()
+        yield executor
 
 
-def waits_of_a_producer(address: str, seconds: float) -> list[float]:
-    with LoneProducer(address, "small") as producer:
+def measure_produce_latencies(address: str, seconds: float) -> list[float]:
+    with LatencyProbe(address, "small") as producer:
         time.sleep(WARM_UP_SECONDS)
-        producer.waits.clear()
+        producer.latencies.clear()
         time.sleep(seconds)
-    return producer.waits
+    return producer.latencies
 
 
-def old_reads(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
+def measure_cold_reads(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
     """A lone producer, in turns without and with others who read what is not in memory."""
-    process = broker.start()
+    pid = broker.start()
     create_topic(broker.address, "large")
     create_topic(broker.address, "small")
-    write(broker.address, "large", int(gigabytes * 1e9 / len(VALUE)))
-    baseline, busy, read = [], [], 0
-    with other_process() as other, slow_reads(process, broker.data) as disk:
+    write_records(broker.address, "large", int(gigabytes * 1e9 / len(VALUE)))
+    baseline, loaded, read = [], [], 0
+    with probe_process() as executor, slow_reads(pid, broker.data) as disk:
         for _ in range(READING_ROUNDS):
-            forget_cached_files(broker.data)
-            wait_for_quiet_disk(broker.data.parent)
-            baseline.append(other.submit(waits_of_a_producer, broker.address, READING_SECONDS).result())
-            readers = [Reader(broker.address, "large", part / READERS) for part in range(READERS)]
+            evict_from_page_cache(broker.data)
+            wait_for_idle_disk(broker.data.parent)
+            baseline.append(executor.submit(measure_produce_latencies, broker.address, READING_SECONDS).result())
+            readers = [BackgroundReader(broker.address, "large", part / READERS) for part in range(READERS)]
             with ExitStack() as reading:
                 for reader in readers:
                     reading.enter_context(reader)
-                busy.append(other.submit(waits_of_a_producer, broker.address, READING_SECONDS).result())
+                loaded.append(executor.submit(measure_produce_latencies, broker.address, READING_SECONDS).result())
             read += sum(reader.bytes for reader in readers)
-    what = f"p50 and p99 of a producer while {READERS} consumers read old data from {disk}; without them"
-    yield what, f"{quantiles(busy)}; {quantiles(baseline)}"
-    ratios = [quantile(slowed, 0.99) / quantile(alone, 0.99) for slowed, alone in zip(busy, baseline, strict=True)]
+    label = f"p50 and p99 of a producer while {READERS} consumers read old data from {disk}; without them"
+    yield label, f"{format_p50_p99(loaded)}; {format_p50_p99(baseline)}"
+    ratios = [quantile(slowed, 0.99) / quantile(alone, 0.99) for slowed, alone in zip(loaded, baseline, strict=True)]
     yield "that p99 beside the quiet one", f"{median(ratios):.1f} times ({min(ratios):.1f} to {max(ratios):.1f})"
     seconds = READING_ROUNDS * (WARM_UP_SECONDS + READING_SECONDS)
     yield "what those consumers read meanwhile", f"{read / seconds / 1e6:.0f} MB/s"
 
 
-def segments(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
+def measure_segments(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
     """What a gigabyte costs in segments that hold one batch each, first and when there are many."""
-    process = broker.start()
+    pid = broker.start()
     create_topic(broker.address, "segments", config={"internal.segment.bytes": str(SEGMENT_BYTES)})
     part = count // 6
     for first in range(0, count, part):
-        before = cpu_seconds(process)
-        write(broker.address, "segments", part)
-        cost = (cpu_seconds(process) - before) / (part * len(VALUE) / 1e9)
+        before = cpu_seconds(pid)
+        write_records(broker.address, "segments", part)
+        cost = (cpu_seconds(pid) - before) / (part * len(VALUE) / 1e9)
         if first in (0, count - part):
             yield f"cost of 1 GB with {first + part:,} segments", f"{cost:.1f} CPU-s"
 
 
-def partitions(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
+def measure_partitions(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
     """Writes to all partitions; what the process takes for each, and for a start with them."""
-    process = broker.start()
-    topics = [f"many-{number}" for number in range(count // PARTITIONS_OF_A_TOPIC)]
-    empty = resident_bytes(process)
+    pid = broker.start()
+    topics = [f"many-{number}" for number in range(count // PARTITIONS_PER_TOPIC)]
+    baseline_bytes = resident_bytes(pid)
     for topic in topics:
-        create_topic(broker.address, topic, PARTITIONS_OF_A_TOPIC)
+        create_topic(broker.address, topic, PARTITIONS_PER_TOPIC)
     # Kafka knows a topic some time after it has created it, and a producer that is too early asks again in minutes.
     admin = AdminClient({"bootstrap.servers": broker.address, "log_level": 0})
     wait_for(lambda: admin.list_topics(timeout=60).topics.keys() >= set(topics), START_SECONDS, "all topics")
     failed: list[str] = []
     producer = Producer({"bootstrap.servers": broker.address, "linger.ms": 5, "log_level": 0})
     for topic in topics:
-        for partition in range(PARTITIONS_OF_A_TOPIC):
+        for partition in range(PARTITIONS_PER_TOPIC):
             producer.produce(
                 topic, b"x", partition=partition, on_delivery=lambda error, _: error and failed.append(error)
             )
             producer.poll(0)
     producer.flush()
     yield f"{count:,} partitions written to", "all" if not failed else f"{len(failed)} refused: {failed[0]}"
-    yield "memory of each", f"{(resident_bytes(process) - empty) / count / 1024:.0f} KiB"
+    yield "memory of each", f"{(resident_bytes(pid) - baseline_bytes) / count / 1024:.0f} KiB"
     broker.end(SIGTERM)
-    forget_cached_files(broker.data)
+    evict_from_page_cache(broker.data)
     began = time.monotonic()
     broker.start()
     seconds = []
-    for topic, partition in ((topics[0], 0), (topics[-1], PARTITIONS_OF_A_TOPIC - 1)):
+    for topic, partition in ((topics[0], 0), (topics[-1], PARTITIONS_PER_TOPIC - 1)):
         wait_until_served(broker, topic, partition)
         seconds.append(f"{time.monotonic() - began:.1f} s")
     yield "start with them, until the first is served; the last", "; ".join(seconds)
@@ -181,7 +181,7 @@ def create_topic(
     admin.create_topics([NewTopic(topic, partitions, replicas, config=dict(config or {}))])[topic].result()
 
 
-def write(address: str, topic: str, count: int, partitions: int = 1) -> None:
+def write_records(address: str, topic: str, count: int, partitions: int = 1) -> None:
     """One batch for each value."""
     limits = {"batch.size": 1, "queue.buffering.max.messages": 1_000}
     producer = Producer({"bootstrap.servers": address, **limits})
@@ -196,7 +196,7 @@ def write(address: str, topic: str, count: int, partitions: int = 1) -> None:
     producer.flush()
 
 
-def quantiles(rounds: list[list[float]]) -> str:
+def format_p50_p99(rounds: list[list[float]]) -> str:
     """The median and the 99th of a hundred, each the median of the rounds', in milliseconds."""
-    seconds = (median(quantile(waits, share) for waits in rounds) for share in (0.5, 0.99))
+    seconds = (median(quantile(latencies, fraction) for latencies in rounds) for fraction in (0.5, 0.99))
     return " and ".join(f"{second * 1_000:.1f}" for second in seconds) + " ms"

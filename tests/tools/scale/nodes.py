@@ -11,7 +11,7 @@ from typing import Protocol
 import chronik
 from chronik.testing import Connection, wait_for
 from tests.support.ports import free_ports
-from tests.tools.parity.reference import format_storage, java, settings_of_a_member
+from tests.tools.parity.reference import cluster_node_settings, format_storage, java
 
 NODES = (1, 2, 3)
 START_SECONDS = 300.0
@@ -52,7 +52,7 @@ class KafkaNodes:
         )
         for id, address in self.addresses.items():
             addresses = {"brokers": brokers[id], "clients": address, "advertised": address}
-            settings = settings_of_a_member(id, folder / f"data{id}", controllers, **addresses)
+            settings = cluster_node_settings(id, folder / f"data{id}", controllers, **addresses)
             format_storage(folder / f"node{id}.properties", settings)
 
     def kill(self, id: int) -> None:
@@ -64,7 +64,7 @@ class KafkaNodes:
         command = java("kafka.Kafka", str(self._folder / f"node{id}.properties"))
         self._running[id] = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
-    def are_all_there(self) -> bool:
+    def are_all_registered(self) -> bool:
         with suppress(chronik.ChronikError), Connection(self.addresses[NODES[0]]) as connection:
             return len(connection.metadata([]).brokers) == len(NODES)
         return False
@@ -82,7 +82,7 @@ def kafka_nodes(folder: Path) -> Iterator[Nodes]:
     try:
         for id in NODES:
             nodes.start(id)
-        wait_for(nodes.are_all_there, START_SECONDS, "three nodes of Apache Kafka")
+        wait_for(nodes.are_all_registered, START_SECONDS, "three nodes of Apache Kafka")
         yield nodes
     finally:
         for id in NODES:

@@ -8,13 +8,13 @@ from contextlib import contextmanager
 from pathlib import Path
 
 BYTES_PER_SECOND = 20_000_000
-GROUPS = Path("/sys/fs/cgroup/blkio")
+BLKIO_CGROUP = Path("/sys/fs/cgroup/blkio")
 
 
 @contextmanager
-def slow_reads(process: int, folder: Path) -> Iterator[str]:
+def slow_reads(pid: int, folder: Path) -> Iterator[str]:
     """Bounds what the process reads from the disk of `folder`, where the machine lets us; says what disk that is."""
-    group = GROUPS / f"chronik-scale-{process}"
+    group = BLKIO_CGROUP / f"chronik-scale-{pid}"
     try:
         group.mkdir()
     except OSError:
@@ -24,8 +24,8 @@ def slow_reads(process: int, folder: Path) -> Iterator[str]:
         device = os.stat(folder).st_dev
         limit = f"{os.major(device)}:{os.minor(device)} {BYTES_PER_SECOND}"
         (group / "blkio.throttle.read_bps_device").write_text(limit)
-        (group / "cgroup.procs").write_text(str(process))
+        (group / "cgroup.procs").write_text(str(pid))
         yield f"a disk of {BYTES_PER_SECOND / 1e6:.0f} MB/s"
     finally:
-        (GROUPS / "cgroup.procs").write_text(str(process))
+        (BLKIO_CGROUP / "cgroup.procs").write_text(str(pid))
         group.rmdir()

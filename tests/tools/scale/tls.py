@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from tests.tools.parity.listeners import HOST, PROTOCOLS
+from tests.tools.parity.listeners import HOST, PROTOCOL_MAP_KEY
 
 from .brokers import Broker, cpu_seconds
 from .measurements import VALUE, create_topic
@@ -25,11 +25,11 @@ KEYS = {"EC": ("P-256", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"), "RSA": ("R
 RECORDS = 3_500
 GIGABYTES = RECORDS * len(VALUE) / 1e9
 # The first rounds and handshakes are not counted: a JVM compiles meanwhile.
-WARM_ROUNDS, ROUNDS = 2, 5
-WARM_SECONDS, HANDSHAKE_SECONDS = 10.0, 3.0
-WARM_HANDSHAKES = 5_000
+WARM_UP_ROUNDS, ROUNDS = 2, 5
+WARM_UP_SECONDS, HANDSHAKE_SECONDS = 10.0, 3.0
+WARM_UP_HANDSHAKES = 5_000
 TIMEOUT_SECONDS = 60.0
-API_VERSIONS = struct.pack(">ihhih", 10, 18, 0, 1, 0)
+API_VERSIONS_REQUEST = struct.pack(">ihhih", 10, 18, 0, 1, 0)
 
 
 class Cost(NamedTuple):
@@ -42,7 +42,7 @@ class Cost(NamedTuple):
 
 def settings(folder: Path) -> dict[str, str]:
     """A listener for each kind of key; makes their certificates in the folder."""
-    made = {PROTOCOLS: ",".join(f"{name}:SSL" for name in KEYS)}
+    config = {PROTOCOL_MAP_KEY: ",".join(f"{name}:SSL" for name in KEYS)}
     for name, (_, *kind) in KEYS.items():
         key, certificate, store = (folder / f"{name}.{end}" for end in ("key", "crt", "pem"))
         command = ["openssl", "req", "-x509", "-newkey", *kind, "-nodes", "-keyout", key, "-out", certificate]
@@ -51,61 +51,64 @@ def settings(folder: Path) -> dict[str, str]:
         )
         store.write_text(key.read_text() + certificate.read_text())
         prefix = f"listener.name.{name.lower()}.ssl.keystore"
-        made |= {f"{prefix}.type": "PEM", f"{prefix}.location": str(store)}
-    return made
+        config |= {f"{prefix}.type": "PEM", f"{prefix}.location": str(store)}
+    return config
 
 
-def costs(broker: Broker) -> Iterator[tuple[str, str]]:
+def measure_overhead(broker: Broker) -> Iterator[tuple[str, str]]:
     """Of a broker with `settings` from the folder above its data."""
-    process = broker.start()
-    yield from _throughput(broker, process)
+    pid = broker.start()
+    yield from _throughput(broker, pid)
     for name, (key, *_) in KEYS.items():
         context = ssl.create_default_context(cafile=broker.data.parent / f"{name}.crt")
         context.minimum_version = ssl.TLSVersion.TLSv1_3
         # Builds of OpenSSL prefer different curves, and P-384 more than doubles the cost.
         context.set_ecdh_curve("X25519")
-        rate = _handshakes(process, broker.listeners.ports[name], context)
+        rate = _handshake_rate(pid, broker.listeners.ports[name], context)
         yield f"full handshakes in a second of the broker's processor time, {key}", f"{rate:,.0f}"
 
 
-def _throughput(broker: Broker, process: int) -> Iterator[tuple[str, str]]:
+def _throughput(broker: Broker, pid: int) -> Iterator[tuple[str, str]]:
     """Rounds with and without TLS take turns, so that what else the machine does strikes both."""
     plain = {"bootstrap.servers": broker.address}
     encrypted = {"bootstrap.servers": f"{HOST}:{broker.listeners.ports['EC']}", "security.protocol": "SSL"}
     encrypted["ssl.ca.location"] = str(broker.data.parent / "EC.crt")
     rounds: dict[str, list[list[Cost]]] = {"writing": [], "reading": []}
-    for number in range(WARM_ROUNDS + ROUNDS):
+    for number in range(WARM_UP_ROUNDS + ROUNDS):
         clients = {f"encrypted-{number}": encrypted, f"plain-{number}": plain}
         for topic in clients:
             create_topic(broker.address, topic)
-        for what, run in (("writing", _write), ("reading", _read)):
-            rounds[what].append([run(process, client, topic) for topic, client in clients.items()])
-    for what, of_it in rounds.items():
-        pairs = of_it[WARM_ROUNDS:]
+        for operation, run in (("writing", _write), ("reading", _read)):
+            rounds[operation].append([run(pid, client, topic) for topic, client in clients.items()])
+    for operation, all_pairs in rounds.items():
+        pairs = all_pairs[WARM_UP_ROUNDS:]
         ratios = [without.seconds / with_tls.seconds for with_tls, without in pairs]
         sides = list(zip(*pairs, strict=True))
-        rates = (f"{GIGABYTES * 1e3 / median(one.seconds for one in side):,.0f}" for side in sides)
-        yield f"{what} with TLS, as a ratio to plain", f"{median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
-        yield f"{what}: with TLS and plain", f"{' and '.join(rates)} MB/s"
+        rates = (f"{GIGABYTES * 1e3 / median(cost.seconds for cost in side):,.0f}" for side in sides)
+        yield (
+            f"{operation} with TLS, as a ratio to plain",
+            f"{median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})",
+        )
+        yield f"{operation}: with TLS and plain", f"{' and '.join(rates)} MB/s"
         for party in ("broker", "client"):
-            cpu = (f"{sum(getattr(one, party) for one in side) / ROUNDS / GIGABYTES:.2f}" for side in sides)
-            yield f"{what}: the {party}'s processor time for 1 GB, with TLS and plain", f"{' and '.join(cpu)} s"
+            cpu = (f"{sum(getattr(cost, party) for cost in side) / ROUNDS / GIGABYTES:.2f}" for side in sides)
+            yield f"{operation}: the {party}'s processor time for 1 GB, with TLS and plain", f"{' and '.join(cpu)} s"
 
 
-def _stopwatch(process: int) -> Callable[[], Cost]:
-    began = Cost(time.monotonic(), cpu_seconds(process), time.process_time())
+def _stopwatch(pid: int) -> Callable[[], Cost]:
+    began = Cost(time.monotonic(), cpu_seconds(pid), time.process_time())
     return lambda: Cost(
-        time.monotonic() - began.seconds, cpu_seconds(process) - began.broker, time.process_time() - began.client
+        time.monotonic() - began.seconds, cpu_seconds(pid) - began.broker, time.process_time() - began.client
     )
 
 
-def _write(process: int, client: dict[str, Any], topic: str) -> Cost:
+def _write(pid: int, client: dict[str, Any], topic: str) -> Cost:
     """In batches of 1 MB, after one record that waits for the connection and the leader."""
     producer = Producer(client | {"batch.size": 1_000_000, "linger.ms": 50, "queue.buffering.max.messages": 500})
     producer.produce(topic, b"first", partition=0)
     producer.list_topics(topic, timeout=TIMEOUT_SECONDS)
     producer.flush(TIMEOUT_SECONDS)
-    cost = _stopwatch(process)
+    cost = _stopwatch(pid)
     for _ in range(RECORDS):
         while True:
             try:
@@ -117,13 +120,13 @@ def _write(process: int, client: dict[str, Any], topic: str) -> Cost:
     return cost()
 
 
-def _read(process: int, client: dict[str, Any], topic: str) -> Cost:
+def _read(pid: int, client: dict[str, Any], topic: str) -> Cost:
     """From the first record on; fails unless all were written."""
     # By default the client pauses for a second whenever its queue is full.
-    own = {"group.id": "readers", "enable.auto.commit": False, "fetch.queue.backoff.ms": 1, "fetch.wait.max.ms": 10}
-    with closing(Consumer(client | own)) as consumer:
+    options = {"group.id": "readers", "enable.auto.commit": False, "fetch.queue.backoff.ms": 1, "fetch.wait.max.ms": 10}
+    with closing(Consumer(client | options)) as consumer:
 
-        def take() -> None:
+        def consume_one() -> None:
             message = consumer.poll(TIMEOUT_SECONDS)
             if message is None or message.error():
                 raise RuntimeError(
@@ -132,14 +135,14 @@ def _read(process: int, client: dict[str, Any], topic: str) -> Cost:
 
         consumer.list_topics(topic, timeout=TIMEOUT_SECONDS)
         consumer.assign([TopicPartition(topic, 0, 0)])
-        take()
-        cost = _stopwatch(process)
+        consume_one()
+        cost = _stopwatch(pid)
         for _ in range(RECORDS):
-            take()
+            consume_one()
         return cost()
 
 
-def _handshakes(process: int, port: int, context: ssl.SSLContext) -> float:
+def _handshake_rate(pid: int, port: int, context: ssl.SSLContext) -> float:
     """One after the other, none resumed. An answer on each shows that the broker has finished its side."""
 
     def connect_for(seconds: float, at_most: float = float("inf")) -> int:
@@ -148,12 +151,12 @@ def _handshakes(process: int, port: int, context: ssl.SSLContext) -> float:
             with socket.create_connection((HOST, port), TIMEOUT_SECONDS) as connection:
                 connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 with context.wrap_socket(connection, server_hostname=HOST) as encrypted:
-                    encrypted.sendall(API_VERSIONS)
+                    encrypted.sendall(API_VERSIONS_REQUEST)
                     if not encrypted.recv(1 << 16):
                         raise ConnectionResetError("the broker closed the connection after the handshake")
             count += 1
         return count
 
-    connect_for(WARM_SECONDS, WARM_HANDSHAKES)
-    cost = _stopwatch(process)
+    connect_for(WARM_UP_SECONDS, WARM_UP_HANDSHAKES)
+    cost = _stopwatch(pid)
     return connect_for(HANDSHAKE_SECONDS) / cost().broker

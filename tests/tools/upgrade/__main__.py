@@ -7,7 +7,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from tests.tools.chaos.servers import PROGRAM
+from tests.tools.chaos.servers import SERVER_BINARY
 
 from . import old_release
 from .run import run
@@ -23,7 +23,7 @@ def main() -> None:
     old = parser.parse_args().old or old_release.build()
     folder = Path(tempfile.mkdtemp(prefix="chronik-upgrade-"))
     try:
-        run(folder, old=old.absolute(), new=PROGRAM)
+        run(folder, old=old.absolute(), new=SERVER_BINARY)
     except BaseException:
         print(f"failed; the logs and data directories are in {folder}")
         raise

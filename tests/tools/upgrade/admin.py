@@ -10,10 +10,10 @@ from typing import Any
 import chronik
 from chronik.testing import Connection, wait_for
 from tests.tools.parity.broker import Broker
-from tests.tools.parity.every_request import Requests
+from tests.tools.parity.every_request import RequestCatalog
 from tests.tools.parity.secured import Operation, Resource, acl, credential
 
-from .servers import NODES, SECONDS, Servers
+from .servers import NODES, TIMEOUT_SECONDS, Servers
 
 TOPIC, BROKER, GROUP = 2, 4, 32
 DYNAMIC_SOURCES = {1, 2, 3, 8}
@@ -26,9 +26,9 @@ ANY_ACL |= dict.fromkeys(("resource_name_filter", "principal_filter", "host_filt
 class SecuredBroker(Broker):
     """A connection with TLS and SASL."""
 
-    def connected(self) -> None:
+    def on_connect(self) -> None:
         self.close()
-        self._socket = Connection(self.address, timeout=SECONDS).socket
+        self._socket = Connection(self.address, timeout=TIMEOUT_SECONDS).socket
 
 
 def error_codes(response: Any) -> Iterator[int]:
@@ -41,7 +41,9 @@ def error_codes(response: Any) -> Iterator[int]:
             yield from error_codes(part)
 
 
-def succeed(connection: Connection, api: str, version: int, /, tolerated: tuple[int, ...] = (), **fields: Any) -> Any:
+def request_ok(
+    connection: Connection, api: str, version: int, /, tolerated: tuple[int, ...] = (), **fields: Any
+) -> Any:
     response = connection.ask(api, version, **fields)
     assert set(error_codes(response)) <= {0, *tolerated}, f"{api} at {connection.address}: {response}"
     return response
@@ -54,77 +56,77 @@ class Admin:
         self._servers = servers
         self._retention: dict[str, str] = {}
 
-    def send_everything(self, id: int) -> None:
+    def send_all_requests(self, id: int) -> None:
         """Changes every kind of metadata through this node, then sends it one request of every other kind."""
         name = f"admin-{len(self._retention)}"
-        with Connection(self._servers.addresses[id], timeout=SECONDS) as connection:
+        with Connection(self._servers.addresses[id], timeout=TIMEOUT_SECONDS) as connection:
             self._change_topics(connection, name)
             self._change_settings(connection, name)
             self._change_security(connection, name)
             connection.create_topic(f"{name}-scratch", 1, 3, **TIMEOUT)
             for api in ("ListGroups", "ListTransactions", "ListPartitionReassignments"):
-                succeed(connection, api, 0)
+                request_ok(connection, api, 0)
         with SecuredBroker(self._servers.addresses[id]) as broker:
             topics: dict[str, uuid.UUID] = {f"{name}-scratch": broker.topic_id(f"{name}-scratch")}
             # Many of these name things that do not exist. They must get a response, and log no error.
-            for request in Requests(name, topics).all():
+            for request in RequestCatalog(name, topics).all():
                 request.ask(broker)
 
     def _change_topics(self, connection: Connection, name: str) -> None:
         for topic in (name, f"{name}-deleted"):
             connection.create_topic(topic, 1, 2, **TIMEOUT)
-        succeed(connection, "DeleteTopics", 3, topic_names=[f"{name}-deleted"], **TIMEOUT)
+        request_ok(connection, "DeleteTopics", 3, topic_names=[f"{name}-deleted"], **TIMEOUT)
         new_partitions = {"name": name, "count": 2, "assignments": None}
-        succeed(connection, "CreatePartitions", 1, topics=[new_partitions], **TIMEOUT)
-        move = {"name": name, "partitions": [{"partition_index": 0, "replicas": list(NODES)}]}
-        succeed(connection, "AlterPartitionReassignments", 0, topics=[move], **TIMEOUT)
+        request_ok(connection, "CreatePartitions", 1, topics=[new_partitions], **TIMEOUT)
+        reassignment = {"name": name, "partitions": [{"partition_index": 0, "replicas": list(NODES)}]}
+        request_ok(connection, "AlterPartitionReassignments", 0, topics=[reassignment], **TIMEOUT)
         tolerated = (ELECTION_NOT_NEEDED, PREFERRED_LEADER_NOT_AVAILABLE)
         elected = [{"topic": name, "partitions": [1]}]
-        succeed(connection, "ElectLeaders", 1, tolerated, topic_partitions=elected, **TIMEOUT)
+        request_ok(connection, "ElectLeaders", 1, tolerated, topic_partitions=elected, **TIMEOUT)
 
     def _change_settings(self, connection: Connection, name: str) -> None:
         def resource(kind: int, name: str, key: str, value: object) -> dict[str, Any]:
             return {"resource_type": kind, "resource_name": name, "configs": [{"name": key, "value": str(value)}]}
 
         count = len(self._retention)
-        succeed(connection, "AlterConfigs", 1, resources=[resource(TOPIC, name, "segment.ms", 600_000)])
+        request_ok(connection, "AlterConfigs", 1, resources=[resource(TOPIC, name, "segment.ms", 600_000)])
         changes = [
             resource(TOPIC, name, "retention.ms", 10**9 + count),
             resource(BROKER, "", "log.retention.ms", 10**9 + count),
             resource(GROUP, "configured", "consumer.session.timeout.ms", 50_000 + count),
         ]
-        succeed(connection, "IncrementalAlterConfigs", 1, resources=changes)
+        request_ok(connection, "IncrementalAlterConfigs", 1, resources=changes)
         self._retention[name] = str(10**9 + count)
         quota = {"entity": [{"entity_type": "user", "entity_name": name}]}
         quota["ops"] = [{"key": "producer_byte_rate", "value": 1e6}]
-        succeed(connection, "AlterClientQuotas", 0, entries=[quota])
+        request_ok(connection, "AlterClientQuotas", 0, entries=[quota])
 
     def _change_security(self, connection: Connection, name: str) -> None:
-        succeed(connection, "AlterUserScramCredentials", 0, upsertions=[credential(name)])
+        request_ok(connection, "AlterUserScramCredentials", 0, upsertions=[credential(name)])
         operations = (Operation.READ, Operation.WRITE)
         acls = [acl(operation, Resource.TOPIC, name, principal=f"User:{name}") for operation in operations]
-        succeed(connection, "CreateAcls", 1, creations=acls)
+        request_ok(connection, "CreateAcls", 1, creations=acls)
         deleted = ANY_ACL | {"resource_name_filter": name, "operation": int(Operation.WRITE)}
-        succeed(connection, "DeleteAcls", 1, filters=[deleted])
-        renewed, expired = (succeed(connection, "CreateDelegationToken", 1)["hmac"] for _ in range(2))
-        succeed(connection, "RenewDelegationToken", 1, hmac=renewed, renew_period_ms=3_600_000)
-        succeed(connection, "ExpireDelegationToken", 1, hmac=expired, expiry_time_period_ms=-1)
+        request_ok(connection, "DeleteAcls", 1, filters=[deleted])
+        renewed, expired = (request_ok(connection, "CreateDelegationToken", 1)["hmac"] for _ in range(2))
+        request_ok(connection, "RenewDelegationToken", 1, hmac=renewed, renew_period_ms=3_600_000)
+        request_ok(connection, "ExpireDelegationToken", 1, hmac=expired, expiry_time_period_ms=-1)
 
     def compare_metadata(self) -> None:
         """Waits until all nodes report the same metadata, which must contain every acknowledged change."""
         views: list[dict[str, Any]] = []
 
-        def agree() -> bool:
+        def nodes_agree() -> bool:
             with suppress(chronik.ChronikError):
                 views[:] = [self._metadata_at(id) for id in NODES]
                 return all(view == views[0] for view in views)
             return False
 
         try:
-            wait_for(agree, SECONDS, "equal metadata on all nodes")
+            wait_for(nodes_agree, TIMEOUT_SECONDS, "equal metadata on all nodes")
         except chronik.ClusterTimeoutError as timeout:
             differing = {part: [view[part] for view in views] for part in (views[0] if views else ())}
-            differing = {part: all for part, all in differing.items() if any(one != all[0] for one in all)}
+            differing = {part: values for part, values in differing.items() if any(one != values[0] for one in values)}
             raise AssertionError(f"the nodes differ in {differing}") from timeout
         view, names = views[0], set(self._retention)
         assert {name: view["settings"][TOPIC, name].get("retention.ms") for name in names} == self._retention
@@ -134,7 +136,7 @@ class Admin:
         assert len(view["tokens"]) == len(names)
 
     def _metadata_at(self, id: int) -> dict[str, Any]:
-        with Connection(self._servers.addresses[id], timeout=SECONDS) as connection:
+        with Connection(self._servers.addresses[id], timeout=TIMEOUT_SECONDS) as connection:
             metadata = connection.ask("Metadata", 12, topics=None, allow_auto_topic_creation=False)
             topics = {
                 topic["name"]: (topic["topic_id"], [partition["replica_nodes"] for partition in topic["partitions"]])

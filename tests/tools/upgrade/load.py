@@ -11,7 +11,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Produ
 
 from chronik.testing import Connection, wait_for
 
-from .servers import SECONDS, Servers
+from .servers import TIMEOUT_SECONDS, Servers
 
 ORDERS, PAYMENTS = "orders", "payments"
 PARTITIONS = 3
@@ -26,7 +26,7 @@ class Load:
 
     def __init__(self, servers: Servers) -> None:
         self._settings = servers.client_settings()
-        with Connection(servers.addresses[1], timeout=SECONDS) as connection:
+        with Connection(servers.addresses[1], timeout=TIMEOUT_SECONDS) as connection:
             for topic in (ORDERS, PAYMENTS):
                 connection.create_topic(topic, PARTITIONS, 3, TOPIC_CONFIG)
         self._acknowledged: list[int] = []
@@ -53,7 +53,7 @@ class Load:
                     client.result()
             return all(len(done) >= goal for done, goal in zip(lists, goals, strict=True))
 
-        wait_for(has_progressed, SECONDS, "progress of all clients")
+        wait_for(has_progressed, TIMEOUT_SECONDS, "progress of all clients")
 
     def finish(self) -> str:
         """Stops the clients and checks that nothing was lost, duplicated or reordered. Returns a summary."""
@@ -62,7 +62,7 @@ class Load:
             producer.result()
         sent = sorted(self._acknowledged)
         assert sent == list(range(len(sent))), "a record was not acknowledged"
-        wait_for(lambda: set(self._consumed) == set(sent), SECONDS, "the group to consume every record")
+        wait_for(lambda: set(self._consumed) == set(sent), TIMEOUT_SECONDS, "the group to consume every record")
         self._stop_consuming.set()
         self._consumer.result()
         assert len(self._consumed) == len(sent), "the group consumed a record twice"
@@ -81,7 +81,7 @@ class Load:
                 break
             producer.produce(ORDERS, str(number), partition=number % PARTITIONS, on_delivery=on_delivery)
             producer.poll(0)
-        assert producer.flush(SECONDS) == 0
+        assert producer.flush(TIMEOUT_SECONDS) == 0
 
     def _transact(self) -> None:
         """Each transaction writes its number to every partition. Every third one is aborted."""
@@ -94,7 +94,7 @@ class Load:
             try:
                 for partition in range(PARTITIONS):
                     producer.produce(PAYMENTS, str(number), partition=partition)
-                producer.flush(SECONDS)
+                producer.flush(TIMEOUT_SECONDS)
                 if number % 3 != 2:
                     retry(producer.commit_transaction)
                     self._committed.append(number)
@@ -123,7 +123,7 @@ class Load:
         try:
             consumer.assign([TopicPartition(topic, partition, 0) for partition in unfinished])
             while unfinished:
-                message = consumer.poll(SECONDS)
+                message = consumer.poll(TIMEOUT_SECONDS)
                 assert message is not None, f"timed out reading {topic}"
                 if message.error() is None:
                     values[message.partition()].append(number_in(message))
@@ -143,7 +143,7 @@ def retry(call: Callable[[float], object], attempts: int = 5) -> None:
     """Repeats a transactional call after a retriable error, as librdkafka asks applications to."""
     for attempts_left in reversed(range(attempts)):
         try:
-            call(SECONDS)
+            call(TIMEOUT_SECONDS)
         except KafkaException as failure:
             if not (attempts_left and failure.args[0].retriable()):
                 raise

@@ -11,7 +11,7 @@ from chronik.testing import wait_for
 
 from .admin import Admin
 from .load import Load
-from .servers import ENVIRONMENT, NODES, SECONDS, Servers
+from .servers import ENVIRONMENT, NODES, TIMEOUT_SECONDS, Servers
 
 
 def run(folder: Path, *, old: Path, new: Path) -> None:
@@ -48,27 +48,27 @@ class Upgrade:
     def run(self) -> None:
         self._exercise()
         for id in NODES:
-            self._check_that_the_level_cannot_rise()
-            self._replace(id, self._new)
+            self._check_level_cannot_be_raised()
+            self._restart_with(id, self._new)
         # Every node has announced level 2 by now.
-        wait_for(lambda: "all nodes support level 2" in self._servers.log(1), SECONDS, "the notice in the log")
+        wait_for(lambda: "all nodes support level 2" in self._servers.log(1), TIMEOUT_SECONDS, "the notice in the log")
         for id in reversed(NODES):
-            self._replace(id, self._old)
-            self._check_that_the_level_cannot_rise()
+            self._restart_with(id, self._old)
+            self._check_level_cannot_be_raised()
         for id in NODES:
-            self._replace(id, self._new)
+            self._restart_with(id, self._new)
         status, output = self._servers.run(self._new, 1, "level", "--raise")
         print(output, end="")
         assert status == 0
         assert "The cluster is at level 2." in output
         self._exercise()
         self._servers.stop(3)
-        self._check_that_the_old_binary_refuses_the_directory(3)
-        self._check_that_the_old_binary_cannot_join(3)
+        self._check_old_binary_rejects_data_dir(3)
+        self._check_old_binary_cannot_join(3)
         self._servers.start(3, self._new)
         self._exercise()
 
-    def _replace(self, id: int, binary: Path) -> None:
+    def _restart_with(self, id: int, binary: Path) -> None:
         self._servers.stop(id)
         self._load.wait_for_progress()
         self._servers.start(id, binary)
@@ -79,13 +79,13 @@ class Upgrade:
         print("nodes run", *("old" if binary == self._old else "new" for binary in self._binaries.values()), flush=True)
         self._servers.wait_until_in_sync()
         for id in NODES:
-            self._admin.send_everything(id)
+            self._admin.send_all_requests(id)
         self._admin.compare_metadata()
         self._servers.wait_until_in_sync()
         self._load.wait_for_progress()
         check_logs(self._servers)
 
-    def _check_that_the_level_cannot_rise(self) -> None:
+    def _check_level_cannot_be_raised(self) -> None:
         outdated = [id for id in NODES if self._binaries[id] == self._old]
         status, output = self._servers.run(self._new, 1, "level")
         assert status == 0, output
@@ -95,7 +95,7 @@ class Upgrade:
         if len(outdated) < len(NODES):
             assert all(f"node {id} runs release 0.1.0" in output for id in outdated), output
 
-    def _check_that_the_old_binary_refuses_the_directory(self, id: int) -> None:
+    def _check_old_binary_rejects_data_dir(self, id: int) -> None:
         before = checksums(self._servers.data_dir(id))
         status, output = self._servers.run(self._old, id)
         print("old binary on its directory:", output.splitlines()[-1])
@@ -103,7 +103,7 @@ class Upgrade:
         assert "node/identity" in output
         assert checksums(self._servers.data_dir(id)) == before
 
-    def _check_that_the_old_binary_cannot_join(self, id: int) -> None:
+    def _check_old_binary_cannot_join(self, id: int) -> None:
         """With an empty disk, both as one of the initial nodes and with --join."""
         servers = self._servers
         reason = f"the cluster requires level 2, but node {id} runs release 0.1.0"
@@ -112,7 +112,7 @@ class Upgrade:
             command = servers.command(self._old, id, "--data-dir", str(servers.folder / name), *arguments)
             with path.open("wb") as log, subprocess.Popen(command, env=ENVIRONMENT, stdout=log, stderr=log) as process:
                 try:
-                    wait_for(lambda logged=logged: servers.log(1).count(reason) >= logged + 3, SECONDS, reason)
+                    wait_for(lambda logged=logged: servers.log(1).count(reason) >= logged + 3, TIMEOUT_SECONDS, reason)
                 finally:
                     process.kill()
             assert "is ready" not in path.read_text()

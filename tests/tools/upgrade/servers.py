@@ -12,11 +12,11 @@ from pathlib import Path
 import chronik
 from chronik._kafka.connection import credential_registry
 from chronik.testing import Connection, wait_for
-from tests.support.certificates import Authority
+from tests.support.certificates import CertificateAuthority
 from tests.support.ports import free_ports
 
 NODES = (1, 2, 3)
-SECONDS = 90.0
+TIMEOUT_SECONDS = 90.0
 USER = "admin"
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("CHRONIK_", "RUST_LOG"))}
 
@@ -26,7 +26,7 @@ class Servers:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        self._authority = Authority(folder / "authority")
+        self._authority = CertificateAuthority(folder / "authority")
         self._password, self._secret = secrets.token_hex(8), secrets.token_hex(32)
         self.addresses = {id: f"127.0.0.1:{port}" for id, port in zip(NODES, free_ports(3), strict=True)}
         self.raft_addresses = {id: f"127.0.0.1:{port}" for id, port in zip(NODES, free_ports(3), strict=True)}
@@ -36,7 +36,7 @@ class Servers:
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         for id in NODES:
             self._write_configuration(id)
-            credential_registry.remember(
+            credential_registry.register(
                 self.addresses[id], credential_registry.Credentials(USER, self._password, context)
             )
 
@@ -72,8 +72,10 @@ class Servers:
     def run(self, binary: Path, id: int, *arguments: str) -> tuple[int, str]:
         """Runs a command with the configuration of a node. Returns the exit status and all output."""
         command = self.command(binary, id, *arguments)
-        done = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, timeout=SECONDS, check=False)
-        return done.returncode, done.stdout + done.stderr
+        result = subprocess.run(
+            command, env=ENVIRONMENT, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False
+        )
+        return result.returncode, result.stdout + result.stderr
 
     def start(self, id: int, binary: Path) -> None:
         with (self.folder / f"node{id}.log").open("ab") as log:
@@ -81,13 +83,13 @@ class Servers:
 
     def stop(self, id: int) -> None:
         self._running[id].terminate()
-        status = self._running[id].wait(SECONDS)
+        status = self._running[id].wait(TIMEOUT_SECONDS)
         del self._running[id]
         assert status == 0, f"node {id} exited with status {status}"
 
     def wait_until_in_sync(self) -> None:
         """Waits as an operator does before stopping the next node."""
-        wait_for(lambda: all(map(self._reports_all_in_sync, NODES)), SECONDS, "all replicas to be in sync")
+        wait_for(lambda: all(map(self._reports_all_in_sync, NODES)), TIMEOUT_SECONDS, "all replicas to be in sync")
 
     def _reports_all_in_sync(self, id: int) -> bool:
         assert self._running[id].poll() is None, f"node {id} has exited"
@@ -102,7 +104,7 @@ class Servers:
         )
 
     def _write_configuration(self, id: int) -> None:
-        keystore = str(self._authority.store(f"node{id}"))
+        keystore = str(self._authority.issue(f"node{id}"))
         module = "org.apache.kafka.common.security.plain.PlainLoginModule"
         config = {
             "listeners": f"CLIENTS://{self.addresses[id]}",

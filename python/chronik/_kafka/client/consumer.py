@@ -239,7 +239,11 @@ def decode_batches(topic: str, result: FieldDict, remedy: str) -> Iterator[tuple
     """The records of each whole batch, none of a marker or an aborted transaction, and the offset after it."""
     data, position = result["records"] or b"", 0
     upcoming_aborts = sorted(
-        ((one["first_offset"], one["producer_id"]) for one in result["aborted_transactions"] or ()), reverse=True
+        (
+            (transaction["first_offset"], transaction["producer_id"])
+            for transaction in result["aborted_transactions"] or ()
+        ),
+        reverse=True,
     )
     aborted_producers = set()
     while position + _BATCH_HEADER.size <= len(data):

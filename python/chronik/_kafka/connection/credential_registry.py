@@ -25,7 +25,7 @@ class Credentials(NamedTuple):
 _by_address: dict[str, Credentials] = {}
 
 
-def remember(address: str, credentials: Credentials) -> None:
+def register(address: str, credentials: Credentials) -> None:
     """Connections to this address log in from now on."""
     _by_address[address] = credentials
 

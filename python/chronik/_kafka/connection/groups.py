@@ -118,8 +118,8 @@ def _classic_members(group: FieldDict) -> Iterable[Member]:
 
 def _consumer_members(group: FieldDict) -> Iterable[Member]:
     for member in group["members"]:
-        given = [(topic["topic_name"], topic["partitions"]) for topic in member["assignment"]["topic_partitions"]]
-        yield _member(member, member["subscribed_topic_names"], given)
+        assignment = [(topic["topic_name"], topic["partitions"]) for topic in member["assignment"]["topic_partitions"]]
+        yield _member(member, member["subscribed_topic_names"], assignment)
 
 
 def _streams_members(group: FieldDict) -> Iterable[Member]:
@@ -132,10 +132,10 @@ def _streams_members(group: FieldDict) -> Iterable[Member]:
     topics = [topic for subtopology in sources.values() for topic in subtopology]
     for member in group["members"]:
         tasks = member["assignment"]["active_tasks"]
-        given = [(topic, task["partitions"]) for task in tasks for topic in sources[task["subtopology_id"]]]
-        yield _member(member, topics, given)
+        assignment = [(topic, task["partitions"]) for task in tasks for topic in sources[task["subtopology_id"]]]
+        yield _member(member, topics, assignment)
 
 
-def _member(member: FieldDict, topics: Iterable[str], given: Iterable[tuple[str, Iterable[int]]]) -> Member:
-    partitions = frozenset((topic, partition) for topic, partitions in given for partition in partitions)
+def _member(member: FieldDict, topics: Iterable[str], assignment: Iterable[tuple[str, Iterable[int]]]) -> Member:
+    partitions = frozenset((topic, partition) for topic, partitions in assignment for partition in partitions)
     return Member(member["member_id"], member["client_id"], member["client_host"], frozenset(topics), partitions)

@@ -127,8 +127,8 @@ class Settings:
         context.check_hostname = self._values.get("ssl.endpoint.identification.algorithm") not in ("", "none")
         return context
 
-    def _load_pem(self, what: str) -> str:
-        text, path = self._values.get(f"ssl.{what}.pem"), self._values.get(f"ssl.{what}.location")
+    def _load_pem(self, kind: str) -> str:
+        text, path = self._values.get(f"ssl.{kind}.pem"), self._values.get(f"ssl.{kind}.location")
         if path:
             text = read_file(path).decode("ascii", "ignore")
         if text is None:
@@ -136,7 +136,7 @@ class Settings:
         # A value that goes on over several lines of properties has lost its line ends.
         blocks = re.findall(r"(-----BEGIN [A-Z0-9 ]+-----)\s*([\t-~]*?)\s*(-----END [A-Z0-9 ]+-----)", text)
         if not blocks:
-            raise SettingsError(f"{path or f'ssl.{what}.pem'} is not PEM; export a JKS or PKCS #12 store to PEM first")
+            raise SettingsError(f"{path or f'ssl.{kind}.pem'} is not PEM; export a JKS or PKCS #12 store to PEM first")
         return "".join(f"{part}\n" for block in blocks for part in block)
 
 

@@ -21,17 +21,17 @@ class Reader:
 
     def __init__(self, body: bytes) -> None:
         self._body = body
-        self._at = 0
+        self._position = 0
 
     @property
     def remaining(self) -> int:
-        return len(self._body) - self._at
+        return len(self._body) - self._position
 
     def take(self, length: int) -> bytes:
         if length < 0 or length > self.remaining:
             raise DecodeError(f"length {length} exceeds the remaining {self.remaining} bytes")
-        taken = self._body[self._at : self._at + length]
-        self._at += length
+        taken = self._body[self._position : self._position + length]
+        self._position += length
         return taken
 
     def boolean(self) -> bool:

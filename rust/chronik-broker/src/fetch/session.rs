@@ -135,12 +135,12 @@ impl FetchSessionCache {
             self.sessions.remove(&request.session_id);
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
-        let partition_request = session
+        let partitions = session
             .partitions
             .iter()
             .map(|((topic, _), cached)| (topic.clone(), cached.request.clone()))
             .collect();
-        Ok(FetchPlan { session: SessionKind::Incremental(request.session_id), partitions: partition_request })
+        Ok(FetchPlan { session: SessionKind::Incremental(request.session_id), partitions })
     }
 
     /// Whether a result has to be in the answer; remembers what the client is told.

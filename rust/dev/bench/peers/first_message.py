@@ -38,15 +38,15 @@ class RequestLog(logging.Handler):
 
     def idle_seconds(self, begin, end):
         """Seconds between two times in which a good while passed and no request was under way."""
-        open_requests, idle_since, total = set(), begin, 0.0
+        in_flight, idle_since, total = set(), begin, 0.0
         for at, sent, request in sorted(self.events):
             if sent:
-                if not open_requests and min(at, end) - max(idle_since, begin) >= PAUSE_S_MIN:
+                if not in_flight and min(at, end) - max(idle_since, begin) >= PAUSE_S_MIN:
                     total += min(at, end) - max(idle_since, begin)
-                open_requests.add(request)
+                in_flight.add(request)
             else:
-                open_requests.discard(request)
-                if not open_requests:
+                in_flight.discard(request)
+                if not in_flight:
                     idle_since = at
         return total
 

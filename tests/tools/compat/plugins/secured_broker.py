@@ -11,7 +11,7 @@ from kafka import KafkaAdminClient
 from test.integration.fixtures import KafkaFixture, client_params
 
 
-class Listener(KafkaFixture):
+class ChronikFixture(KafkaFixture):
     """The listener that has this security protocol."""
 
     def __init__(self, broker_id: int, transport: str, **options: object) -> None:
@@ -25,4 +25,4 @@ class Listener(KafkaFixture):
             return admin.list_topics()
 
 
-KafkaFixture.instance = Listener
+KafkaFixture.instance = ChronikFixture

@@ -20,12 +20,12 @@ NAME = "identities"
 FOLDER = recording.FOLDER / NAME
 
 
-def recorded(kind: str) -> list[dict[str, Any]]:
+def read_recording(kind: str) -> list[dict[str, Any]]:
     """The cases of one kind, each with Kafka's result under `kafka`."""
     return [json.loads(line) for line in (FOLDER / f"{kind}.jsonl").read_text().splitlines()]
 
 
-def problems(*, record: bool) -> list[str]:
+def compare_with_recording(*, record: bool) -> list[str]:
     """Runs every case in the JVM. Records the results, or returns those that differ from the recording."""
     cases = [(kind, case) for kind, generate in KINDS.items() for case in generate()]
     lines = "\n".join(json.dumps({"kind": kind} | case) for kind, case in cases)
@@ -36,11 +36,11 @@ def problems(*, record: bool) -> list[str]:
         results[kind].append(case | {"kafka": json.loads(line)})
     if record:
         FOLDER.mkdir(exist_ok=True)
-        for kind, found in results.items():
-            (FOLDER / f"{kind}.jsonl").write_text("".join(json.dumps(case) + "\n" for case in found))
+        for kind, kind_results in results.items():
+            (FOLDER / f"{kind}.jsonl").write_text("".join(json.dumps(case) + "\n" for case in kind_results))
     return [
-        f"{NAME}/{kind}: the JVM returns {now}, but the recording has {before}"
-        for kind, found in results.items()
-        for now, before in zip(found, recorded(kind), strict=True)
-        if now != before
+        f"{NAME}/{kind}: the JVM returns {actual}, but the recording has {recorded}"
+        for kind, kind_results in results.items()
+        for actual, recorded in zip(kind_results, read_recording(kind), strict=True)
+        if actual != recorded
     ]

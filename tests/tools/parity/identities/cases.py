@@ -18,11 +18,11 @@ class Generator:
     def __init__(self) -> None:
         self._random = Random(1)
 
-    def one(self, choices: Sequence[T]) -> T:
+    def choice(self, choices: Sequence[T]) -> T:
         return choices[int(self._random.random() * len(choices))]
 
-    def text(self, parts: Sequence[str], most: int, least: int = 0) -> str:
-        return "".join(self.one(parts) for _ in range(self.one(range(least, most + 1))))
+    def text(self, parts: Sequence[str], max_parts: int, min_parts: int = 0) -> str:
+        return "".join(self.choice(parts) for _ in range(self.choice(range(min_parts, max_parts + 1))))
 
 
 def _der(tag: int, content: bytes) -> bytes:
@@ -55,11 +55,13 @@ def subjects() -> Iterator[Case]:
     tags = [0x0C] * 10 + list(encodings)
 
     def rdn() -> list[bytes]:
-        count = generator.one([1, 1, 1, 2])
-        return [attribute(generator.one(types), generator.text(parts, 4), generator.one(tags)) for _ in range(count)]
+        count = generator.choice([1, 1, 1, 2])
+        return [
+            attribute(generator.choice(types), generator.text(parts, 4), generator.choice(tags)) for _ in range(count)
+        ]
 
     for _ in range(150):
-        yield name(*(rdn() for _ in range(generator.one([1, 2, 3]))))
+        yield name(*(rdn() for _ in range(generator.choice([1, 2, 3]))))
 
 
 def addresses() -> Iterator[Case]:
@@ -103,14 +105,14 @@ def jaas() -> Iterator[Case]:
     unquoted = ["pw", "pw", "x9", "_", "$", ".", "-", "1", "ü", "@"]
 
     def option() -> str:
-        quote = generator.one(['"', '"', "'", "'", ""])
+        quote = generator.choice(['"', '"', "'", "'", ""])
         value = generator.text(quoted if quote else unquoted, 3, 1)
         around = generator.text(gaps, 1)
-        return f"{generator.text(gaps, 2, 1)}{generator.one(names)}{around}={around}{quote}{value}{quote}"
+        return f"{generator.text(gaps, 2, 1)}{generator.choice(names)}{around}={around}{quote}{value}{quote}"
 
     for _ in range(120):
-        flag = generator.one(["required", "Requisite", "SUFFICIENT", "optional"])
-        options = "".join(option() for _ in range(generator.one([1, 2, 3])))
+        flag = generator.choice(["required", "Requisite", "SUFFICIENT", "optional"])
+        options = "".join(option() for _ in range(generator.choice([1, 2, 3])))
         yield {"input": f"{generator.text(gaps, 1)}{module} {flag}{options};{generator.text(gaps, 1)}"}
 
 
@@ -151,10 +153,10 @@ def rules() -> Iterator[Case]:
     parts = [atom + quantifier for atom in atoms for quantifier in ("", "*", "+", "?", "*?", "+?", "*+", "{1,2}")]
     parts += ["(?=a)", "(?!B)", "(?<=a)", "(?i)", "$"] * 4
     for _ in range(100):
-        pattern = f"{generator.one(['^', ''])}({generator.text(parts, 2, 1)}){generator.text(parts, 1)}"
-        pattern += generator.one([".*", ".*$", ".*?"])
+        pattern = f"{generator.choice(['^', ''])}({generator.text(parts, 2, 1)}){generator.text(parts, 1)}"
+        pattern += generator.choice([".*", ".*$", ".*?"])
         generated = [generator.text("aaBBbA1-., ü", 5, 1) for _ in range(4)]
-        yield {"input": f"RULE:{pattern}/<$1>/{generator.one(['', 'L', 'U'])}", "names": generated}
+        yield {"input": f"RULE:{pattern}/<$1>/{generator.choice(['', 'L', 'U'])}", "names": generated}
 
 
 def tokens() -> Iterator[Case]:

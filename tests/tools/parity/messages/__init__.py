@@ -7,12 +7,12 @@ from kafka.protocol.api_message import ApiMessage
 
 def _define(name: str) -> type[ApiMessage]:
     """The class of a request; that of its answer finds its way into the library's register."""
-    kinds = [
-        type(ApiMessage)(f"{name}{end}", (ApiMessage,), {"__module__": __name__}, load_json=__name__)
-        for end in ("Request", "Response")
+    classes = [
+        type(ApiMessage)(f"{name}{suffix}", (ApiMessage,), {"__module__": __name__}, load_json=__name__)
+        for suffix in ("Request", "Response")
     ]
-    _RESPONSE_CLASSES.append(kinds[1])
-    return kinds[0]
+    _RESPONSE_CLASSES.append(classes[1])
+    return classes[0]
 
 
 # The register of the library holds answers by weak references only.

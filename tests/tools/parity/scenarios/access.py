@@ -15,8 +15,8 @@ from kafka.protocol.admin import (
 )
 from kafka.protocol.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 
-from ..broker import Broker, code
-from ..normalize import reply
+from ..broker import Broker, error_name
+from ..normalize import ask_normalized
 
 EXACT, DEFAULT, ANY = range(3)
 Entity = dict[str, str | None]
@@ -24,31 +24,31 @@ Entity = dict[str, str | None]
 
 def access_control(broker: Broker) -> Any:
     """Nobody has said that there are rules."""
-    rule = {"resource_type": 2, "resource_name": "a", "resource_pattern_type": 3, "host": "*"}
-    rule |= {"principal": "User:a", "operation": 3, "permission_type": 3}
+    acl = {"resource_type": 2, "resource_name": "a", "resource_pattern_type": 3, "host": "*"}
+    acl |= {"principal": "User:a", "operation": 3, "permission_type": 3}
     acl_filter = {"resource_type_filter": 1, "pattern_type_filter": 1, "operation": 1, "permission_type": 1}
     return {
-        "described": reply(broker, DescribeAclsRequest, **acl_filter),
-        "created": reply(broker, CreateAclsRequest, creations=[rule]),
-        "deleted": reply(broker, DeleteAclsRequest, filters=[acl_filter]),
+        "described": ask_normalized(broker, DescribeAclsRequest, **acl_filter),
+        "created": ask_normalized(broker, CreateAclsRequest, creations=[acl]),
+        "deleted": ask_normalized(broker, DeleteAclsRequest, filters=[acl_filter]),
     }
 
 
 def quotas(broker: Broker) -> Any:
     """One after the other for one user; then what is left."""
-    user, client = broker.name("user"), broker.name("client")
-    one: Entity = {"user": user}
+    user, client = broker.unique_name("user"), broker.unique_name("client")
+    user_entity: Entity = {"user": user}
     steps: dict[str, tuple[Entity, dict[str, float | None]]] = {
-        "set": (one, {"producer_byte_rate": 1000.0}),
-        "another": (one, {"consumer_byte_rate": 2000.0}),
+        "set": (user_entity, {"producer_byte_rate": 1000.0}),
+        "another": (user_entity, {"consumer_byte_rate": 2000.0}),
         "of_a_client_of_it": ({"user": user, "client-id": client}, {"request_percentage": 50.0}),
-        "unknown_key": (one, {"no_such_key": 1.0}),
-        "zero": (one, {"producer_byte_rate": 0.0}),
-        "negative": (one, {"producer_byte_rate": -1.0}),
-        "fraction": (one, {"producer_byte_rate": 1.5}),
-        "removed": (one, {"consumer_byte_rate": None}),
-        "removed_again": (one, {"consumer_byte_rate": None}),
-        "removed_unknown": (one, {"no_such_key": None}),
+        "unknown_key": (user_entity, {"no_such_key": 1.0}),
+        "zero": (user_entity, {"producer_byte_rate": 0.0}),
+        "negative": (user_entity, {"producer_byte_rate": -1.0}),
+        "fraction": (user_entity, {"producer_byte_rate": 1.5}),
+        "removed": (user_entity, {"consumer_byte_rate": None}),
+        "removed_again": (user_entity, {"consumer_byte_rate": None}),
+        "removed_unknown": (user_entity, {"no_such_key": None}),
         "unknown_kind": ({"planet": "earth"}, {"producer_byte_rate": 1.0}),
         "no_kind": ({}, {"producer_byte_rate": 1.0}),
         "empty_name": ({"user": ""}, {"producer_byte_rate": 1.0}),
@@ -57,18 +57,18 @@ def quotas(broker: Broker) -> Any:
         "no_address": ({"ip": "not an address"}, {"connection_creation_rate": 5.0}),
         "address_with_a_user": ({"ip": "127.0.0.9", "user": user}, {"connection_creation_rate": 5.0}),
         "byte_rate_of_an_address": ({"ip": "127.0.0.9"}, {"producer_byte_rate": 5.0}),
-        "connections_of_a_user": (one, {"connection_creation_rate": 5.0}),
+        "connections_of_a_user": (user_entity, {"connection_creation_rate": 5.0}),
     }
     results = {name: _alter(broker, entity, values) for name, (entity, values) in steps.items()}
-    broker.settle()
-    return results | {"left": _describe(broker, ("user", EXACT, user)), "trial": _trial(broker, user)}
+    broker.wait_for_metadata()
+    return results | {"left": _describe(broker, ("user", EXACT, user)), "trial": _validate_changes(broker, user)}
 
 
 def quota_filters(broker: Broker) -> Any:
-    user = broker.name("user")
+    user = broker.unique_name("user")
     _alter(broker, {"user": user}, {"producer_byte_rate": 1000.0})
     _alter(broker, {"user": user, "client-id": "a"}, {"producer_byte_rate": 2000.0})
-    broker.settle()
+    broker.wait_for_metadata()
     return {
         "strictly": _describe(broker, ("user", EXACT, user), strict=True),
         "both": _describe(broker, ("user", EXACT, user), ("client-id", ANY, None)),
@@ -84,7 +84,7 @@ def quota_filters(broker: Broker) -> Any:
 
 
 def passwords(broker: Broker) -> Any:
-    user = broker.name("user")
+    user = broker.unique_name("user")
     good = {"name": user, "mechanism": 1, "iterations": 4096, "salt": b"salt", "salted_password": b"x" * 32}
     changes: dict[str, dict[str, Any]] = {
         "good": {},
@@ -95,13 +95,13 @@ def passwords(broker: Broker) -> Any:
     }
 
     def describe(*names: str) -> Any:
-        return reply(broker, DescribeUserScramCredentialsRequest, users=[{"name": name} for name in names])
+        return ask_normalized(broker, DescribeUserScramCredentialsRequest, users=[{"name": name} for name in names])
 
     def alter(upsertions: list[dict[str, Any]], deletions: list[dict[str, Any]]) -> Any:
-        return reply(broker, AlterUserScramCredentialsRequest, upsertions=upsertions, deletions=deletions)
+        return ask_normalized(broker, AlterUserScramCredentialsRequest, upsertions=upsertions, deletions=deletions)
 
     results = {name: alter([good | change], []) for name, change in changes.items()}
-    broker.settle()
+    broker.wait_for_metadata()
     return results | {
         "described": describe(user),
         "described_twice": describe(user, user),
@@ -114,26 +114,28 @@ def passwords(broker: Broker) -> Any:
 
 def logins_where_none_are_wanted(broker: Broker) -> Any:
     return {
-        "handshake": reply(broker, SaslHandshakeRequest, mechanism="PLAIN"),
-        "authentication": reply(broker, SaslAuthenticateRequest, auth_bytes=b"\0a\0b"),
+        "handshake": ask_normalized(broker, SaslHandshakeRequest, mechanism="PLAIN"),
+        "authentication": ask_normalized(broker, SaslAuthenticateRequest, auth_bytes=b"\0a\0b"),
     }
 
 
-def _alter(broker: Broker, entity: Entity, values: dict[str, float | None], *, trial: bool = False) -> Any:
+def _alter(broker: Broker, entity: Entity, values: dict[str, float | None], *, validate_only: bool = False) -> Any:
     operations = [{"key": key, "value": value or 0.0, "remove": value is None} for key, value in values.items()]
-    of = [{"entity_type": kind, "entity_name": name} for kind, name in entity.items()]
-    response = broker.ask(AlterClientQuotasRequest, entries=[{"entity": of, "ops": operations}], validate_only=trial)
-    return code(response.entries[0])
+    entity_entries = [{"entity_type": kind, "entity_name": name} for kind, name in entity.items()]
+    response = broker.ask(
+        AlterClientQuotasRequest, entries=[{"entity": entity_entries, "ops": operations}], validate_only=validate_only
+    )
+    return error_name(response.entries[0])
 
 
 def _describe(broker: Broker, *components: tuple[str, int, str | None], strict: bool = False) -> Any:
-    filters = [{"entity_type": kind, "match_type": how, "match": name} for kind, how, name in components]
-    response = reply(broker, DescribeClientQuotasRequest, components=filters, strict=strict)
+    filters = [{"entity_type": kind, "match_type": match_type, "match": name} for kind, match_type, name in components]
+    response = ask_normalized(broker, DescribeClientQuotasRequest, components=filters, strict=strict)
     if isinstance(response, dict) and response["entries"]:
         response["entries"].sort(key=str)
     return response
 
 
-def _trial(broker: Broker, user: str) -> Any:
-    valid_result = _alter(broker, {"user": user}, {"producer_byte_rate": 7.0}, trial=True)
-    return [valid_result, _alter(broker, {"user": user}, {"producer_byte_rate": -7.0}, trial=True)]
+def _validate_changes(broker: Broker, user: str) -> Any:
+    valid_result = _alter(broker, {"user": user}, {"producer_byte_rate": 7.0}, validate_only=True)
+    return [valid_result, _alter(broker, {"user": user}, {"producer_byte_rate": -7.0}, validate_only=True)]

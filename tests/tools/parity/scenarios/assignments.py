@@ -9,68 +9,72 @@ from kafka.protocol.admin import ListGroupsRequest
 from chronik.testing import wait_for
 
 from ..broker import READY_SECONDS, Broker
-from ..groups import commit, encode_subscription, heartbeat, join, joined, leave, sync
-from ..members import LEAVES, Member, beat
+from ..groups import commit, encode_subscription, heartbeat, join, join_and_sync, leave, sync
+from ..members import LEAVE_EPOCH, Member, consumer_heartbeat
 from ..normalize import normalize
 
 
 def ranges(broker: Broker) -> Any:
     """Two topics of three partitions each."""
-    return _assigned(broker, "range", topics=2, partitions=3, members=2)
+    return _final_assignment(broker, "range", topics=2, partitions=3, members=2)
 
 
 def uniform(broker: Broker) -> Any:
-    return {members: _assigned(broker, "uniform", topics=1, partitions=6, members=members) for members in (2, 3, 4)}
+    return {
+        members: _final_assignment(broker, "uniform", topics=1, partitions=6, members=members) for members in (2, 3, 4)
+    }
 
 
 def more_members_than_partitions(broker: Broker) -> Any:
-    return _assigned(broker, "range", topics=1, partitions=2, members=3)
+    return _final_assignment(broker, "range", topics=1, partitions=2, members=3)
 
 
 def a_consumer_joins_a_classic_group(broker: Broker) -> Any:
     """Kafka turns the group into one of KIP-848, and the member of before goes on in it."""
-    topic, group = broker.topic(partitions=2), broker.name()
-    offers = [("range", encode_subscription(topic))]
-    old = joined(broker, group, protocols=offers).member_id
-    new = Member(broker, group)
-    results = {"kind_before": _kind(broker, group), "joins": normalize(new.join(topic), "assignment")}
-    results["kind_after"] = _kind(broker, group)
-    wait_for(lambda: heartbeat(broker, group, 1, old) != "NONE", READY_SECONDS, "a rebalance of the older member")
-    results["beat_of_the_older"] = heartbeat(broker, group, 1, old)
-    again = join(broker, group, old, protocols=offers)
-    results["older_joins"] = normalize(again, "members", "generation_id")
-    given = sync(broker, group, again.generation_id, old)
-    results["older_syncs"] = normalize(given, "assignment")
-    results["older_commits"] = commit(
-        broker, group, topic, member_id=old, generation_id_or_member_epoch=again.generation_id
+    topic, group = broker.topic(partitions=2), broker.unique_name()
+    protocols = [("range", encode_subscription(topic))]
+    classic_id = join_and_sync(broker, group, protocols=protocols).member_id
+    consumer = Member(broker, group)
+    results = {"kind_before": _group_type(broker, group), "joins": normalize(consumer.join(topic), "assignment")}
+    results["kind_after"] = _group_type(broker, group)
+    wait_for(
+        lambda: heartbeat(broker, group, 1, classic_id) != "NONE", READY_SECONDS, "a rebalance of the older member"
     )
-    results["newer_leaves"] = normalize(beat(broker, group, new.id, LEAVES))
-    results["kind_at_last"] = _kind(broker, group)
+    results["beat_of_the_older"] = heartbeat(broker, group, 1, classic_id)
+    rejoined = join(broker, group, classic_id, protocols=protocols)
+    results["older_joins"] = normalize(rejoined, "members", "generation_id")
+    synced = sync(broker, group, rejoined.generation_id, classic_id)
+    results["older_syncs"] = normalize(synced, "assignment")
+    results["older_commits"] = commit(
+        broker, group, topic, member_id=classic_id, generation_id_or_member_epoch=rejoined.generation_id
+    )
+    results["newer_leaves"] = normalize(consumer_heartbeat(broker, group, consumer.id, LEAVE_EPOCH))
+    results["kind_at_last"] = _group_type(broker, group)
     return results
 
 
 def a_classic_member_joins_a_group_of_consumers(broker: Broker) -> Any:
-    topic, group = broker.topic(partitions=2), broker.name()
-    new = Member(broker, group)
-    new.join(topic)
-    new.owns(2)
-    offers = [("range", encode_subscription(topic))]
-    old = join(broker, group, protocols=offers).member_id
-    again = join(broker, group, old, protocols=offers)
+    topic, group = broker.topic(partitions=2), broker.unique_name()
+    consumer = Member(broker, group)
+    consumer.join(topic)
+    consumer.wait_for_partitions(2)
+    protocols = [("range", encode_subscription(topic))]
+    classic_id = join(broker, group, protocols=protocols).member_id
+    rejoined = join(broker, group, classic_id, protocols=protocols)
     return {
-        "joins": normalize(again, "members", "generation_id"),
-        "syncs": normalize(sync(broker, group, again.generation_id, old), "assignment"),
+        "joins": normalize(rejoined, "members", "generation_id"),
+        "syncs": normalize(sync(broker, group, rejoined.generation_id, classic_id), "assignment"),
         "wrong_protocol": normalize(join(broker, group, protocols=[("range", b"")]), "member_id"),
-        "kind": _kind(broker, group),
-        "leaves": normalize(leave(broker, group, (old, None))),
+        "kind": _group_type(broker, group),
+        "leaves": normalize(leave(broker, group, (classic_id, None))),
     }
 
 
-def _assigned(broker: Broker, assignor: str, *, topics: int, partitions: int, members: int) -> Any:
+def _final_assignment(broker: Broker, assignor: str, *, topics: int, partitions: int, members: int) -> Any:
     """What each member has at last, in the order in which they came."""
-    names = sorted(broker.topic(partitions=partitions) for _ in range(topics))
+    names = sorted(broker.create_topic(partitions=partitions) for _ in range(topics))
     ids = {broker.topic_id(name): number for number, name in enumerate(names)}
-    group = broker.name()
+    group = broker.unique_name()
     group_members = []
     for letter in "abcd"[:members]:
         member = Member(broker, group)
@@ -79,17 +83,17 @@ def _assigned(broker: Broker, assignor: str, *, topics: int, partitions: int, me
         group_members.append(member)
 
         def is_settled() -> bool:
-            for one in group_members:
-                one.beat(topic_partitions=one.owned())
-            held = [sum(map(len, one.partitions.values())) for one in group_members]
-            return sum(held) == topics * partitions and len(held) - held.count(0) == min(len(held), partitions)
+            for peer in group_members:
+                peer.heartbeat(topic_partitions=peer.owned_partitions())
+            counts = [sum(map(len, peer.partitions.values())) for peer in group_members]
+            return sum(counts) == topics * partitions and len(counts) - counts.count(0) == min(len(counts), partitions)
 
         wait_for(is_settled, READY_SECONDS, f"an assignment to {len(group_members)}")
     return {
-        one.id: sorted(f"{ids[topic]}:{number}" for topic, numbers in one.partitions.items() for number in numbers)
-        for one in group_members
+        peer.id: sorted(f"{ids[topic]}:{number}" for topic, numbers in peer.partitions.items() for number in numbers)
+        for peer in group_members
     }
 
 
-def _kind(broker: Broker, group: str) -> str:
-    return next(one.group_type for one in broker.ask(ListGroupsRequest).groups if one.group_id == group)
+def _group_type(broker: Broker, group: str) -> str:
+    return next(listed.group_type for listed in broker.ask(ListGroupsRequest).groups if listed.group_id == group)

@@ -20,9 +20,9 @@ from kafka.protocol.metadata import FindCoordinatorRequest, MetadataRequest
 
 from chronik.testing import wait_for
 
-from ..broker import READY_SECONDS, Broker, code
-from ..every_request import Requests
-from ..groups import commit, committed
+from ..broker import READY_SECONDS, Broker, error_name
+from ..every_request import RequestCatalog
+from ..groups import commit, fetch_offsets
 from ..members import Member
 from ..messages import (
     ConsumerGroupDescribeRequest,
@@ -33,12 +33,12 @@ from ..messages import (
     StreamsGroupDescribeRequest,
     StreamsGroupHeartbeatRequest,
 )
-from ..normalize import normalize, reply
-from ..partition import fetch, fetch_entry, fetch_topics, plain, produce, producer_id
-from ..secured import BY_PASSWORD, DENY, Operation, Resource, acl, grant, user
-from ..transactions import Transaction
+from ..normalize import ask_normalized, normalize
+from ..partition import fetch, fetch_entry, fetch_topics, init_producer_id, produce, valid_batch
+from ..secured import DENY, PASSWORD_AUTH_SETTINGS, Operation, Resource, acl, create_user, grant
+from ..transactions import TransactionalProducer
 
-SETTINGS = BY_PASSWORD
+SETTINGS = PASSWORD_AUTH_SETTINGS
 TOPIC, GROUP, CLUSTER = Resource.TOPIC, Resource.GROUP, Resource.CLUSTER
 ALL, READ, DESCRIBE = Operation.ALL, Operation.READ, Operation.DESCRIBE
 
@@ -63,37 +63,43 @@ def entries(broker: Broker) -> Any:
     }
     results = {}
     for name, acls in cases.items():
-        with user(broker, *acls) as client:
+        with create_user(broker, *acls) as client:
             described = client.ask(MetadataRequest, topics=[{"name": topic}]).topics[0]
-            results[name] = [code(described), code(fetch(client, topic)), code(producer_id(client))]
+            results[name] = [
+                error_name(described),
+                error_name(fetch(client, topic)),
+                error_name(init_producer_id(client)),
+            ]
     return results
 
 
 def listings(broker: Broker) -> Any:
-    stem, names = _shown_and_hidden(broker)
+    prefix, names = _create_shown_and_hidden_topics(broker)
     for name in names:
-        transaction = Transaction(broker, name)
+        transaction = TransactionalProducer(broker, name)
         for topic in names:
             commit(broker, name, topic)
             transaction.add_partition(topic)
 
-    def own(parts: Iterable[Any], field: str) -> list[str]:
+    def own_names(parts: Iterable[Any], field: str) -> list[str]:
         found = (getattr(part, field) for part in parts)
-        return sorted(name.removeprefix(f"{stem}-") for name in found if name.startswith(stem))
+        return sorted(name.removeprefix(f"{prefix}-") for name in found if name.startswith(prefix))
 
     def visible_with(*acls: dict[str, Any]) -> Any:
-        with user(broker, *acls) as client:
+        with create_user(broker, *acls) as client:
             states = client.ask(DescribeTransactionsRequest, transactional_ids=names[:1]).transaction_states
             return {
-                "topics": own(client.ask(MetadataRequest, topics=None).topics, "name"),
-                "topics_in_version_0": own(client.ask(MetadataRequest, 0, topics=[]).topics, "name"),
-                "partitions": own(client.ask(DescribeTopicPartitionsRequest, topics=[], cursor=None).topics, "name"),
-                "groups": own(client.ask(ListGroupsRequest).groups, "group_id"),
-                "transactions": own(client.ask(ListTransactionsRequest).transaction_states, "transactional_id"),
-                "topics_of_a_transaction": own(states[0].topics, "topic"),
-                "offsets": own(committed(client, names[0]).topics, "name"),
-                "offsets_by_id": len(committed(client, names[0], version=10).topics),
-                "offsets_in_version_7": own(
+                "topics": own_names(client.ask(MetadataRequest, topics=None).topics, "name"),
+                "topics_in_version_0": own_names(client.ask(MetadataRequest, 0, topics=[]).topics, "name"),
+                "partitions": own_names(
+                    client.ask(DescribeTopicPartitionsRequest, topics=[], cursor=None).topics, "name"
+                ),
+                "groups": own_names(client.ask(ListGroupsRequest).groups, "group_id"),
+                "transactions": own_names(client.ask(ListTransactionsRequest).transaction_states, "transactional_id"),
+                "topics_of_a_transaction": own_names(states[0].topics, "topic"),
+                "offsets": own_names(fetch_offsets(client, names[0]).topics, "name"),
+                "offsets_by_id": len(fetch_offsets(client, names[0], version=10).topics),
+                "offsets_in_version_7": own_names(
                     client.ask(OffsetFetchRequest, 7, group_id=names[0], topics=None).topics, "name"
                 ),
             }
@@ -101,44 +107,48 @@ def listings(broker: Broker) -> Any:
     return {
         "no_rights": visible_with(),
         "one_of_each": visible_with(
-            *(acl(DESCRIBE, one, names[0]) for one in (TOPIC, GROUP, Resource.TRANSACTIONAL_ID))
+            *(acl(DESCRIBE, resource, names[0]) for resource in (TOPIC, GROUP, Resource.TRANSACTIONAL_ID))
         ),
         "cluster": visible_with(acl(DESCRIBE, CLUSTER)),
     }
 
 
 def one_group_of_two(broker: Broker) -> Any:
-    names = [broker.name("denied"), broker.name("allowed")]
-    with user(broker, acl(ALL, GROUP, names[1]), acl(ALL, Resource.TRANSACTIONAL_ID, names[1])) as client:
+    names = [broker.unique_name("denied"), broker.unique_name("allowed")]
+    with create_user(broker, acl(ALL, GROUP, names[1]), acl(ALL, Resource.TRANSACTIONAL_ID, names[1])) as client:
         return {
-            "found": reply(client, FindCoordinatorRequest, coordinator_keys=names),
-            "described": reply(client, DescribeGroupsRequest, groups=names),
-            "of_consumers": reply(client, ConsumerGroupDescribeRequest, group_ids=names),
-            "offsets": reply(client, OffsetFetchRequest, groups=[{"group_id": one, "topics": None} for one in names]),
-            "deleted": reply(client, DeleteGroupsRequest, groups_names=names),
-            "transactions": reply(client, DescribeTransactionsRequest, transactional_ids=names),
+            "found": ask_normalized(client, FindCoordinatorRequest, coordinator_keys=names),
+            "described": ask_normalized(client, DescribeGroupsRequest, groups=names),
+            "of_consumers": ask_normalized(client, ConsumerGroupDescribeRequest, group_ids=names),
+            "offsets": ask_normalized(
+                client, OffsetFetchRequest, groups=[{"group_id": name, "topics": None} for name in names]
+            ),
+            "deleted": ask_normalized(client, DeleteGroupsRequest, groups_names=names),
+            "transactions": ask_normalized(client, DescribeTransactionsRequest, transactional_ids=names),
         }
 
 
 def authorized_operations(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.name()
+    topic, group = broker.topic(), broker.unique_name()
     commit(broker, group, topic)
     Member(broker, f"{group}-consumer").join(topic)
-    Member(broker, f"{group}-share", shares=True).join(topic)
+    Member(broker, f"{group}-share", in_share_group=True).join(topic)
     topics, include_operations = [{"name": topic}], {"include_authorized_operations": True}
 
-    def of(*operations: Operation) -> Any:
+    def operations_with(*operations: Operation) -> Any:
         resources = ((TOPIC, topic), (GROUP, f"{group}*"), (CLUSTER,))
-        with user(broker, *(acl(one, *resource) for one in operations for resource in resources)) as client:
-            of_cluster = {"include_cluster_authorized_operations": True}
+        with create_user(
+            broker, *(acl(operation, *resource) for operation in operations for resource in resources)
+        ) as client:
+            include_cluster = {"include_cluster_authorized_operations": True}
             metadata = client.ask(
-                MetadataRequest, 10, topics=topics, include_topic_authorized_operations=True, **of_cluster
+                MetadataRequest, 10, topics=topics, include_topic_authorized_operations=True, **include_cluster
             )
             parts = {
                 "topic": metadata.topics[0],
                 "partitions": client.ask(DescribeTopicPartitionsRequest, topics=topics, cursor=None).topics[0],
                 "cluster_in_metadata": metadata,
-                "cluster": client.ask(DescribeClusterRequest, **of_cluster),
+                "cluster": client.ask(DescribeClusterRequest, **include_cluster),
                 "group": client.ask(DescribeGroupsRequest, groups=[group], **include_operations).groups[0],
                 "consumers": client.ask(
                     ConsumerGroupDescribeRequest, group_ids=[f"{group}-consumer"], **include_operations
@@ -147,92 +157,100 @@ def authorized_operations(broker: Broker) -> Any:
                     ShareGroupDescribeRequest, group_ids=[f"{group}-share"], **include_operations
                 ).groups[0],
             }
-        return {name: _operations(part) for name, part in parts.items()}
+        return {name: _operation_names(part) for name, part in parts.items()}
 
-    return {"none": of()} | {
-        one.name: of(one) for one in (DESCRIBE, READ, Operation.ALTER, Operation.ALTER_CONFIGS, ALL)
+    return {"none": operations_with()} | {
+        operation.name: operations_with(operation)
+        for operation in (DESCRIBE, READ, Operation.ALTER, Operation.ALTER_CONFIGS, ALL)
     }
 
 
 def new_topics(broker: Broker) -> Any:
-    stem = broker.name()
-    creates, describes = acl(Operation.CREATE, TOPIC, f"{stem}*"), acl(DESCRIBE, TOPIC, f"{stem}*")
+    prefix = broker.unique_name()
+    create_acl, describe_acl = acl(Operation.CREATE, TOPIC, f"{prefix}*"), acl(DESCRIBE, TOPIC, f"{prefix}*")
 
-    def made(*acls: dict[str, Any]) -> Any:
-        with user(broker, *acls) as client:
-            created = client.create(broker.name(stem))
-            metadata = client.ask(MetadataRequest, topics=[{"name": broker.name(stem)}], allow_auto_topic_creation=True)
+    def create_with(*acls: dict[str, Any]) -> Any:
+        with create_user(broker, *acls) as client:
+            created = client.try_create_topic(broker.unique_name(prefix))
+            metadata = client.ask(
+                MetadataRequest, topics=[{"name": broker.unique_name(prefix)}], allow_auto_topic_creation=True
+            )
         return {
             "created": normalize(created, "configs"),
             "with_configs": bool(created.configs),
-            "refused_in_metadata": code(metadata.topics[0]) == "TOPIC_AUTHORIZATION_FAILED",
+            "refused_in_metadata": error_name(metadata.topics[0]) == "TOPIC_AUTHORIZATION_FAILED",
         }
 
     return {
-        "describe": made(describes),
-        "create": made(creates),
-        "create_and_describe": made(creates, describes),
-        "create_on_the_cluster_and_describe": made(acl(Operation.CREATE, CLUSTER), describes),
-        "create_and_describe_configs": made(creates, acl(Operation.DESCRIBE_CONFIGS, TOPIC, f"{stem}*")),
+        "describe": create_with(describe_acl),
+        "create": create_with(create_acl),
+        "create_and_describe": create_with(create_acl, describe_acl),
+        "create_on_the_cluster_and_describe": create_with(acl(Operation.CREATE, CLUSTER), describe_acl),
+        "create_and_describe_configs": create_with(create_acl, acl(Operation.DESCRIBE_CONFIGS, TOPIC, f"{prefix}*")),
     }
 
 
 def a_pattern(broker: Broker) -> Any:
     """A member (KIP-848) is assigned the topics that it may describe, whether or not it may read them."""
-    stem, group = broker.name(), broker.name()
-    ids = {end: broker.topic_id(broker.topic(name=f"{stem}-{end}")) for end in ("read", "described", "hidden")}
-    acls = (acl(READ, TOPIC, f"{stem}-read"), acl(DESCRIBE, TOPIC, f"{stem}-described"))
-    with user(broker, acl(READ, GROUP, group), *acls) as client:
+    prefix, group = broker.unique_name(), broker.unique_name()
+    ids = {
+        suffix: broker.topic_id(broker.create_topic(name=f"{prefix}-{suffix}"))
+        for suffix in ("read", "described", "hidden")
+    }
+    acls = (acl(READ, TOPIC, f"{prefix}-read"), acl(DESCRIBE, TOPIC, f"{prefix}-described"))
+    with create_user(broker, acl(READ, GROUP, group), *acls) as client:
         member = Member(client, group)
-        joined = code(member.join(subscribed_topic_names=None, subscribed_topic_regex=f"{stem}.*"))
-        wait_for(lambda: member.beat().error_code or member.partitions, READY_SECONDS, f"partitions of {group}")
-    return {"joined": joined, "assigned": [end for end, id in ids.items() if id in member.partitions]}
+        join_error = error_name(member.join(subscribed_topic_names=None, subscribed_topic_regex=f"{prefix}.*"))
+        wait_for(lambda: member.heartbeat().error_code or member.partitions, READY_SECONDS, f"partitions of {group}")
+    return {"joined": join_error, "assigned": [suffix for suffix, id in ids.items() if id in member.partitions]}
 
 
 def groups_with_a_hidden_topic(broker: Broker) -> Any:
-    stem, names = _shown_and_hidden(broker)
-    for end in ("consumer", "share"):
-        member = Member(broker, f"{stem}-{end}", shares=end == "share")
+    prefix, names = _create_shown_and_hidden_topics(broker)
+    for suffix in ("consumer", "share"):
+        member = Member(broker, f"{prefix}-{suffix}", in_share_group=suffix == "share")
         member.join(*names)
-        member.owns(2)
-    requests = Requests(stem, {name: broker.topic_id(name) for name in names}).with_topics()
+        member.wait_for_partitions(2)
+    requests = RequestCatalog(prefix, {name: broker.topic_id(name) for name in names}).with_topics()
     next(request for request in requests if request.kind is StreamsGroupHeartbeatRequest).ask(broker)
     kinds = {
         "consumer": ConsumerGroupDescribeRequest,
         "share": ShareGroupDescribeRequest,
         "streams": StreamsGroupDescribeRequest,
     }
-    with user(broker, acl(READ, GROUP, f"{stem}*"), acl(DESCRIBE, TOPIC, names[0])) as client:
-        groups = {end: client.ask(kind, group_ids=[f"{stem}-{end}"]).groups[0] for end, kind in kinds.items()}
-        offsets = client.ask(DescribeShareGroupOffsetsRequest, groups=[{"group_id": f"{stem}-share", "topics": None}])
-        session = {"group_id": f"{stem}-share", "member_id": member.id}
+    with create_user(broker, acl(READ, GROUP, f"{prefix}*"), acl(DESCRIBE, TOPIC, names[0])) as client:
+        groups = {
+            suffix: client.ask(kind, group_ids=[f"{prefix}-{suffix}"]).groups[0] for suffix, kind in kinds.items()
+        }
+        offsets = client.ask(DescribeShareGroupOffsetsRequest, groups=[{"group_id": f"{prefix}-share", "topics": None}])
+        session = {"group_id": f"{prefix}-share", "member_id": member.id}
         accepted = [{"first_offset": 0, "last_offset": 0, "acknowledge_types": [1]}]
 
-        def shares(kind: Any, epoch: int, batches: list[Any], **fields: Any) -> Any:
+        def share_request(kind: Any, epoch: int, batches: list[Any], **fields: Any) -> Any:
             partition_entry = {"partition_index": 0, "acknowledgement_batches": batches}
             topics = [{"topic_id": broker.topic_id(names[0]), "partitions": [partition_entry]}]
-            return reply(client, kind, share_session_epoch=epoch, topics=topics, **session, **fields)
+            return ask_normalized(client, kind, share_session_epoch=epoch, topics=topics, **session, **fields)
 
-        return {end: [code(group), len(group.members)] for end, group in groups.items()} | {
-            "offsets_of_shares": [normalize(one, "partitions", "topic_id") for one in offsets.groups[0].topics],
-            "fetched": shares(ShareFetchRequest, 0, [], max_records=1, batch_size=1),
-            "acknowledged": shares(ShareAcknowledgeRequest, 1, accepted),
-            "acknowledged_in_a_fetch": shares(ShareFetchRequest, 2, accepted, max_records=1, batch_size=1),
+        return {suffix: [error_name(group), len(group.members)] for suffix, group in groups.items()} | {
+            "offsets_of_shares": [normalize(topic, "partitions", "topic_id") for topic in offsets.groups[0].topics],
+            "fetched": share_request(ShareFetchRequest, 0, [], max_records=1, batch_size=1),
+            "acknowledged": share_request(ShareAcknowledgeRequest, 1, accepted),
+            "acknowledged_in_a_fetch": share_request(ShareFetchRequest, 2, accepted, max_records=1, batch_size=1),
         }
 
 
 def a_right_that_is_withdrawn(broker: Broker) -> Any:
     """From a fetch session, whose later requests name no topic."""
     topic = broker.topic()
-    with user(broker, acl(READ, TOPIC, topic)) as client:
+    with create_user(broker, acl(READ, TOPIC, topic)) as client:
         session = fetch_topics(client, [fetch_entry(topic)], session_epoch=0).session_id
-        of_user = {"principal_filter": f"User:{client.user}", "resource_name_filter": topic, "host_filter": None}
+        user_filter = {"principal_filter": f"User:{client.user}", "resource_name_filter": topic, "host_filter": None}
         broker.ask(
             DeleteAclsRequest,
-            filters=[of_user | {"resource_type_filter": TOPIC, "operation": READ, "permission_type": 1}],
+            filters=[user_filter | {"resource_type_filter": TOPIC, "operation": READ, "permission_type": 1}],
         )
-        broker.settle()
-        produce(broker, topic, plain())
+        broker.wait_for_metadata()
+        produce(broker, topic, valid_batch())
         withdrawn = normalize(fetch_topics(client, [], session_id=session, session_epoch=1))
         grant(broker, client.user, acl(READ, TOPIC, topic))
         return {
@@ -243,22 +261,22 @@ def a_right_that_is_withdrawn(broker: Broker) -> Any:
 
 def a_right_that_comes_late(broker: Broker) -> Any:
     """For a fetch session that began with a refusal."""
-    _, names = _shown_and_hidden(broker)
-    produce(broker, names[1], plain())
-    with user(broker, acl(READ, TOPIC, names[0])) as client:
+    _, names = _create_shown_and_hidden_topics(broker)
+    produce(broker, names[1], valid_batch())
+    with create_user(broker, acl(READ, TOPIC, names[0])) as client:
         first = fetch_topics(client, [fetch_entry(name) for name in names], session_epoch=0)
-        again = fetch_topics(client, [], session_id=first.session_id, session_epoch=1)
+        second = fetch_topics(client, [], session_id=first.session_id, session_epoch=1)
         grant(broker, client.user, acl(READ, TOPIC, names[1]))
         granted = fetch_topics(client, [], session_id=first.session_id, session_epoch=2)
-        return {"first": normalize(first), "again": normalize(again), "granted": normalize(granted)}
+        return {"first": normalize(first), "again": normalize(second), "granted": normalize(granted)}
 
 
-def _shown_and_hidden(broker: Broker) -> tuple[str, list[str]]:
-    stem = broker.name()
-    return stem, [broker.topic(name=f"{stem}-{end}") for end in ("shown", "hidden")]
+def _create_shown_and_hidden_topics(broker: Broker) -> tuple[str, list[str]]:
+    prefix = broker.unique_name()
+    return prefix, [broker.create_topic(name=f"{prefix}-{suffix}") for suffix in ("shown", "hidden")]
 
 
-def _operations(part: Any) -> str:
+def _operation_names(part: Any) -> str:
     """kafka-python makes a set of the bits in some answers and leaves a number in others."""
     bits = next(getattr(part, name) for name in part.fields if name.endswith("authorized_operations"))
     if isinstance(bits, int):

@@ -7,71 +7,81 @@ from typing import Any
 
 from kafka.protocol.metadata import MetadataRequest
 
-from ..broker import Broker, code
-from ..sasl import BEARER, attempt, authenticate, bearer, log_in_bare, outcome, unsecured
-from ..secured import Operation, Resource, Session, acl, grant, listener, secured
+from ..broker import Broker, error_name
+from ..sasl import (
+    BEARER,
+    authenticate,
+    authenticate_raw,
+    authentication_outcome,
+    bearer_token,
+    try_authentication,
+    unsecured_jwt,
+)
+from ..secured import Operation, Resource, SaslConnection, acl, grant, listener_address, secured
 
-SETTINGS = secured(BEARER) | {"chronik.sasl.oauthbearer.unsecured": "true"}
+SETTINGS = secured_settings(BEARER) | {"chronik.sasl.oauthbearer.unsecured": "true"}
 
 
 def claims(broker: Broker) -> Any:
-    at, now = listener(broker), int(time.time())
+    address, now = listener_address(broker), int(time.time())
     tokens = {
-        "good": unsecured(),
-        "fractions_of_seconds": unsecured(iat=now - 5.5, exp=now + 7200.5),
-        "expired": unsecured(iat=now - 7200, exp=now - 3600),
-        "no_expiry": unsecured(exp=None),
-        "expiry_as_text": unsecured(exp="never"),
-        "no_time_of_issue": unsecured(iat=None),
-        "issued_in_an_hour": unsecured(iat=now + 3600),
-        "no_subject": unsecured(sub=None),
-        "empty_subject": unsecured(sub=""),
-        "subject_as_number": unsecured(sub=7),
-        "scope": unsecured(scope=["a", "b"]),
-        "issuer_and_audience": unsecured(iss="anybody", aud="others"),
-        "names_an_algorithm": unsecured("HS256"),
-        "has_a_signature": unsecured() + "AAAA",
-        "two_parts": unsecured()[:-1],
+        "good": unsecured_jwt(),
+        "fractions_of_seconds": unsecured_jwt(iat=now - 5.5, exp=now + 7200.5),
+        "expired": unsecured_jwt(iat=now - 7200, exp=now - 3600),
+        "no_expiry": unsecured_jwt(exp=None),
+        "expiry_as_text": unsecured_jwt(exp="never"),
+        "no_time_of_issue": unsecured_jwt(iat=None),
+        "issued_in_an_hour": unsecured_jwt(iat=now + 3600),
+        "no_subject": unsecured_jwt(sub=None),
+        "empty_subject": unsecured_jwt(sub=""),
+        "subject_as_number": unsecured_jwt(sub=7),
+        "scope": unsecured_jwt(scope=["a", "b"]),
+        "issuer_and_audience": unsecured_jwt(iss="anybody", aud="others"),
+        "names_an_algorithm": unsecured_jwt("HS256"),
+        "has_a_signature": unsecured_jwt() + "AAAA",
+        "two_parts": unsecured_jwt()[:-1],
         "one_part": "noise",
         "no_json": "AAAA.AAAA.",
     }
-    return {name: attempt(at, BEARER, bearer(token)) for name, token in tokens.items()}
+    return {name: try_authentication(address, BEARER, bearer_token(token)) for name, token in tokens.items()}
 
 
 def messages(broker: Broker) -> Any:
-    at, token = listener(broker), unsecured()
+    address, token = listener_address(broker), unsecured_jwt()
     sent = {
-        "as_herself": bearer(token, header="n,a=alice,"),
-        "as_another": bearer(token, header="n,a=bob,"),
-        "no_header": bearer(token, header=""),
-        "small_letters": bearer(token, scheme="bearer"),
-        "another_scheme": bearer(token, scheme="Basic"),
-        "extension": bearer(token, extensions="planet=earth\x01"),
-        "no_end": bearer(token)[:-2],
+        "as_herself": bearer_token(token, header="n,a=alice,"),
+        "as_another": bearer_token(token, header="n,a=bob,"),
+        "no_header": bearer_token(token, header=""),
+        "small_letters": bearer_token(token, scheme="bearer"),
+        "another_scheme": bearer_token(token, scheme="Basic"),
+        "extension": bearer_token(token, extensions="planet=earth\x01"),
+        "no_end": bearer_token(token)[:-2],
         "no_token": b"n,,\x01planet=earth\x01\x01",
         "only_the_token": token.encode(),
         "empty": b"",
     }
-    with Broker(at) as client:
-        bare = outcome(client, log_in_bare(client, BEARER, bearer(token)))
-    return {name: attempt(at, BEARER, message) for name, message in sent.items()} | {"bare": bare}
+    with Broker(address) as client:
+        raw_outcome = authentication_outcome(client, authenticate_raw(client, BEARER, bearer_token(token)))
+    return {name: try_authentication(address, BEARER, message) for name, message in sent.items()} | {
+        "bare": raw_outcome
+    }
 
 
 def sessions(broker: Broker) -> Any:
     """A session ends with its token, or earlier where the listener says so."""
     now = int(time.time())
 
-    def again(token: str, at: str = "HOUR") -> Any:
-        with Broker(listener(broker, at)) as client:
-            authenticate(client, BEARER, bearer(unsecured()))
-            return outcome(client, authenticate(client, BEARER, bearer(token)))
+    def reauthenticate(token: str, listener: str = "HOUR") -> Any:
+        with Broker(listener_address(broker, listener)) as client:
+            authenticate(client, BEARER, bearer_token(unsecured_jwt()))
+            return authentication_outcome(client, authenticate(client, BEARER, bearer_token(token)))
 
     return {
-        "token_lasts_longer": again(unsecured()),
-        "token_ends_earlier": again(unsecured(exp=now + 600)),
-        "listener_without_a_bound": again(unsecured(exp=now + 3 * 3600), "SASL"),
-        "another_subject": again(unsecured(sub="bob")),
-        "expired": again(unsecured(iat=now - 7200, exp=now - 3600)),
+        "token_lasts_longer": reauthenticate(unsecured_jwt()),
+        "token_ends_earlier": reauthenticate(unsecured_jwt(exp=now + 600)),
+        "listener_without_a_bound": reauthenticate(unsecured_jwt(exp=now + 3 * 3600), "SASL"),
+        "another_subject": reauthenticate(unsecured_jwt(sub="bob")),
+        "expired": reauthenticate(unsecured_jwt(iat=now - 7200, exp=now - 3600)),
     }
 
 
@@ -79,8 +89,8 @@ def the_subject_is_the_user(broker: Broker) -> Any:
     topic = broker.topic()
     grant(broker, "alice", acl(Operation.DESCRIBE, Resource.TOPIC, topic))
 
-    def described(name: str) -> str:
-        with Session(listener(broker), name, BEARER, bearer(unsecured(sub=name))) as client:
-            return code(client.ask(MetadataRequest, topics=[{"name": topic}]).topics[0])
+    def describe_as(name: str) -> str:
+        with SaslConnection(listener_address(broker), name, BEARER, bearer_token(unsecured_jwt(sub=name))) as client:
+            return error_name(client.ask(MetadataRequest, topics=[{"name": topic}]).topics[0])
 
-    return {name: described(name) for name in ("alice", "bob")}
+    return {name: describe_as(name) for name in ("alice", "bob")}

@@ -17,8 +17,8 @@ from kafka.protocol.admin import (
 from kafka.protocol.metadata import ApiVersionsRequest, MetadataRequest
 
 from ..broker import Broker
-from ..normalize import normalize, reply
-from ..partition import plain, produce
+from ..normalize import ask_normalized, normalize
+from ..partition import produce, valid_batch
 
 PREFERRED, UNCLEAN = 0, 1
 UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE = 1, 2, 3
@@ -27,7 +27,7 @@ UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE = 1, 2, 3
 def requests_offered(broker: Broker) -> Any:
     """By the number of each, the versions."""
     keys = broker.ask(ApiVersionsRequest, client_software_name="parity", client_software_version="1").api_keys
-    return {one.api_key: f"{one.min_version}-{one.max_version}" for one in sorted(keys, key=lambda one: one.api_key)}
+    return {api.api_key: f"{api.min_version}-{api.max_version}" for api in sorted(keys, key=lambda api: api.api_key)}
 
 
 def features(broker: Broker) -> Any:
@@ -38,10 +38,10 @@ def features(broker: Broker) -> Any:
 def description(broker: Broker) -> Any:
     fields = {"include_cluster_authorized_operations": True}
     return {
-        "brokers": reply(broker, DescribeClusterRequest, **fields, endpoint_type=1),
-        "controllers": reply(broker, DescribeClusterRequest, **fields, endpoint_type=2),
-        "kind_3": reply(broker, DescribeClusterRequest, **fields, endpoint_type=3),
-        "with_fenced_ones": reply(broker, DescribeClusterRequest, **fields, include_fenced_brokers=True),
+        "brokers": ask_normalized(broker, DescribeClusterRequest, **fields, endpoint_type=1),
+        "controllers": ask_normalized(broker, DescribeClusterRequest, **fields, endpoint_type=2),
+        "kind_3": ask_normalized(broker, DescribeClusterRequest, **fields, endpoint_type=3),
+        "with_fenced_ones": ask_normalized(broker, DescribeClusterRequest, **fields, include_fenced_brokers=True),
     }
 
 
@@ -60,7 +60,7 @@ def quorum(broker: Broker) -> Any:
         "nodes": len(response.nodes),
         "has_offsets": partition.high_watermark > 0 and partition.current_voters[0].log_end_offset > 0,
         "partition_1": normalize(describe("__cluster_metadata", 1)),
-        "another_topic": normalize(describe(broker.topic(), 0)),
+        "another_topic": normalize(describe(broker.create_topic(), 0)),
     }
 
 
@@ -69,7 +69,7 @@ def feature_updates(broker: Broker) -> Any:
 
     def update(feature: str, level: int, kind: int = UPGRADE, version: int = 2) -> Any:
         updates = [{"feature": feature, "max_version_level": level, "upgrade_type": kind}]
-        return reply(broker, UpdateFeaturesRequest, version, feature_updates=updates, validate_only=True)
+        return ask_normalized(broker, UpdateFeaturesRequest, version, feature_updates=updates, validate_only=True)
 
     cases = {
         "unknown": ("no.such.feature", 1),
@@ -88,27 +88,32 @@ def feature_updates(broker: Broker) -> Any:
     }
     return {name: update(*case) for name, case in cases.items()} | {
         "unknown_in_version_1": update("no.such.feature", 1, version=1),
-        "nothing": reply(broker, UpdateFeaturesRequest, feature_updates=[], validate_only=True),
+        "nothing": ask_normalized(broker, UpdateFeaturesRequest, feature_updates=[], validate_only=True),
     }
 
 
 def disks(broker: Broker) -> Any:
     topic = broker.topic(partitions=2)
-    produce(broker, topic, plain(3))
+    produce(broker, topic, valid_batch(3))
 
     def describe(name: str, *partitions: int) -> Any:
         topics = [{"topic": name, "partitions": [*partitions]}]
         return broker.ask(DescribeLogDirsRequest, topics=topics)
 
-    found = describe(topic, 0, 1).results[0]
-    sizes = [one.partition_size > 0 for one in sorted(found.topics[0].partitions, key=lambda one: one.partition_index)]
+    log_dir = describe(topic, 0, 1).results[0]
+    sizes = [
+        partition.partition_size > 0
+        for partition in sorted(log_dir.topics[0].partitions, key=lambda partition: partition.partition_index)
+    ]
     dirs = [{"path": "/nowhere", "topics": [{"name": topic, "partitions": [0]}]}]
     return {
         "has_records": sizes,
-        "size_of_the_disk": found.total_bytes > found.usable_bytes > 0,
+        "size_of_the_disk": log_dir.total_bytes > log_dir.usable_bytes > 0,
         "partition_9": normalize(describe(topic, 9).results[0], "log_dir", "total_bytes", "usable_bytes"),
-        "unknown_topic": normalize(describe(broker.name(), 0).results[0], "log_dir", "total_bytes", "usable_bytes"),
-        "moved_to_an_unknown_disk": reply(broker, AlterReplicaLogDirsRequest, dirs=dirs),
+        "unknown_topic": normalize(
+            describe(broker.unique_name(), 0).results[0], "log_dir", "total_bytes", "usable_bytes"
+        ),
+        "moved_to_an_unknown_disk": ask_normalized(broker, AlterReplicaLogDirsRequest, dirs=dirs),
     }
 
 
@@ -117,41 +122,43 @@ def elections(broker: Broker) -> Any:
 
     def elect(kind: int, name: str, partition: int = 0) -> Any:
         topics = [{"topic": name, "partitions": [partition]}]
-        return reply(broker, ElectLeadersRequest, election_type=kind, topic_partitions=topics, timeout_ms=5000)
+        return ask_normalized(broker, ElectLeadersRequest, election_type=kind, topic_partitions=topics, timeout_ms=5000)
 
     return {
         "preferred": elect(PREFERRED, topic),
         "unclean": elect(UNCLEAN, topic),
         "kind_2": elect(2, topic),
         "partition_9": elect(PREFERRED, topic, 9),
-        "unknown_topic": elect(PREFERRED, broker.name()),
-        "nothing": reply(broker, ElectLeadersRequest, election_type=PREFERRED, topic_partitions=[], timeout_ms=5000),
+        "unknown_topic": elect(PREFERRED, broker.unique_name()),
+        "nothing": ask_normalized(
+            broker, ElectLeadersRequest, election_type=PREFERRED, topic_partitions=[], timeout_ms=5000
+        ),
     }
 
 
 def reassignments(broker: Broker) -> Any:
     topic, node = broker.topic(), broker.ask(MetadataRequest, topics=[]).brokers[0].node_id
 
-    def move(replicas: list[int] | None, name: str = topic, partition: int = 0) -> Any:
+    def reassign(replicas: list[int] | None, name: str = topic, partition: int = 0) -> Any:
         topics = [{"name": name, "partitions": [{"partition_index": partition, "replicas": replicas}]}]
-        return reply(broker, AlterPartitionReassignmentsRequest, 0, topics=topics, timeout_ms=5000)
+        return ask_normalized(broker, AlterPartitionReassignmentsRequest, 0, topics=topics, timeout_ms=5000)
 
-    def show(name: str, partition: int = 0) -> Any:
+    def list_reassignments(name: str, partition: int = 0) -> Any:
         topics = [{"name": name, "partition_indexes": [partition]}]
-        return reply(broker, ListPartitionReassignmentsRequest, topics=topics, timeout_ms=5000)
+        return ask_normalized(broker, ListPartitionReassignmentsRequest, topics=topics, timeout_ms=5000)
 
     return {
-        "as_it_is": move([node]),
-        "unknown_broker": move([node + 50]),
-        "broker_twice": move([node, node]),
-        "no_broker": move([]),
-        "negative_broker": move([-1]),
-        "cancelled": move(None),
-        "partition_9": move([node], partition=9),
-        "unknown_topic": move([node], broker.name()),
-        "nothing": reply(broker, AlterPartitionReassignmentsRequest, 0, topics=[], timeout_ms=5000),
-        "shown": show(topic),
-        "shown_of_partition_9": show(topic, 9),
-        "shown_of_an_unknown_topic": show(broker.name()),
-        "all": reply(broker, ListPartitionReassignmentsRequest, topics=None, timeout_ms=5000),
+        "as_it_is": reassign([node]),
+        "unknown_broker": reassign([node + 50]),
+        "broker_twice": reassign([node, node]),
+        "no_broker": reassign([]),
+        "negative_broker": reassign([-1]),
+        "cancelled": reassign(None),
+        "partition_9": reassign([node], partition=9),
+        "unknown_topic": reassign([node], broker.unique_name()),
+        "nothing": ask_normalized(broker, AlterPartitionReassignmentsRequest, 0, topics=[], timeout_ms=5000),
+        "shown": list_reassignments(topic),
+        "shown_of_partition_9": list_reassignments(topic, 9),
+        "shown_of_an_unknown_topic": list_reassignments(broker.unique_name()),
+        "all": ask_normalized(broker, ListPartitionReassignmentsRequest, topics=None, timeout_ms=5000),
     }

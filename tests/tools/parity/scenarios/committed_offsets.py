@@ -9,12 +9,12 @@ from kafka.protocol.admin import DeleteGroupsRequest
 from kafka.protocol.consumer import OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest
 
 from ..broker import Broker
-from ..groups import commit, committed, encode_subscription, joined, leave
-from ..normalize import normalize, reply
+from ..groups import commit, encode_subscription, fetch_offsets, join_and_sync, leave
+from ..normalize import ask_normalized, normalize
 
 
 def commits_without_members(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.name()
+    topic, group = broker.topic(), broker.unique_name()
     cases: dict[str, dict[str, Any]] = {
         "good": {},
         "beyond_the_end": {"offset": 1 << 40},
@@ -30,30 +30,30 @@ def commits_without_members(broker: Broker) -> Any:
     }
     results = {name: commit(broker, group, topic, **fields) for name, fields in cases.items()}
     return results | {
-        "unknown_topic": commit(broker, group, broker.name()),
+        "unknown_topic": commit(broker, group, broker.unique_name()),
         "topic_without_a_name": commit(broker, group, ""),
         "no_group": commit(broker, "", topic),
-        "left": normalize(committed(broker, group, topic)),
+        "left": normalize(fetch_offsets(broker, group, topic)),
     }
 
 
 def commits_of_members(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.name()
-    member = joined(broker, group).member_id
-    of = {"member_id": member, "generation_id_or_member_epoch": 1}
+    topic, group = broker.topic(), broker.unique_name()
+    member = join_and_sync(broker, group).member_id
+    member_fields = {"member_id": member, "generation_id_or_member_epoch": 1}
     results = {
-        "good": commit(broker, group, topic, 1, **of),
-        "old_generation": commit(broker, group, topic, 2, **of | {"generation_id_or_member_epoch": 0}),
-        "generation_to_come": commit(broker, group, topic, 3, **of | {"generation_id_or_member_epoch": 2}),
-        "unknown_member": commit(broker, group, topic, 4, **of | {"member_id": "nobody"}),
+        "good": commit(broker, group, topic, 1, **member_fields),
+        "old_generation": commit(broker, group, topic, 2, **member_fields | {"generation_id_or_member_epoch": 0}),
+        "generation_to_come": commit(broker, group, topic, 3, **member_fields | {"generation_id_or_member_epoch": 2}),
+        "unknown_member": commit(broker, group, topic, 4, **member_fields | {"member_id": "nobody"}),
         "without_a_member": commit(broker, group, topic, 5),
-        "unknown_instance": commit(broker, group, topic, 6, **of, group_instance_id="nobody"),
+        "unknown_instance": commit(broker, group, topic, 6, **member_fields, group_instance_id="nobody"),
     }
     leave(broker, group, (member, None))
     return results | {
-        "after_it_left": commit(broker, group, topic, 7, **of),
+        "after_it_left": commit(broker, group, topic, 7, **member_fields),
         "by_itself_after_it_left": commit(broker, group, topic, 8),
-        "left": normalize(committed(broker, group, topic)),
+        "left": normalize(fetch_offsets(broker, group, topic)),
     }
 
 
@@ -63,25 +63,25 @@ def reading(broker: Broker) -> Any:
     commit(broker, group, topic, metadata="mine")
     partition_9 = [{"name": topic, "partition_indexes": [9, 0, 0]}]
     return {
-        "one": normalize(committed(broker, group, topic)),
-        "all": normalize(committed(broker, group)),
-        "none_there": normalize(committed(broker, group, other)),
-        "unknown_topic": normalize(committed(broker, group, broker.name("unknown"))),
-        "unknown_partition_and_one_twice": normalize(committed(broker, group, topics=partition_9)),
-        "unknown_group": normalize(committed(broker, broker.name(), topic)),
-        "all_of_an_unknown_group": normalize(committed(broker, broker.name())),
-        "no_group": normalize(committed(broker, "", topic)),
-        "unknown_member": normalize(committed(broker, group, topic, member_id="nobody", member_epoch=1)),
-        "version_7": reply(broker, OffsetFetchRequest, 7, group_id=group, topics=None, require_stable=True),
-        "version_1": reply(
+        "one": normalize(fetch_offsets(broker, group, topic)),
+        "all": normalize(fetch_offsets(broker, group)),
+        "none_there": normalize(fetch_offsets(broker, group, other)),
+        "unknown_topic": normalize(fetch_offsets(broker, group, broker.unique_name("unknown"))),
+        "unknown_partition_and_one_twice": normalize(fetch_offsets(broker, group, topics=partition_9)),
+        "unknown_group": normalize(fetch_offsets(broker, broker.unique_name(), topic)),
+        "all_of_an_unknown_group": normalize(fetch_offsets(broker, broker.unique_name())),
+        "no_group": normalize(fetch_offsets(broker, "", topic)),
+        "unknown_member": normalize(fetch_offsets(broker, group, topic, member_id="nobody", member_epoch=1)),
+        "version_7": ask_normalized(broker, OffsetFetchRequest, 7, group_id=group, topics=None, require_stable=True),
+        "version_1": ask_normalized(
             broker, OffsetFetchRequest, 1, group_id=group, topics=[{"name": topic, "partition_indexes": [0, 9]}]
         ),
-        "no_groups": reply(broker, OffsetFetchRequest, 9, groups=[], require_stable=False),
+        "no_groups": ask_normalized(broker, OffsetFetchRequest, 9, groups=[], require_stable=False),
     }
 
 
 def by_id(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.name()
+    topic, group = broker.topic(), broker.unique_name()
 
     def commit_and_fetch(topic_id: uuid.UUID) -> Any:
         partition_entry = {"partition_index": 0, "committed_offset": 5, "committed_metadata": ""}
@@ -89,8 +89,8 @@ def by_id(broker: Broker) -> Any:
         fields = {"group_id": group, "generation_id_or_member_epoch": -1, "member_id": ""}
         groups = [{"group_id": group, "topics": [{"topic_id": topic_id, "partition_indexes": [0]}]}]
         return {
-            "committed": reply(broker, OffsetCommitRequest, 10, topics=topics, **fields),
-            "read": reply(broker, OffsetFetchRequest, 10, groups=groups, require_stable=False),
+            "committed": ask_normalized(broker, OffsetCommitRequest, 10, topics=topics, **fields),
+            "read": ask_normalized(broker, OffsetFetchRequest, 10, groups=groups, require_stable=False),
         }
 
     return {
@@ -102,24 +102,24 @@ def by_id(broker: Broker) -> Any:
 
 def deletion(broker: Broker) -> Any:
     """Not of topics that a member reads."""
-    topic, read, group = broker.topic(), broker.topic(name=broker.name("read")), broker.name()
-    joined(broker, group, protocols=[("range", encode_subscription(read))])
-    of = {"member_id": "", "generation_id_or_member_epoch": -1}
-    empty = broker.name()
-    commit(broker, empty, topic, **of)
+    topic, subscribed, group = broker.topic(), broker.topic(name=broker.name("read")), broker.name()
+    join_and_sync(broker, group, protocols=[("range", encode_subscription(subscribed))])
+    no_member = {"member_id": "", "generation_id_or_member_epoch": -1}
+    empty = broker.unique_name()
+    commit(broker, empty, topic, **no_member)
 
-    def delete(name: str, of: str, partition: int = 0) -> Any:
+    def delete(name: str, group_id: str, partition: int = 0) -> Any:
         topics = [{"name": name, "partitions": [{"partition_index": partition}]}]
-        return reply(broker, OffsetDeleteRequest, group_id=of, topics=topics)
+        return ask_normalized(broker, OffsetDeleteRequest, group_id=group_id, topics=topics)
 
     return {
-        "read": delete(read, group),
+        "read": delete(subscribed, group),
         "not_read": delete(topic, group),
         "good": delete(topic, empty),
-        "group_is_left": reply(broker, DeleteGroupsRequest, groups_names=[empty]),
+        "group_is_left": ask_normalized(broker, DeleteGroupsRequest, groups_names=[empty]),
         "again": delete(topic, empty),
         "unknown_partition": delete(topic, group, 9),
-        "unknown_topic": delete(broker.name(), group),
-        "unknown_group": delete(topic, broker.name()),
+        "unknown_topic": delete(broker.unique_name(), group),
+        "unknown_group": delete(topic, broker.unique_name()),
         "no_group": delete(topic, ""),
     }

@@ -7,33 +7,37 @@ from typing import Any
 from kafka.protocol.admin import DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest
 
 from ..broker import Broker
-from ..groups import commit, committed, heartbeat, join, joined, leave, sync
-from ..members import LEAVES, LEAVES_FOR_NOW, Member, beat
+from ..groups import commit, fetch_offsets, heartbeat, join, join_and_sync, leave, sync
+from ..members import LEAVE_EPOCH, STATIC_LEAVE_EPOCH, Member, consumer_heartbeat
 from ..messages import ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest
-from ..normalize import normalize, reply
-from ..transactions import Transaction
+from ..normalize import ask_normalized, normalize
+from ..transactions import TransactionalProducer
 
-JOINS: dict[str, Any] = {"rebalance_timeout_ms": 30_000, "subscribed_topic_names": ["none"], "topic_partitions": []}
+JOIN_FIELDS: dict[str, Any] = {
+    "rebalance_timeout_ms": 30_000,
+    "subscribed_topic_names": ["none"],
+    "topic_partitions": [],
+}
 
 # What is told to a member that nothing is wrong with.
-HIDDEN = ("member_id", "member_epoch", "heartbeat_interval_ms", "assignment")
+SUCCESS_FIELDS = ("member_id", "member_epoch", "heartbeat_interval_ms", "assignment")
 
 
 def joining(broker: Broker) -> Any:
     """Alone in its group, of a topic with two partitions."""
-    topic, group = broker.topic(partitions=2), broker.name()
+    topic, group = broker.topic(partitions=2), broker.unique_name()
     member = Member(broker, group)
     first = normalize(member.join(topic), "assignment", "member_epoch")
-    member.owns(2)
+    member.wait_for_partitions(2)
     return {"first": first, "partitions": list(member.partitions.values())}
 
 
 def patterns(broker: Broker) -> Any:
-    stem, group = broker.name(), broker.name()
-    broker.topic(name=f"{stem}-a")
+    prefix, group = broker.unique_name(), broker.unique_name()
+    broker.create_topic(name=f"{prefix}-a")
     member = Member(broker, group)
-    first = normalize(member.join(subscribed_topic_names=None, subscribed_topic_regex=f"{stem}.*"), "assignment")
-    member.owns(1)
+    first = normalize(member.join(subscribed_topic_names=None, subscribed_topic_regex=f"{prefix}.*"), "assignment")
+    member.wait_for_partitions(1)
     return {"first": first, "partitions": list(member.partitions.values())}
 
 
@@ -45,7 +49,7 @@ def wrong_joins(broker: Broker) -> Any:
         "no_rebalance_timeout": {"rebalance_timeout_ms": -1},
         "rebalance_timeout_0": {"rebalance_timeout_ms": 0},
         "partitions_left_out": {"topic_partitions": None},
-        "owns_already": {"topic_partitions": [{"topic_id": broker.topic_id(broker.topic()), "partitions": [0]}]},
+        "owns_already": {"topic_partitions": [{"topic_id": broker.topic_id(broker.create_topic()), "partitions": [0]}]},
         "unknown_assignor": {"server_assignor": "sticky"},
         "uniform": {"server_assignor": "uniform"},
         "empty_assignor": {"server_assignor": ""},
@@ -59,131 +63,156 @@ def wrong_joins(broker: Broker) -> Any:
         "topic_twice": {"subscribed_topic_names": ["none", "none"]},
     }
     return {
-        name: normalize(beat(broker, broker.name(), "m", 0, **JOINS | change)) for name, change in changes.items()
+        name: normalize(consumer_heartbeat(broker, broker.name(), "m", 0, **JOIN_FIELDS | change))
+        for name, change in changes.items()
     } | {
-        "no_group": normalize(beat(broker, "", "m", 0, **JOINS)),
-        "blank_group": normalize(beat(broker, " ", "m", 0, **JOINS)),
-        "no_member": normalize(beat(broker, broker.name(), "", 0, **JOINS)),
-        "no_member_in_version_0": reply(
-            broker, ConsumerGroupHeartbeatRequest, 0, group_id=broker.name(), member_id="", member_epoch=0, **JOINS
+        "no_group": normalize(consumer_heartbeat(broker, "", "m", 0, **JOIN_FIELDS)),
+        "blank_group": normalize(consumer_heartbeat(broker, " ", "m", 0, **JOIN_FIELDS)),
+        "no_member": normalize(consumer_heartbeat(broker, broker.unique_name(), "", 0, **JOIN_FIELDS)),
+        "no_member_in_version_0": ask_normalized(
+            broker,
+            ConsumerGroupHeartbeatRequest,
+            0,
+            group_id=broker.unique_name(),
+            member_id="",
+            member_epoch=0,
+            **JOIN_FIELDS,
         ),
-        "a_classic_group": _in_a_classic_group(broker),
+        "a_classic_group": _join_connect_group(broker),
     }
 
 
 def wrong_beats(broker: Broker) -> Any:
     """Of a member whose epoch has risen since it came."""
-    topic, group = broker.topic(), broker.name()
+    topic, group = broker.topic(), broker.unique_name()
     member = Member(broker, group)
     member.join(topic)
-    member.owns(1)
+    member.wait_for_partitions(1)
     for count in (2, 3):
-        member.beat(subscribed_topic_names=[topic, *(broker.topic() for _ in range(count - 1))])
-        member.owns(count)
+        member.heartbeat(subscribed_topic_names=[topic, *(broker.topic() for _ in range(count - 1))])
+        member.wait_for_partitions(count)
     return {
-        "good": normalize(beat(broker, group, member.id, member.epoch)),
-        "old_epoch": normalize(beat(broker, group, member.id, 1)),
-        "the_epoch_before": normalize(beat(broker, group, member.id, member.before)),
+        "good": normalize(consumer_heartbeat(broker, group, member.id, member.epoch)),
+        "old_epoch": normalize(consumer_heartbeat(broker, group, member.id, 1)),
+        "the_epoch_before": normalize(consumer_heartbeat(broker, group, member.id, member.previous_epoch)),
         "the_epoch_before_and_its_partitions": normalize(
-            beat(broker, group, member.id, member.before, topic_partitions=member.owned()), "assignment"
+            consumer_heartbeat(
+                broker, group, member.id, member.previous_epoch, topic_partitions=member.owned_partitions()
+            ),
+            "assignment",
         ),
-        "epoch_to_come": normalize(beat(broker, group, member.id, member.epoch + 1)),
-        "unknown_member": normalize(beat(broker, group, "nobody", member.epoch)),
-        "unknown_group": normalize(beat(broker, broker.name(), member.id, member.epoch)),
-        "epoch_minus_3": normalize(beat(broker, group, member.id, -3)),
-        "leaves_for_now_without_an_instance": normalize(beat(broker, group, member.id, LEAVES_FOR_NOW)),
-        "unknown_member_leaves": normalize(beat(broker, group, "nobody", LEAVES)),
-        "joins_again": normalize(beat(broker, group, member.id, 0, **JOINS | {"subscribed_topic_names": [topic]})),
-        "leaves": normalize(beat(broker, group, member.id, LEAVES)),
-        "leaves_again": normalize(beat(broker, group, member.id, LEAVES)),
+        "epoch_to_come": normalize(consumer_heartbeat(broker, group, member.id, member.epoch + 1)),
+        "unknown_member": normalize(consumer_heartbeat(broker, group, "nobody", member.epoch)),
+        "unknown_group": normalize(consumer_heartbeat(broker, broker.unique_name(), member.id, member.epoch)),
+        "epoch_minus_3": normalize(consumer_heartbeat(broker, group, member.id, -3)),
+        "leaves_for_now_without_an_instance": normalize(
+            consumer_heartbeat(broker, group, member.id, STATIC_LEAVE_EPOCH)
+        ),
+        "unknown_member_leaves": normalize(consumer_heartbeat(broker, group, "nobody", LEAVE_EPOCH)),
+        "joins_again": normalize(
+            consumer_heartbeat(broker, group, member.id, 0, **JOIN_FIELDS | {"subscribed_topic_names": [topic]})
+        ),
+        "leaves": normalize(consumer_heartbeat(broker, group, member.id, LEAVE_EPOCH)),
+        "leaves_again": normalize(consumer_heartbeat(broker, group, member.id, LEAVE_EPOCH)),
     }
 
 
 def static_members(broker: Broker) -> Any:
-    group, of = broker.name(), {"instance_id": "one", **JOINS}
+    group, member_fields = broker.unique_name(), {"instance_id": "one", **JOIN_FIELDS}
     return {
-        "first": normalize(beat(broker, group, "a", 0, **of)),
-        "another": normalize(beat(broker, group, "b", 0, **of)),
-        "leaves_for_now": normalize(beat(broker, group, "a", LEAVES_FOR_NOW, instance_id="one")),
-        "comes_back": normalize(beat(broker, group, "b", 0, **of)),
-        "the_old_id": normalize(beat(broker, group, "a", 1, instance_id="one")),
-        "leaves": normalize(beat(broker, group, "b", LEAVES, instance_id="one")),
+        "first": normalize(consumer_heartbeat(broker, group, "a", 0, **member_fields)),
+        "another": normalize(consumer_heartbeat(broker, group, "b", 0, **member_fields)),
+        "leaves_for_now": normalize(consumer_heartbeat(broker, group, "a", STATIC_LEAVE_EPOCH, instance_id="one")),
+        "comes_back": normalize(consumer_heartbeat(broker, group, "b", 0, **member_fields)),
+        "the_old_id": normalize(consumer_heartbeat(broker, group, "a", 1, instance_id="one")),
+        "leaves": normalize(consumer_heartbeat(broker, group, "b", LEAVE_EPOCH, instance_id="one")),
     }
 
 
 def two_members(broker: Broker) -> Any:
     """The first gives one of two partitions to the second; then it commits with the epoch before."""
-    topic, group = broker.topic(partitions=2), broker.name()
+    topic, group = broker.topic(partitions=2), broker.unique_name()
     first, second = Member(broker, group), Member(broker, group)
     first.join(topic)
-    first.owns(2)
-    before = first.epoch
+    first.wait_for_partitions(2)
+    old_epoch = first.epoch
     second.join(topic)
-    first.owns(1)
-    second.owns(1)
+    first.wait_for_partitions(1)
+    second.wait_for_partitions(1)
     (kept,), (lost,) = *first.partitions.values(), *second.partitions.values()
-    of = {"member_id": first.id, "generation_id_or_member_epoch": before}
-    one = Transaction(broker)
-    one.add_offsets(group)
-    of_transaction = {"member_id": first.id, "generation_id": before}
+    member_fields = {"member_id": first.id, "generation_id_or_member_epoch": old_epoch}
+    producer = TransactionalProducer(broker)
+    producer.add_offsets(group)
+    transaction_fields = {"member_id": first.id, "generation_id": old_epoch}
     return {
-        "kept": commit(broker, group, topic, partition=kept, **of),
-        "lost": commit(broker, group, topic, partition=lost, **of),
-        "kept_in_a_transaction": one.commit_offset(group, topic, partition=kept, **of_transaction),
-        "lost_in_a_transaction": one.commit_offset(group, topic, partition=lost, **of_transaction),
-        "has_a_new_epoch": first.epoch > before,
+        "kept": commit(broker, group, topic, partition=kept, **member_fields),
+        "lost": commit(broker, group, topic, partition=lost, **member_fields),
+        "kept_in_a_transaction": producer.commit_offset(group, topic, partition=kept, **transaction_fields),
+        "lost_in_a_transaction": producer.commit_offset(group, topic, partition=lost, **transaction_fields),
+        "has_a_new_epoch": first.epoch > old_epoch,
     }
 
 
 def many_members(broker: Broker) -> Any:
     """There is no limit, unless one is set."""
-    group = broker.name()
-    return sorted({normalize(beat(broker, group, str(number), 0, **JOINS), *HIDDEN) for number in range(1001)})
+    group = broker.unique_name()
+    return sorted(
+        {
+            normalize(consumer_heartbeat(broker, group, str(number), 0, **JOIN_FIELDS), *SUCCESS_FIELDS)
+            for number in range(1001)
+        }
+    )
 
 
 def offsets(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.name()
+    topic, group = broker.topic(), broker.unique_name()
     member = Member(broker, group)
     member.join(topic)
-    member.owns(1)
-    of = {"member_id": member.id, "generation_id_or_member_epoch": member.epoch}
+    member.wait_for_partitions(1)
+    member_fields = {"member_id": member.id, "generation_id_or_member_epoch": member.epoch}
     return {
-        "good": commit(broker, group, topic, 1, **of),
-        "epoch_to_come": commit(broker, group, topic, 2, **of | {"generation_id_or_member_epoch": member.epoch + 1}),
-        "epoch_0": commit(broker, group, topic, 3, **of | {"generation_id_or_member_epoch": 0}),
-        "unknown_member": commit(broker, group, topic, 4, **of | {"member_id": "nobody"}),
+        "good": commit(broker, group, topic, 1, **member_fields),
+        "epoch_to_come": commit(
+            broker, group, topic, 2, **member_fields | {"generation_id_or_member_epoch": member.epoch + 1}
+        ),
+        "epoch_0": commit(broker, group, topic, 3, **member_fields | {"generation_id_or_member_epoch": 0}),
+        "unknown_member": commit(broker, group, topic, 4, **member_fields | {"member_id": "nobody"}),
         "without_a_member": commit(broker, group, topic, 5),
-        "not_assigned": commit(broker, group, broker.topic(), 6, **of),
-        "read": normalize(committed(broker, group, topic, member_id=member.id, member_epoch=member.epoch)),
-        "read_in_an_epoch_to_come": normalize(committed(broker, group, topic, member_id=member.id, member_epoch=99)),
-        "read_by_nobody": normalize(committed(broker, group, topic, member_id="nobody", member_epoch=1)),
+        "not_assigned": commit(broker, group, broker.create_topic(), 6, **member_fields),
+        "read": normalize(fetch_offsets(broker, group, topic, member_id=member.id, member_epoch=member.epoch)),
+        "read_in_an_epoch_to_come": normalize(
+            fetch_offsets(broker, group, topic, member_id=member.id, member_epoch=99)
+        ),
+        "read_by_nobody": normalize(fetch_offsets(broker, group, topic, member_id="nobody", member_epoch=1)),
     }
 
 
 def descriptions(broker: Broker) -> Any:
-    topic, group, classic = broker.topic(), broker.name(), broker.name("classic")
+    topic, group, classic = broker.topic(), broker.unique_name(), broker.unique_name("classic")
     member = Member(broker, group)
     member.join(topic, rack_id="here")
-    member.owns(1)
-    joined(broker, classic)
-    group_ids = {"stable": group, "unknown": broker.name("unknown"), "empty": "", "classic": classic}
-    listed = next(one for one in broker.ask(ListGroupsRequest).groups if one.group_id == group)
+    member.wait_for_partitions(1)
+    join_and_sync(broker, classic)
+    group_ids = {"stable": group, "unknown": broker.unique_name("unknown"), "empty": "", "classic": classic}
+    listed = next(listing for listing in broker.ask(ListGroupsRequest).groups if listing.group_id == group)
     return {
-        name: reply(broker, ConsumerGroupDescribeRequest, 1, group_ids=[one], include_authorized_operations=True)
-        for name, one in group_ids.items()
+        name: ask_normalized(
+            broker, ConsumerGroupDescribeRequest, 1, group_ids=[group_id], include_authorized_operations=True
+        )
+        for name, group_id in group_ids.items()
     } | {
         "listed": normalize(listed),
-        "by_the_older_request": reply(broker, DescribeGroupsRequest, groups=[group]),
-        "deleted": reply(broker, DeleteGroupsRequest, groups_names=[group]),
+        "by_the_older_request": ask_normalized(broker, DescribeGroupsRequest, groups=[group]),
+        "deleted": ask_normalized(broker, DeleteGroupsRequest, groups_names=[group]),
     }
 
 
 def classic_requests(broker: Broker) -> Any:
     """By clients that do not know of KIP-848, to a group that has a member of it."""
-    topic, group = broker.topic(), broker.name()
+    topic, group = broker.topic(), broker.unique_name()
     member = Member(broker, group)
     member.join(topic)
-    member.owns(1)
+    member.wait_for_partitions(1)
     return {
         "join": normalize(join(broker, group)),
         "join_with_another_type": normalize(join(broker, group, protocol_type="connect")),
@@ -193,8 +222,8 @@ def classic_requests(broker: Broker) -> Any:
     }
 
 
-def _in_a_classic_group(broker: Broker) -> Any:
+def _join_connect_group(broker: Broker) -> Any:
     """Its member speaks a protocol that is none of Kafka's consumers."""
-    group = broker.name()
-    joined(broker, group, protocol_type="connect")
-    return normalize(beat(broker, group, "m", 0, **JOINS))
+    group = broker.unique_name()
+    join_and_sync(broker, group, protocol_type="connect")
+    return normalize(consumer_heartbeat(broker, group, "m", 0, **JOIN_FIELDS))

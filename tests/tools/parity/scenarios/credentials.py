@@ -8,37 +8,46 @@ from typing import Any
 from kafka.protocol.admin import AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest
 
 from ..broker import Broker
-from ..normalize import normalize, reply
-from ..sasl import SHA_256, SHA_512, attempt, is_served, scram
-from ..secured import BY_PASSWORD, PASSWORD, credential, listener, set_credentials, user
+from ..normalize import ask_normalized, normalize
+from ..sasl import SHA_256, SHA_512, is_served, scram_tokens, try_authentication
+from ..secured import PASSWORD, PASSWORD_AUTH_SETTINGS, create_user, credential, listener_address, set_credentials
 
-SETTINGS = BY_PASSWORD
+SETTINGS = PASSWORD_AUTH_SETTINGS
 
 
 def life(broker: Broker) -> Any:
-    with user(broker) as earlier:
-        name, at = earlier.user, listener(broker)
-        _describe(earlier, name)
+    with create_user(broker) as existing:
+        name, address = existing.user, listener_address(broker)
+        _describe(existing, name)
 
-        def after(*upsertions: dict[str, Any], deleted: Sequence[tuple[str, int]] = ()) -> Any:
-            said = _alter(broker, *upsertions, deleted=deleted)
-            broker.settle()
+        def alter_and_check(*upsertions: dict[str, Any], deleted: Sequence[tuple[str, int]] = ()) -> Any:
+            result = _alter(broker, *upsertions, deleted=deleted)
+            broker.wait_for_metadata()
             attempts = [(mechanism, password) for mechanism in (SHA_256, SHA_512) for password in (PASSWORD, "new")]
-            taken = [(by, secret) for by, secret in attempts if attempt(at, by, *scram(name, secret, by))["served"]]
-            return {"said": said, "described": _describe(broker, name), "taken": taken, "stays": is_served(earlier)}
+            accepted = [
+                (scheme, secret)
+                for scheme, secret in attempts
+                if try_authentication(address, scheme, *scram_tokens(name, secret, scheme))["served"]
+            ]
+            return {
+                "said": result,
+                "described": _describe(broker, name),
+                "taken": accepted,
+                "stays": is_served(existing),
+            }
 
         return {
-            "second_mechanism": after(credential(name, mechanism=SHA_512)),
-            "changed": after(credential(name, "new", iterations=16384)),
-            "one_deleted": after(deleted=[(name, 1)]),
-            "deleted_again": after(deleted=[(name, 1)]),
-            "both_deleted": after(deleted=[(name, 2)]),
-            "back": after(credential(name, "new")),
+            "second_mechanism": alter_and_check(credential(name, mechanism=SHA_512)),
+            "changed": alter_and_check(credential(name, "new", iterations=16384)),
+            "one_deleted": alter_and_check(deleted=[(name, 1)]),
+            "deleted_again": alter_and_check(deleted=[(name, 1)]),
+            "both_deleted": alter_and_check(deleted=[(name, 2)]),
+            "back": alter_and_check(credential(name, "new")),
         }
 
 
 def several_changes(broker: Broker) -> Any:
-    a, b, c, d = (broker.name(stem) for stem in "abcd")
+    a, b, c, d = (broker.unique_name(prefix) for prefix in "abcd")
     set_credentials(broker, credential(d), credential(d, mechanism=SHA_512))
     results = {
         "nothing": _alter(broker),
@@ -50,7 +59,7 @@ def several_changes(broker: Broker) -> Any:
         "unknown_mechanism_deleted": _alter(broker, deleted=[(d, 0)]),
         "no_name_deleted": _alter(broker, deleted=[("", 1)]),
     }
-    broker.settle()
+    broker.wait_for_metadata()
     return results | {"left": _describe(broker, a, b, c, d)}
 
 
@@ -69,17 +78,21 @@ def lists(broker: Broker) -> Any:
     name = broker.name("user")
     set_credentials(broker, credential(name))
 
-    def listed(users: list[Any] | None) -> Any:
+    def describe_users(users: list[Any] | None) -> Any:
         found = broker.ask(DescribeUserScramCredentialsRequest, users=users).results
-        return [normalize(one) for one in found if one.user in (name, "alice")]
+        return [normalize(result) for result in found if result.user in (name, "alice")]
 
-    return {"no_list": listed(None), "empty_list": listed([]), "of_plain_and_no_name": _describe(broker, "alice", "")}
+    return {
+        "no_list": describe_users(None),
+        "empty_list": describe_users([]),
+        "of_plain_and_no_name": _describe(broker, "alice", ""),
+    }
 
 
 def _alter(broker: Broker, *upsertions: dict[str, Any], deleted: Sequence[tuple[str, int]] = ()) -> Any:
     deletions = [{"name": name, "mechanism": mechanism} for name, mechanism in deleted]
-    return reply(broker, AlterUserScramCredentialsRequest, upsertions=upsertions, deletions=deletions)
+    return ask_normalized(broker, AlterUserScramCredentialsRequest, upsertions=upsertions, deletions=deletions)
 
 
 def _describe(broker: Broker, *names: str) -> Any:
-    return reply(broker, DescribeUserScramCredentialsRequest, users=[{"name": name} for name in names])
+    return ask_normalized(broker, DescribeUserScramCredentialsRequest, users=[{"name": name} for name in names])

@@ -5,16 +5,16 @@ from __future__ import annotations
 from typing import Any
 
 from ..broker import Broker
-from ..secured import BY_PASSWORD, user
-from ..tokens import every_request
+from ..secured import PASSWORD_AUTH_SETTINGS, create_user
+from ..tokens import send_all_token_requests
 
-SETTINGS = BY_PASSWORD
+SETTINGS = PASSWORD_AUTH_SETTINGS
 
 
 def after_a_login(broker: Broker) -> Any:
-    with user(broker) as client:
-        return every_request(client)
+    with create_user(broker) as client:
+        return send_all_token_requests(client)
 
 
 def without_a_login(broker: Broker) -> Any:
-    return every_request(broker)
+    return send_all_token_requests(broker)

@@ -9,13 +9,13 @@ from kafka.protocol.admin import DescribeGroupsRequest, DescribeTransactionsRequ
 
 from chronik.testing import wait_for
 
-from ..broker import Broker, code
-from ..groups import commit, heartbeat, join, joined, leave
-from ..members import LEAVES, Member, beat
+from ..broker import Broker, error_name
+from ..groups import commit, heartbeat, join, join_and_sync, leave
+from ..members import LEAVE_EPOCH, Member, consumer_heartbeat
 from ..normalize import normalize
-from ..partition import fetch, producer_id
+from ..partition import fetch, init_producer_id
 from ..share_reader import ShareReader
-from ..transactions import Transaction
+from ..transactions import TransactionalProducer
 
 SETTINGS = {
     "group.min.session.timeout.ms": "100",
@@ -28,16 +28,16 @@ SETTINGS = {
     "group.share.delivery.count.limit": "2",
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": "100",
 }
-SOON = 15.0
+WAIT_SECONDS = 15.0
 SHARE_FETCHES_MAX = 60
 # Each empty fetch waits 500 ms, so this many outlast a record lock twice.
 EMPTY_SHARE_FETCHES = 4
 
 
 def classic_members(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.name()
-    member = joined(broker, group, session_timeout_ms=1000).member_id
-    wait_for(lambda: _state(broker, group) == "Empty", SOON, "a group without members")
+    topic, group = broker.topic(), broker.unique_name()
+    member = join_and_sync(broker, group, session_timeout_ms=1000).member_id
+    wait_for(lambda: _group_state(broker, group) == "Empty", WAIT_SECONDS, "a group without members")
     return {
         "beats": heartbeat(broker, group, 1, member),
         "commits": commit(broker, group, topic, member_id=member, generation_id_or_member_epoch=1),
@@ -48,16 +48,16 @@ def classic_members(broker: Broker) -> Any:
 
 def members_that_never_came(broker: Broker) -> Any:
     """An id was given, and nobody came back with it."""
-    group = broker.name()
+    group = broker.unique_name()
     member = join(broker, group, session_timeout_ms=1000).member_id
-    wait_for(lambda: leave(broker, group, (member, None)).members[0].error_code != 0, SOON, "the end of an id")
+    wait_for(lambda: leave(broker, group, (member, None)).members[0].error_code != 0, WAIT_SECONDS, "the end of an id")
     return normalize(join(broker, group, member))
 
 
 def members_that_do_not_join_again(broker: Broker) -> Any:
     """A rebalance waits for them as long as they said; then it goes on without them."""
-    group = broker.name()
-    first = joined(broker, group, rebalance_timeout_ms=500).member_id
+    group = broker.unique_name()
+    first = join_and_sync(broker, group, rebalance_timeout_ms=500).member_id
     second = join(broker, group, rebalance_timeout_ms=500).member_id
     with Broker(broker.address) as other, ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(join, other, group, second, rebalance_timeout_ms=500)
@@ -70,15 +70,15 @@ def members_that_do_not_join_again(broker: Broker) -> Any:
 
 
 def consumers(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.name()
+    topic, group = broker.topic(), broker.unique_name()
     expiring, other = Member(broker, group), Member(broker, group)
     expiring.join(topic)
-    expiring.owns(1)
+    expiring.wait_for_partitions(1)
     other.join(topic)
-    other.owns(1)
+    other.wait_for_partitions(1)
     return {
-        "beats": normalize(beat(broker, group, expiring.id, expiring.epoch)),
-        "leaves": normalize(beat(broker, group, expiring.id, LEAVES)),
+        "beats": normalize(consumer_heartbeat(broker, group, expiring.id, expiring.epoch)),
+        "leaves": normalize(consumer_heartbeat(broker, group, expiring.id, LEAVE_EPOCH)),
     }
 
 
@@ -100,26 +100,32 @@ def shared_records(broker: Broker) -> Any:
 
 
 def transactions(broker: Broker) -> Any:
-    topic, one = broker.topic(), Transaction(broker, transaction_timeout_ms=2000)
-    one.write(topic)
+    topic, producer = broker.topic(), TransactionalProducer(broker, transaction_timeout_ms=2000)
+    producer.write(topic)
 
     def is_aborted() -> bool:
-        response = broker.ask(DescribeTransactionsRequest, transactional_ids=[one.name])
+        response = broker.ask(DescribeTransactionsRequest, transactional_ids=[producer.name])
         return response.transaction_states[0].transaction_state == "CompleteAbort"
 
-    wait_for(is_aborted, SOON, "an abort by the coordinator")
+    wait_for(is_aborted, WAIT_SECONDS, "an abort by the coordinator")
     return {
         "left": normalize(fetch(broker, topic, isolation_level=1)),
-        "ends": one.end(),
-        "aborts": one.end(committed=False),
-        "sends": one.send(topic),
-        "adds": one.add_partition(topic),
-        "begins_anew_with_its_id": code(
-            producer_id(broker, one.name, producer_id=one.id, producer_epoch=one.epoch, transaction_timeout_ms=2000)
+        "ends": producer.end(),
+        "aborts": producer.end(committed=False),
+        "sends": producer.send(topic),
+        "adds": producer.add_partition(topic),
+        "begins_anew_with_its_id": error_name(
+            producer_id(
+                broker,
+                producer.name,
+                producer_id=producer.id,
+                producer_epoch=producer.epoch,
+                transaction_timeout_ms=2000,
+            )
         ),
-        "begins_anew": code(producer_id(broker, one.name)),
+        "begins_anew": error_name(init_producer_id(broker, producer.name)),
     }
 
 
-def _state(broker: Broker, group: str) -> str:
+def _group_state(broker: Broker, group: str) -> str:
     return broker.ask(DescribeGroupsRequest, groups=[group]).groups[0].group_state

@@ -8,35 +8,35 @@ from typing import Any
 from kafka.protocol.consumer import FetchRequest
 
 from ..broker import Broker
-from ..normalize import normalize, reply
+from ..normalize import ask_normalized, normalize
 from ..partition import (
     FETCH_VERSION,
     fetch,
     fetch_entry,
     fetch_topics,
     leader_epoch,
-    now,
-    plain,
+    now_ms,
     produce,
+    valid_batch,
 )
-from ..transactions import Transaction
+from ..transactions import TransactionalProducer
 
 
 def offsets(broker: Broker) -> Any:
     """Two batches of three records: offsets in them, at the end and out of range."""
-    topic = _filled(broker)
+    topic = _create_filled_topic(broker)
     return {offset: normalize(fetch(broker, topic, offset)) for offset in (-2, -1, 0, 1, 3, 5, 6, 7, 1 << 40)}
 
 
 def limits_of_bytes(broker: Broker) -> Any:
     """The first batch comes whole, however small the limits are; negative ones too."""
-    topic = _filled(broker)
-    limits = {"negative": -1, "0": 0, "one_batch": len(plain(3)), "both": 2 * len(plain(3))}
+    topic = _create_filled_topic(broker)
+    limits = {"negative": -1, "0": 0, "one_batch": len(valid_batch(3)), "both": 2 * len(valid_batch(3))}
     return {
-        f"{name_of_all}_{name}": _first(
-            fetch_topics(broker, [fetch_entry(topic, partition_max_bytes=limit)], max_bytes=of_all)
+        f"{total_name}_{name}": _first_partition(
+            fetch_topics(broker, [fetch_entry(topic, partition_max_bytes=limit)], max_bytes=total_limit)
         )
-        for name_of_all, of_all in limits.items()
+        for total_name, total_limit in limits.items()
         for name, limit in limits.items()
     }
 
@@ -46,17 +46,17 @@ def partitions_that_are_none(broker: Broker) -> Any:
     return {
         "partition_9": normalize(fetch(broker, topic, partition=9)),
         "partition_negative": normalize(fetch(broker, topic, partition=-1)),
-        "topic": normalize(fetch(broker, broker.name())),
+        "topic": normalize(fetch(broker, broker.unique_name())),
         "topic_without_a_name": normalize(fetch(broker, "")),
-        "id": _by_id(broker, uuid.uuid4()),
-        "id_of_zeros": _by_id(broker, uuid.UUID(int=0)),
-        "one_of_two": normalize(fetch_topics(broker, [fetch_entry(topic), fetch_entry(broker.name("unknown"))])),
+        "id": _fetch_by_id(broker, uuid.uuid4()),
+        "id_of_zeros": _fetch_by_id(broker, uuid.UUID(int=0)),
+        "one_of_two": normalize(fetch_topics(broker, [fetch_entry(topic), fetch_entry(broker.unique_name("unknown"))])),
         "partition_twice": normalize(fetch_topics(broker, [fetch_entry(topic), fetch_entry(topic, 5)])),
     }
 
 
 def epochs(broker: Broker) -> Any:
-    topic = _filled(broker)
+    topic = _create_filled_topic(broker)
     epoch = leader_epoch(broker, topic)
     return {
         "current": normalize(fetch(broker, topic, current_leader_epoch=epoch)),
@@ -67,30 +67,32 @@ def epochs(broker: Broker) -> Any:
 
 
 def replicas_that_are_none(broker: Broker) -> Any:
-    topic = _filled(broker)
+    topic = _create_filled_topic(broker)
     by_id = {"topic_id": broker.topic_id(topic), "partitions": fetch_entry(topic)["partitions"]}
     replica = {"replica_id": 99, "replica_epoch": -1}
     return {
-        "unknown": reply(broker, FetchRequest, 17, **_request(topic) | {"topics": [by_id]}, replica_state=replica),
-        "debugging": reply(broker, FetchRequest, FETCH_VERSION, **_request(topic), replica_id=-2),
-        "negative": reply(broker, FetchRequest, FETCH_VERSION, **_request(topic), replica_id=-7),
+        "unknown": ask_normalized(
+            broker, FetchRequest, 17, **_fetch_fields(topic) | {"topics": [by_id]}, replica_state=replica
+        ),
+        "debugging": ask_normalized(broker, FetchRequest, FETCH_VERSION, **_fetch_fields(topic), replica_id=-2),
+        "negative": ask_normalized(broker, FetchRequest, FETCH_VERSION, **_fetch_fields(topic), replica_id=-7),
     }
 
 
 def waiting(broker: Broker) -> Any:
     """More is wanted than there is: the answer comes after the wait, with what there is."""
-    topic = _filled(broker)
-    begin = now()
-    answer = _first(fetch_topics(broker, [fetch_entry(topic, 3)], min_bytes=1 << 20, max_wait_ms=300))
-    return {"answer": answer, "waited": now() - begin >= 290}
+    topic = _create_filled_topic(broker)
+    start = now_ms()
+    result = _first_partition(fetch_topics(broker, [fetch_entry(topic, 3)], min_bytes=1 << 20, max_wait_ms=300))
+    return {"answer": result, "waited": now_ms() - start >= 290}
 
 
 def transactions(broker: Broker) -> Any:
     """An aborted transaction, then an open one, for both kinds of readers."""
-    topic, transaction = broker.topic(), Transaction(broker)
-    transaction.write(topic)
-    transaction.end(committed=False)
-    transaction.write(topic)
+    topic, producer = broker.topic(), TransactionalProducer(broker)
+    producer.write(topic)
+    producer.end(committed=False)
+    producer.write(topic)
     return {
         f"{level}_from_{offset}": normalize(fetch(broker, topic, offset, isolation_level=number))
         for number, level in enumerate(("uncommitted", "committed", "level_2"))
@@ -99,20 +101,20 @@ def transactions(broker: Broker) -> Any:
 
 
 def sessions(broker: Broker) -> Any:
-    topic, other = _filled(broker), broker.topic(name=broker.name("other"))
-    whole = fetch_topics(broker, [fetch_entry(topic), fetch_entry(other)], session_epoch=0)
-    session = whole.session_id
-    produce(broker, other, plain())
+    topic, other = _create_filled_topic(broker), broker.topic(name=broker.name("other"))
+    full_fetch = fetch_topics(broker, [fetch_entry(topic), fetch_entry(other)], session_epoch=0)
+    session = full_fetch.session_id
+    produce(broker, other, valid_batch())
 
     def fetch_in_session(
         epoch: int, topics: tuple[dict[str, Any], ...] = (), forgotten: tuple[str, ...] = (), **fields: Any
     ) -> Any:
-        gone = [{"topic": name, "partitions": [0]} for name in forgotten]
-        fields = {"session_id": session, "session_epoch": epoch, "forgotten_topics_data": gone} | fields
+        forgotten_entries = [{"topic": name, "partitions": [0]} for name in forgotten]
+        fields = {"session_id": session, "session_epoch": epoch, "forgotten_topics_data": forgotten_entries} | fields
         return normalize(fetch_topics(broker, list(topics), **fields))
 
     return {
-        "new": normalize(whole),
+        "new": normalize(full_fetch),
         "what_is_new": fetch_in_session(1),
         "nothing_new": fetch_in_session(2, (fetch_entry(topic, 6), fetch_entry(other, 1))),
         "again": fetch_in_session(2),
@@ -127,23 +129,23 @@ def sessions(broker: Broker) -> Any:
     }
 
 
-def _first(response: Any) -> Any:
+def _first_partition(response: Any) -> Any:
     return normalize(response.responses[0].partitions[0])
 
 
-def _filled(broker: Broker) -> str:
+def _create_filled_topic(broker: Broker) -> str:
     topic = broker.topic()
     for _ in range(2):
-        produce(broker, topic, plain(3))
+        produce(broker, topic, valid_batch(3))
     return topic
 
 
-def _request(topic: str) -> dict[str, Any]:
+def _fetch_fields(topic: str) -> dict[str, Any]:
     return {"max_wait_ms": 0, "min_bytes": 1, "topics": [fetch_entry(topic)]}
 
 
-def _by_id(broker: Broker, topic_id: uuid.UUID) -> Any:
+def _fetch_by_id(broker: Broker, topic_id: uuid.UUID) -> Any:
     partitions = fetch_entry("")["partitions"]
-    return reply(
+    return ask_normalized(
         broker, FetchRequest, 17, max_wait_ms=0, min_bytes=1, topics=[{"topic_id": topic_id, "partitions": partitions}]
     )

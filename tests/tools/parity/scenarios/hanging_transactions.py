@@ -11,61 +11,61 @@ from kafka.protocol.producer import WriteTxnMarkersRequest
 from chronik.testing import wait_for
 
 from ..broker import READY_SECONDS, Broker
-from ..groups import commit, committed
-from ..normalize import normalize, reply
-from ..partition import fetch, list_offsets, plain, produce
-from ..transactions import Transaction
+from ..groups import commit, fetch_offsets
+from ..normalize import ask_normalized, normalize
+from ..partition import fetch, list_offsets, produce, valid_batch
+from ..transactions import TransactionalProducer
 
 
 def readers(broker: Broker) -> Any:
     """They wait at its first record, also for what another transaction has committed since."""
-    topic, hangs, ends = broker.topic(), Transaction(broker), Transaction(broker)
-    produce(broker, topic, plain())
-    hangs.write(topic)
-    ends.write(topic)
-    ends.end()
+    topic, hanging, committing = broker.topic(), TransactionalProducer(broker), TransactionalProducer(broker)
+    produce(broker, topic, valid_batch())
+    hanging.write(topic)
+    committing.write(topic)
+    committing.end()
     wait_for(lambda: list_offsets(broker, topic, -1).offset == 4, READY_SECONDS, f"a marker in {topic}")
-    produce(broker, topic, plain())
+    produce(broker, topic, valid_batch())
     return {level: normalize(fetch(broker, topic, isolation_level=level), "high_watermark") for level in (0, 1)}
 
 
 def offsets(broker: Broker) -> Any:
     """A group whose next offset depends on how it ends."""
-    topic, group, one = broker.topic(), broker.name(), Transaction(broker)
+    topic, group, producer = broker.topic(), broker.unique_name(), TransactionalProducer(broker)
     commit(broker, group, topic, 1)
-    one.add_offsets(group)
-    one.commit_offset(group, topic)
+    producer.add_offsets(group)
+    producer.commit_offset(group, topic)
     groups = [{"group_id": group, "topics": [{"name": topic, "partition_indexes": [0]}]}]
     topics = [{"name": topic, "partitions": [{"partition_index": 0}]}]
     return {
-        "read": normalize(committed(broker, group, topic)),
-        "read_only_if_stable": reply(broker, OffsetFetchRequest, 9, groups=groups, require_stable=True),
+        "read": normalize(fetch_offsets(broker, group, topic)),
+        "read_only_if_stable": ask_normalized(broker, OffsetFetchRequest, 9, groups=groups, require_stable=True),
         "committed_besides": commit(broker, group, topic, 3),
-        "deleted": reply(broker, OffsetDeleteRequest, group_id=group, topics=topics),
-        "group_deleted": reply(broker, DeleteGroupsRequest, groups_names=[group]),
+        "deleted": ask_normalized(broker, OffsetDeleteRequest, group_id=group, topics=topics),
+        "group_deleted": ask_normalized(broker, DeleteGroupsRequest, groups_names=[group]),
     }
 
 
 def markers(broker: Broker) -> Any:
-    topic, one = broker.topic(), Transaction(broker)
-    one.write(topic)
+    topic, producer = broker.topic(), TransactionalProducer(broker)
+    producer.write(topic)
 
     def write_marker(name: str = topic, partition: int = 0, **fields: Any) -> Any:
-        marker = {"producer_id": one.id, "producer_epoch": one.epoch, "transaction_result": False}
+        marker = {"producer_id": producer.id, "producer_epoch": producer.epoch, "transaction_result": False}
         marker |= {"coordinator_epoch": 0, "topics": [{"name": name, "partition_indexes": [partition]}]}
-        return reply(broker, WriteTxnMarkersRequest, 1, markers=[marker | fields])
+        return ask_normalized(broker, WriteTxnMarkersRequest, 1, markers=[marker | fields])
 
     results = {
-        "unknown_topic": write_marker(broker.name()),
+        "unknown_topic": write_marker(broker.unique_name()),
         "partition_9": write_marker(partition=9),
         "old_epoch": write_marker(producer_epoch=-1),
-        "unknown_producer": write_marker(producer_id=one.id + 5000),
+        "unknown_producer": write_marker(producer_id=producer.id + 5000),
         "good": write_marker(),
         "again": write_marker(),
     }
-    one.wait_for_the_end(topic)
+    producer.wait_for_marker(topic)
     return results | {
         "left": normalize(fetch(broker, topic, isolation_level=1)),
-        "sends": one.send(topic),
-        "ends": one.end(),
+        "sends": producer.send(topic),
+        "ends": producer.end(),
     }

@@ -9,11 +9,11 @@ from typing import Any
 from kafka.protocol.metadata import MetadataRequest
 
 from ..batches import batch
-from ..broker import Broker, code
-from ..groups import commit, join, joined
+from ..broker import Broker, error_name
+from ..groups import commit, join, join_and_sync
 from ..members import Member
 from ..normalize import normalize
-from ..partition import fetch, now, produce
+from ..partition import fetch, now_ms, produce
 
 SETTINGS = {
     "connections.max.idle.ms": "1000",
@@ -26,7 +26,7 @@ SETTINGS = {
     "socket.request.max.bytes": "200000",
 }
 # Connections are counted.
-AT_A_TIME = 1
+CONCURRENCY = 1
 
 
 def idle_connections(broker: Broker) -> Any:
@@ -36,20 +36,22 @@ def idle_connections(broker: Broker) -> Any:
 
 def sizes_of_requests(broker: Broker) -> Any:
     """Unreadable ones: below the limit the broker waits for their end, above it it does not."""
-    return {length: _closes(broker, length) for length in (190_000, 200_001)}
+    return {length: _is_closed_after_length(broker, length) for length in (190_000, 200_001)}
 
 
 def sizes_of_records_and_answers(broker: Broker) -> Any:
     topic = broker.topic()
-    sent = {size: code(produce(broker, topic, batch([(b"k", b"x" * size, now())]))) for size in (40_000, 60_000)}
+    sent = {
+        size: error_name(produce(broker, topic, batch([(b"k", b"x" * size, now_ms())]))) for size in (40_000, 60_000)
+    }
     for _ in range(3):
-        produce(broker, topic, batch([(b"k", b"x" * 40_000, now())]))
+        produce(broker, topic, batch([(b"k", b"x" * 40_000, now_ms())]))
     return {"sent": sent, "fetched": normalize(fetch(broker, topic))}
 
 
 def sizes_of_groups(broker: Broker) -> Any:
-    topic, classic, group = broker.topic(), broker.name(), broker.name()
-    joined(broker, classic)
+    topic, classic, group = broker.topic(), broker.unique_name(), broker.unique_name()
+    join_and_sync(broker, classic)
     second = join(broker, classic)
     Member(broker, group).join(topic)
     return {
@@ -60,7 +62,7 @@ def sizes_of_groups(broker: Broker) -> Any:
 
 
 def sizes_of_metadata(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.name()
+    topic, group = broker.topic(), broker.unique_name()
     return {length: commit(broker, group, topic, metadata="x" * length) for length in (10, 11)}
 
 
@@ -78,7 +80,7 @@ def _is_served(broker: Broker) -> bool:
     return True
 
 
-def _closes(broker: Broker, length: int) -> bool:
+def _is_closed_after_length(broker: Broker, length: int) -> bool:
     """Sends only the length of a frame."""
     broker.ask(MetadataRequest, topics=[])
     broker.send(struct.pack(">i", length))

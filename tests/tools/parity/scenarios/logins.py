@@ -11,40 +11,52 @@ from kafka.protocol.sasl import SaslHandshakeRequest
 
 from chronik.testing import wait_for
 
-from ..broker import READY_SECONDS, Broker, code
-from ..sasl import PLAIN, SHA_256, SHA_512, Token, attempt, authenticate, is_served, log_in_bare, outcome, plain, scram
-from ..secured import BY_PASSWORD, PASSWORD, credential, listener, set_credentials
+from ..broker import READY_SECONDS, Broker, error_name
+from ..sasl import (
+    PLAIN,
+    SHA_256,
+    SHA_512,
+    Token,
+    authenticate,
+    authenticate_raw,
+    authentication_outcome,
+    is_served,
+    plain_token,
+    scram_tokens,
+    try_authentication,
+)
+from ..secured import PASSWORD, PASSWORD_AUTH_SETTINGS, credential, listener_address, set_credentials
 
-SETTINGS = BY_PASSWORD
-ALICE = plain("alice", PASSWORD)
+SETTINGS = PASSWORD_AUTH_SETTINGS
+ALICE = plain_token("alice", PASSWORD)
 # Kafka's `sasl.server.max.receive.size`.
-LARGEST = 512 << 10
+SASL_FRAME_BYTES_MAX = 512 << 10
 STEPS = {
-    "versions": lambda client: code(client.ask(ApiVersionsRequest, 0)),
+    "versions": lambda client: error_name(client.ask(ApiVersionsRequest, 0)),
     "metadata": lambda client: "answered" if client.ask(MetadataRequest, topics=[]).brokers else "without brokers",
-    "cluster": lambda client: code(client.ask(DescribeClusterRequest)),
+    "cluster": lambda client: error_name(client.ask(DescribeClusterRequest)),
     "handshake": lambda client: authenticate(client, PLAIN)[0],
     "unknown_handshake": lambda client: authenticate(client, "NO-SUCH")[0],
     "token": lambda client: authenticate(client, None, ALICE)[0],
-    "wrong_token": lambda client: authenticate(client, None, plain("alice", "wrong"))[0],
+    "wrong_token": lambda client: authenticate(client, None, plain_token("alice", "wrong"))[0],
 }
 
 
 def handshakes(broker: Broker) -> Any:
-    def shake(mechanism: str, at: str = "SASL", version: int = 1) -> Any:
-        with Broker(listener(broker, at)) as client:
+    def handshake(mechanism: str, listener: str = "SASL", version: int = 1) -> Any:
+        with Broker(listener_address(broker, listener)) as client:
             response = client.ask(SaslHandshakeRequest, version, mechanism=mechanism)
-            return [code(response), *sorted(response.mechanisms)]
+            return [error_name(response), *sorted(response.mechanisms)]
 
     return {
-        "good": shake(PLAIN),
-        "good_in_version_0": shake(PLAIN, version=0),
-        "unknown": shake("NO-SUCH"),
-        "unknown_in_version_0": shake("NO-SUCH", version=0),
-        "empty": shake(""),
-        "small_letters": shake("plain"),
-        "disabled": shake("GSSAPI"),
-        "of_another_listener": shake(SHA_256, "BRIEF"),
+        "good": handshake(PLAIN),
+        "good_in_version_0": handshake(PLAIN, version=0),
+        "unknown": handshake("NO-SUCH"),
+        "unknown_in_version_0": handshake("NO-SUCH", version=0),
+        "empty": handshake(""),
+        "small_letters": handshake("plain"),
+        "disabled": handshake("GSSAPI"),
+        "of_another_listener": handshake(SHA_256, "BRIEF"),
     }
 
 
@@ -56,19 +68,19 @@ def order(broker: Broker) -> Any:
         *("handshake wrong_token token", "handshake wrong_token handshake token", "handshake token token"),
         *("handshake token handshake", "handshake token unknown_handshake", "handshake token versions"),
     )
-    return {steps: _in_order(listener(broker), steps) for steps in orders}
+    return {steps: _outcome_of_steps(listener_address(broker), steps) for steps in orders}
 
 
 def frames_before_a_login(broker: Broker) -> Any:
     def gets_response(frame: bytes) -> bool:
-        with Broker(listener(broker)) as client:
+        with Broker(listener_address(broker)) as client:
             try:
                 return bool(client.exchange(frame))
             except ConnectionError:
                 return False
 
     return {
-        "above_the_largest": gets_response(struct.pack(">i", LARGEST + 1)),
+        "above_the_largest": gets_response(struct.pack(">i", SASL_FRAME_BYTES_MAX + 1)),
         "bare_token": gets_response(struct.pack(">i", len(ALICE)) + ALICE),
         "unknown_version_of_api_versions": gets_response(struct.pack(">ihhihb", 11, 18, 99, 7, 0, 0)),
         "tls": gets_response(b"\x16\x03\x01\x02\x00"),
@@ -76,48 +88,48 @@ def frames_before_a_login(broker: Broker) -> Any:
 
 
 def by_plain(broker: Broker) -> Any:
-    at = listener(broker)
+    address = listener_address(broker)
     tokens = {
         "good": ALICE,
-        "wrong_password": plain("alice", "wrong"),
-        "unknown_user": plain("nobody", PASSWORD),
-        "capital_letters": plain("ALICE", PASSWORD),
-        "no_password": plain("alice", ""),
-        "no_user": plain("", PASSWORD),
-        "as_herself": plain("alice", PASSWORD, "alice"),
-        "as_another": plain("alice", PASSWORD, "bob"),
+        "wrong_password": plain_token("alice", "wrong"),
+        "unknown_user": plain_token("nobody", PASSWORD),
+        "capital_letters": plain_token("ALICE", PASSWORD),
+        "no_password": plain_token("alice", ""),
+        "no_user": plain_token("", PASSWORD),
+        "as_herself": plain_token("alice", PASSWORD, "alice"),
+        "as_another": plain_token("alice", PASSWORD, "bob"),
         "two_parts": ALICE[1:],
         "four_parts": ALICE + b"\0more",
         "empty": b"",
         "broken_utf8": b"\0\xff\0\xfe",
-        "long": plain("alice", "x" * 20_000),
+        "long": plain_token("alice", "x" * 20_000),
     }
-    return {name: attempt(at, PLAIN, token) for name, token in tokens.items()} | {
-        f"{name}_in_version_{version}": attempt(at, PLAIN, tokens[name], version=version)
+    return {name: try_authentication(address, PLAIN, token) for name, token in tokens.items()} | {
+        f"{name}_in_version_{version}": try_authentication(address, PLAIN, tokens[name], version=version)
         for name in ("good", "wrong_password")
         for version in (0, 1)
     }
 
 
 def by_scram(broker: Broker) -> Any:
-    at, name, odd = listener(broker), broker.name(), broker.name("a=b,c")
-    set_credentials(broker, credential(name), credential(odd), credential(odd, mechanism=SHA_512))
-    first, _ = scram(name, PASSWORD)
+    address, name, escaped_name = listener_address(broker), broker.name(), broker.name("a=b,c")
+    set_credentials(broker, credential(name), credential(escaped_name), credential(escaped_name, mechanism=SHA_512))
+    first, _ = scram_tokens(name, PASSWORD)
     tokens: dict[str, tuple[Token, ...]] = {
-        "good": scram(name, PASSWORD),
-        "escaped_name": scram(odd, PASSWORD),
-        "wrong_password": scram(name, "wrong"),
-        "unknown_user": scram("nobody", PASSWORD),
-        "user_of_plain": scram("alice", PASSWORD),
-        "another_hash": scram(name, PASSWORD, SHA_512),
-        "as_herself": scram(name, PASSWORD, header=f"n,a={name},"),
-        "as_another": scram(name, PASSWORD, header="n,a=bob,"),
-        "could_bind_the_channel": scram(name, PASSWORD, header="y,,"),
-        "binds_the_channel": scram(name, PASSWORD, header="p=tls-unique,,"),
-        "unknown_extension": scram(name, PASSWORD, extensions=",planet=earth"),
-        "says_it_is_no_token": scram(name, PASSWORD, extensions=",tokenauth=false"),
-        "another_nonce": scram(name, PASSWORD, nonce="other"),
-        "nonce_of_old_librdkafka": scram(name, PASSWORD, nonce="parity{}"),
+        "good": scram_tokens(name, PASSWORD),
+        "escaped_name": scram_tokens(escaped_name, PASSWORD),
+        "wrong_password": scram_tokens(name, "wrong"),
+        "unknown_user": scram_tokens("nobody", PASSWORD),
+        "user_of_plain": scram_tokens("alice", PASSWORD),
+        "another_hash": scram_tokens(name, PASSWORD, SHA_512),
+        "as_herself": scram_tokens(name, PASSWORD, header=f"n,a={name},"),
+        "as_another": scram_tokens(name, PASSWORD, header="n,a=bob,"),
+        "could_bind_the_channel": scram_tokens(name, PASSWORD, header="y,,"),
+        "binds_the_channel": scram_tokens(name, PASSWORD, header="p=tls-unique,,"),
+        "unknown_extension": scram_tokens(name, PASSWORD, extensions=",planet=earth"),
+        "says_it_is_no_token": scram_tokens(name, PASSWORD, extensions=",tokenauth=false"),
+        "another_nonce": scram_tokens(name, PASSWORD, nonce="other"),
+        "nonce_of_old_librdkafka": scram_tokens(name, PASSWORD, nonce="parity{}"),
         "empty": (b"",),
         "noise": (b"\xff\x00noise",),
         "no_nonce": (f"n,,n={name}".encode(),),
@@ -126,10 +138,10 @@ def by_scram(broker: Broker) -> Any:
         "first_twice": (first, first),
         "no_proof": (first, lambda challenge: b"c=biws," + challenge.split(b",")[0]),
     }
-    return {case: attempt(at, SHA_256, *of_case) for case, of_case in tokens.items()} | {
-        "sha_512": attempt(at, SHA_512, *scram(odd, PASSWORD, SHA_512)),
-        "sha_512_without_its_credential": attempt(at, SHA_512, *scram(name, PASSWORD, SHA_512)),
-        "same_password_by_plain": attempt(at, PLAIN, plain(name, PASSWORD)),
+    return {case: try_authentication(address, SHA_256, *case_tokens) for case, case_tokens in tokens.items()} | {
+        "sha_512": try_authentication(address, SHA_512, *scram_tokens(escaped_name, PASSWORD, SHA_512)),
+        "sha_512_without_its_credential": try_authentication(address, SHA_512, *scram_tokens(name, PASSWORD, SHA_512)),
+        "same_password_by_plain": try_authentication(address, PLAIN, plain_token(name, PASSWORD)),
     }
 
 
@@ -137,59 +149,63 @@ def bare_tokens(broker: Broker) -> Any:
     name = broker.name()
     set_credentials(broker, credential(name))
 
-    def bare(mechanism: str, *tokens: Token) -> Any:
-        with Broker(listener(broker)) as client:
-            return outcome(client, log_in_bare(client, mechanism, *tokens))
+    def try_raw(mechanism: str, *tokens: Token) -> Any:
+        with Broker(listener_address(broker)) as client:
+            return authentication_outcome(client, authenticate_raw(client, mechanism, *tokens))
 
     return {
-        "plain": bare(PLAIN, ALICE),
-        "wrong_plain": bare(PLAIN, plain("alice", "wrong")),
-        "scram": bare(SHA_256, *scram(name, PASSWORD)),
-        "wrong_scram": bare(SHA_256, *scram(name, "wrong")),
+        "plain": try_raw(PLAIN, ALICE),
+        "wrong_plain": try_raw(PLAIN, plain_token("alice", "wrong")),
+        "scram": try_raw(SHA_256, *scram_tokens(name, PASSWORD)),
+        "wrong_scram": try_raw(SHA_256, *scram_tokens(name, "wrong")),
     }
 
 
 def second_logins(broker: Broker) -> Any:
     """Of alice, who has logged in by PLAIN for an hour."""
-    at = listener(broker, "HOUR")
+    address = listener_address(broker, "HOUR")
 
-    def again(mechanism: str | None, *tokens: Token, first: bytes = ALICE) -> Any:
-        with Broker(at) as client:
+    def reauthenticate(mechanism: str | None, *tokens: Token, first: bytes = ALICE) -> Any:
+        with Broker(address) as client:
             authenticate(client, PLAIN, first)
-            return outcome(client, authenticate(client, mechanism, *tokens))
+            return authentication_outcome(client, authenticate(client, mechanism, *tokens))
 
     set_credentials(broker, credential("bob"))
     return {
-        "first": attempt(at, PLAIN, ALICE),
-        "first_in_version_0": attempt(at, PLAIN, ALICE, version=0),
-        "first_by_scram": attempt(at, SHA_256, *scram("bob", PASSWORD)),
-        "good": again(PLAIN, ALICE),
-        "wrong_password": again(PLAIN, plain("alice", "wrong")),
-        "another_user": again(PLAIN, plain("bob", PASSWORD)),
-        "another_mechanism": again(SHA_256, *scram("bob", PASSWORD), first=plain("bob", PASSWORD)),
-        "unknown_mechanism": again("NO-SUCH"),
-        "no_handshake": again(None, ALICE),
-        "only_the_handshake": again(PLAIN),
+        "first": try_authentication(address, PLAIN, ALICE),
+        "first_in_version_0": try_authentication(address, PLAIN, ALICE, version=0),
+        "first_by_scram": try_authentication(address, SHA_256, *scram_tokens("bob", PASSWORD)),
+        "good": reauthenticate(PLAIN, ALICE),
+        "wrong_password": reauthenticate(PLAIN, plain_token("alice", "wrong")),
+        "another_user": reauthenticate(PLAIN, plain_token("bob", PASSWORD)),
+        "another_mechanism": reauthenticate(
+            SHA_256, *scram_tokens("bob", PASSWORD), first=plain_token("bob", PASSWORD)
+        ),
+        "unknown_mechanism": reauthenticate("NO-SUCH"),
+        "no_handshake": reauthenticate(None, ALICE),
+        "only_the_handshake": reauthenticate(PLAIN),
     }
 
 
 def sessions_that_have_ended(broker: Broker) -> Any:
-    at = listener(broker, "BRIEF")
+    address = listener_address(broker, "BRIEF")
 
-    def late(step: str) -> str:
-        with Broker(at) as client, Broker(at) as younger:
+    def run_after_expiry(step: str) -> str:
+        with Broker(address) as client, Broker(address) as later_client:
             assert (
-                authenticate(client, PLAIN, ALICE) == authenticate(younger, PLAIN, ALICE) == ["NONE", "NONE", "for 0 h"]
+                authenticate(client, PLAIN, ALICE)
+                == authenticate(later_client, PLAIN, ALICE)
+                == ["NONE", "NONE", "for 0 h"]
             )
-            wait_for(lambda: not is_served(younger), READY_SECONDS, "the end of a session")
+            wait_for(lambda: not is_served(later_client), READY_SECONDS, "the end of a session")
             return ", ".join(_run_steps(client, step))
 
-    return {steps: late(steps) for steps in ("metadata", "versions", "token", "handshake token")}
+    return {steps: run_after_expiry(steps) for steps in ("metadata", "versions", "token", "handshake token")}
 
 
-def _in_order(address: str, steps: str) -> Any:
+def _outcome_of_steps(address: str, steps: str) -> Any:
     with Broker(address) as client:
-        return outcome(client, _run_steps(client, steps))
+        return authentication_outcome(client, _run_steps(client, steps))
 
 
 def _run_steps(client: Broker, steps: str) -> list[str]:

@@ -7,7 +7,7 @@ from typing import Any
 from kafka.protocol.admin import ListConfigResourcesRequest
 from kafka.protocol.metadata import MetadataRequest
 
-from ..broker import Broker, code
+from ..broker import Broker, error_name
 from ..configs import (
     BROKER,
     CLIENT_METRICS,
@@ -18,9 +18,9 @@ from ..configs import (
     TOPIC,
     alter,
     describe,
+    probe_values,
+    read_configs,
     replace,
-    shown,
-    tried,
 )
 from ..normalize import normalize
 
@@ -33,29 +33,31 @@ DEPLOYMENT_KEYS = {
     *("share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr"),
 }
 # What questions change while others look.
-CHANGED, DEFAULT = "log.cleaner.backoff.ms", "log.index.interval.bytes"
+CHANGED_KEY, TOPIC_DEFAULT_KEY = "log.cleaner.backoff.ms", "log.index.interval.bytes"
 
 
 def broker_keys(broker: Broker) -> Any:
-    configs = normalize(describe(broker, BROKER, _node(broker)))["configs"]
-    return {key: configs[key] for key in sorted(configs) if key not in {CHANGED, DEFAULT, *DEPLOYMENT_KEYS}}
+    configs = normalize(describe(broker, BROKER, _node_id(broker)))["configs"]
+    return {
+        key: configs[key] for key in sorted(configs) if key not in {CHANGED_KEY, TOPIC_DEFAULT_KEY, *DEPLOYMENT_KEYS}
+    }
 
 
 def broker_values(broker: Broker) -> Any:
     """Of the keys that can be changed while the broker runs."""
-    configs = describe(broker, BROKER, _node(broker)).configs
-    keys = sorted(one.name for one in configs if not one.read_only and one.name not in DEPLOYMENT_KEYS)
-    return tried(broker, BROKER, "", dict.fromkeys(keys, ("", "-1", "0", "1", "x")))
+    configs = describe(broker, BROKER, _node_id(broker)).configs
+    keys = sorted(config.name for config in configs if not config.read_only and config.name not in DEPLOYMENT_KEYS)
+    return probe_values(broker, BROKER, "", dict.fromkeys(keys, ("", "-1", "0", "1", "x")))
 
 
 def broker_keys_that_only_count_at_the_start(broker: Broker) -> Any:
     keys = ("broker.rack", "num.partitions", "auto.create.topics.enable", "log.retention.check.interval.ms", "node.id")
-    return {key: alter(broker, BROKER, _node(broker), (key, SET, "1"), trial=True) for key in keys}
+    return {key: alter(broker, BROKER, _node_id(broker), (key, SET, "1"), validate_only=True) for key in keys}
 
 
 def broker_changes(broker: Broker) -> Any:
     """A setting of this broker wins over one of all; both are taken back."""
-    node, key = _node(broker), CHANGED
+    node, key = _node_id(broker), CHANGED_KEY
     steps = {
         "of_all": ("", SET, "16000"),
         "of_one": (node, SET, "17000"),
@@ -65,17 +67,17 @@ def broker_changes(broker: Broker) -> Any:
     results = {}
     for name, (target, operation, value) in steps.items():
         results[name] = alter(broker, BROKER, target, (key, operation, value))
-        results[name + "_shows"] = [shown(broker, BROKER, where, key) for where in (node, "")]
+        results[name + "_shows"] = [read_configs(broker, BROKER, resource, key) for resource in (node, "")]
     return results
 
 
 def defaults_of_topics(broker: Broker) -> Any:
     """A setting of all brokers shows in topics that have none of their own."""
-    topic, own = broker.topic(), broker.topic({"index.interval.bytes": "7000"})
-    results = {"set": alter(broker, BROKER, "", (DEFAULT, SET, "5000"))}
-    results |= {name: shown(broker, TOPIC, name, "index.interval.bytes") for name in (topic, own)}
-    results["unset"] = alter(broker, BROKER, "", (DEFAULT, DELETE, None))
-    return [*results.values(), shown(broker, TOPIC, topic, "index.interval.bytes")]
+    topic, overriding = broker.topic(), broker.topic({"index.interval.bytes": "7000"})
+    results = {"set": alter(broker, BROKER, "", (TOPIC_DEFAULT_KEY, SET, "5000"))}
+    results |= {name: read_configs(broker, TOPIC, name, "index.interval.bytes") for name in (topic, overriding)}
+    results["unset"] = alter(broker, BROKER, "", (TOPIC_DEFAULT_KEY, DELETE, None))
+    return [*results.values(), read_configs(broker, TOPIC, topic, "index.interval.bytes")]
 
 
 def brokers_that_are_none(broker: Broker) -> Any:
@@ -84,8 +86,8 @@ def brokers_that_are_none(broker: Broker) -> Any:
     return {
         name: {
             "described": normalize(describe(broker, BROKER, node, [key])),
-            "changed": alter(broker, BROKER, node, (key, SET, "1"), trial=True),
-            "replaced": replace(broker, BROKER, node, {key: "1"}, trial=True),
+            "changed": alter(broker, BROKER, node, (key, SET, "1"), validate_only=True),
+            "replaced": replace(broker, BROKER, node, {key: "1"}, validate_only=True),
         }
         for name, node in names.items()
     }
@@ -94,27 +96,27 @@ def brokers_that_are_none(broker: Broker) -> Any:
 def unknown_keys_of_brokers(broker: Broker) -> Any:
     """Plug-ins have keys of their own."""
     return {
-        "of_all": alter(broker, BROKER, "", ("no.such.key", SET, "1"), trial=True),
-        "of_one": alter(broker, BROKER, _node(broker), ("no.such.key", SET, "1"), trial=True),
-        "deleted": alter(broker, BROKER, "", ("no.such.key", DELETE, None), trial=True),
+        "of_all": alter(broker, BROKER, "", ("no.such.key", SET, "1"), validate_only=True),
+        "of_one": alter(broker, BROKER, _node_id(broker), ("no.such.key", SET, "1"), validate_only=True),
+        "deleted": alter(broker, BROKER, "", ("no.such.key", DELETE, None), validate_only=True),
     }
 
 
 def group_keys(broker: Broker) -> Any:
-    return normalize(describe(broker, GROUP, broker.name(), include_synonyms=True))
+    return normalize(describe(broker, GROUP, broker.unique_name(), include_synonyms=True))
 
 
 def group_values(broker: Broker) -> Any:
     name = broker.name()
     values = ("", "-1", "0", "1", "100", "5000", "45000", "60000", "x", "earliest", "true", "read_committed")
-    return tried(broker, GROUP, name, dict.fromkeys(sorted(shown(broker, GROUP, name)), values))
+    return probe_values(broker, GROUP, name, dict.fromkeys(sorted(read_configs(broker, GROUP, name)), values))
 
 
 def group_changes(broker: Broker) -> Any:
     name, key = broker.name(), "consumer.session.timeout.ms"
     return {
         "set": alter(broker, GROUP, name, (key, SET, "50000")),
-        "shown": shown(broker, GROUP, name, key),
+        "shown": read_configs(broker, GROUP, name, key),
         "unknown": alter(broker, GROUP, name, ("no.such.key", SET, "1")),
         "beats_slower_than_the_session": alter(broker, GROUP, name, ("consumer.heartbeat.interval.ms", SET, "70000")),
         "deleted": alter(broker, GROUP, name, (key, DELETE, None)),
@@ -127,7 +129,7 @@ def client_metrics(broker: Broker) -> Any:
     name = broker.name()
     return {
         "set": alter(broker, CLIENT_METRICS, name, ("interval.ms", SET, "5000"), ("metrics", SET, "*")),
-        "shown": shown(broker, CLIENT_METRICS, name),
+        "shown": read_configs(broker, CLIENT_METRICS, name),
         "too_often": alter(broker, CLIENT_METRICS, name, ("interval.ms", SET, "1")),
         "bad_match": alter(broker, CLIENT_METRICS, name, ("match", SET, "no_such_thing=1")),
         "unknown_key": alter(broker, CLIENT_METRICS, name, ("no.such.key", SET, "1")),
@@ -137,12 +139,12 @@ def client_metrics(broker: Broker) -> Any:
 
 
 def loggers(broker: Broker) -> Any:
-    node = _node(broker)
+    node = _node_id(broker)
     return {
         "some": len(describe(broker, LOGGER, node).configs) > 0,
-        "level": alter(broker, LOGGER, node, ("root", SET, "WARN"), trial=True),
-        "no_level": alter(broker, LOGGER, node, ("root", SET, "LOUD"), trial=True),
-        "unknown": alter(broker, LOGGER, node, ("no.such.logger", SET, "WARN"), trial=True),
+        "level": alter(broker, LOGGER, node, ("root", SET, "WARN"), validate_only=True),
+        "no_level": alter(broker, LOGGER, node, ("root", SET, "LOUD"), validate_only=True),
+        "unknown": alter(broker, LOGGER, node, ("no.such.logger", SET, "WARN"), validate_only=True),
         "of_all": normalize(describe(broker, LOGGER, "")),
         "of_another": normalize(describe(broker, LOGGER, "99")),
     }
@@ -160,17 +162,20 @@ def kinds_that_are_none(broker: Broker) -> Any:
 
 def lists_of_resources(broker: Broker) -> Any:
     """The kinds that are listed; the names are those of all questions."""
-    broker.topic()
-    alter(broker, GROUP, broker.name(), ("consumer.session.timeout.ms", SET, "50000"))
-    alter(broker, CLIENT_METRICS, broker.name(), ("interval.ms", SET, "5000"))
-    broker.settle()
+    broker.create_topic()
+    alter(broker, GROUP, broker.unique_name(), ("consumer.session.timeout.ms", SET, "50000"))
+    alter(broker, CLIENT_METRICS, broker.unique_name(), ("interval.ms", SET, "5000"))
+    broker.wait_for_metadata()
     kinds = {"topics": [TOPIC], "brokers": [BROKER], "loggers": [LOGGER], "groups": [GROUP], "unknown": [3], "all": []}
     results = {}
     for name, resource_types in kinds.items():
         response = broker.ask(ListConfigResourcesRequest, resource_types=resource_types)
-        results[name] = [code(response), sorted({one.resource_type for one in response.config_resources})]
+        results[name] = [
+            error_name(response),
+            sorted({resource.resource_type for resource in response.config_resources}),
+        ]
     return results
 
 
-def _node(broker: Broker) -> str:
+def _node_id(broker: Broker) -> str:
     return str(broker.ask(MetadataRequest, topics=[]).brokers[0].node_id)

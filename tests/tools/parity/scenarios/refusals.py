@@ -9,35 +9,38 @@ from typing import Any
 
 from kafka.protocol.metadata import ApiVersionsRequest
 
-from ..broker import Broker, code
-from ..every_request import Request, Requests
+from ..broker import Broker, error_name
+from ..every_request import Request, RequestCatalog
 from ..normalize import normalize
-from ..secured import BY_PASSWORD, DENY, Operation, Resource, acl, user
+from ..secured import DENY, PASSWORD_AUTH_SETTINGS, Operation, Resource, acl, create_user
 
-SETTINGS = BY_PASSWORD
-NAMED = (Resource.TOPIC, Resource.GROUP, Resource.TRANSACTIONAL_ID)
-RESOURCES = (*NAMED, Resource.CLUSTER)
+SETTINGS = PASSWORD_AUTH_SETTINGS
+NAMED_RESOURCES = (Resource.TOPIC, Resource.GROUP, Resource.TRANSACTIONAL_ID)
+RESOURCES = (*NAMED_RESOURCES, Resource.CLUSTER)
 
 
 def no_rights(broker: Broker) -> Any:
     """Whole answers, since they must give nothing away."""
-    with user(broker) as client:
-        return {request.name: _send(client, request, normalize) for request in _about_a_topic(broker, broker.name())}
+    with create_user(broker) as client:
+        return {
+            request.name: _send(client, request, normalize)
+            for request in _requests_for_one_topic(broker, broker.name())
+        }
 
 
 def no_rights_in_every_version(broker: Broker) -> Any:
-    offered = {one.api_key: one for one in broker.ask(ApiVersionsRequest, 0).api_keys}
+    advertised = {api.api_key: api for api in broker.ask(ApiVersionsRequest, 0).api_keys}
 
     def by_version(request: Request) -> Any:
-        ends = (request.kind, offered[request.kind.API_KEY])
-        versions = range(max(end.min_version for end in ends), min(end.max_version for end in ends) + 1)
-        same = groupby(versions, lambda version: _send(client, request, _errors, version))
-        return {f"from {next(run)}": errors for errors, run in same}
+        supported = (request.kind, advertised[request.kind.API_KEY])
+        versions = range(max(side.min_version for side in supported), min(side.max_version for side in supported) + 1)
+        runs = groupby(versions, lambda version: _send(client, request, _error_summary, version))
+        return {f"from {next(run)}": errors for errors, run in runs}
 
-    with user(broker) as client:
+    with create_user(broker) as client:
         return {
             request.name: by_version(request)
-            for request in _about_a_topic(broker, broker.name())
+            for request in _requests_for_one_topic(broker, broker.name())
             if request.version is None
         }
 
@@ -48,60 +51,71 @@ def only_describe(broker: Broker) -> Any:
 
 def operations_that_suffice(broker: Broker) -> Any:
     """Each is allowed alone, on all that the requests name and on the cluster."""
-    operations = [one for one in Operation if not one.name.endswith("TOKENS")]
-    return _authorized_by_request({one.name: _errors_with_permission(broker, one, *RESOURCES) for one in operations})
+    operations = [operation for operation in Operation if not operation.name.endswith("TOKENS")]
+    return _authorized_by_request(
+        {operation.name: _errors_with_permission(broker, operation, *RESOURCES) for operation in operations}
+    )
 
 
 def resources_that_suffice(broker: Broker) -> Any:
     """Everything is allowed on each alone."""
-    return _authorized_by_request({one.name: _errors_with_permission(broker, Operation.ALL, one) for one in RESOURCES})
+    return _authorized_by_request(
+        {resource.name: _errors_with_permission(broker, Operation.ALL, resource) for resource in RESOURCES}
+    )
 
 
 def one_topic_of_two(broker: Broker) -> Any:
-    stem = broker.name()
-    denied = f"{stem}-denied"
-    requests = _about(broker, stem, denied, f"{stem}-allowed").with_topics()
+    prefix = broker.unique_name()
+    denied = f"{prefix}-denied"
+    requests = _prepare_requests(broker, prefix, denied, f"{prefix}-allowed").with_topics()
     denial = acl(Operation.ALL, Resource.TOPIC, denied, permission_type=DENY)
-    with user(broker, denial, *_acls(stem, Operation.ALL, *NAMED)) as client:
-        return {request.name: _send(client, request, _errors) for request in requests}
+    with create_user(broker, denial, *_acls(prefix, Operation.ALL, *NAMED_RESOURCES)) as client:
+        return {request.name: _send(client, request, _error_summary) for request in requests}
 
 
 def a_topic_that_is_not_there(broker: Broker) -> Any:
     """Only who may describe it learns that."""
 
     def errors_with(*operations: Operation) -> Any:
-        stem = broker.name()
-        acls = _acls(stem, Operation.ALL, Resource.GROUP, Resource.TRANSACTIONAL_ID)
-        with user(broker, *acls, *(acl(one, Resource.TOPIC, stem) for one in operations)) as client:
+        prefix = broker.unique_name()
+        acls = _acls(prefix, Operation.ALL, Resource.GROUP, Resource.TRANSACTIONAL_ID)
+        with create_user(
+            broker, *acls, *(acl(operation, Resource.TOPIC, prefix) for operation in operations)
+        ) as client:
             return {
-                request.name: _send(client, request, _errors)
-                for request in Requests(stem, {stem: uuid.uuid4()}).with_topics()
+                request.name: _send(client, request, _error_summary)
+                for request in RequestCatalog(prefix, {prefix: uuid.uuid4()}).with_topics()
             }
 
     return {"no_right": errors_with(), "describe": errors_with(Operation.DESCRIBE)}
 
 
-def _about_a_topic(broker: Broker, stem: str) -> list[Request]:
-    return _about(broker, stem, stem).all()
+def _requests_for_one_topic(broker: Broker, prefix: str) -> list[Request]:
+    return _prepare_requests(broker, prefix, prefix).all()
 
 
-def _about(broker: Broker, stem: str, *names: str) -> Requests:
+def _prepare_requests(broker: Broker, prefix: str, *names: str) -> RequestCatalog:
     """Makes the topics, and the groups with offsets: that a group is missing would hide a refusal of its topic."""
-    requests = Requests(stem, {name: broker.topic_id(broker.topic(name=name)) for name in names})
+    requests = RequestCatalog(prefix, {name: broker.topic_id(broker.create_topic(name=name)) for name in names})
     for request in requests.with_topics():
         if request.name in ("OffsetCommit", "AlterShareGroupOffsets"):
-            assert (errors := _errors(request.ask(broker))) == "NONE", errors
+            assert (errors := _error_summary(request.ask(broker))) == "NONE", errors
     return requests
 
 
-def _acls(stem: str, operation: Operation, *resources: Resource) -> list[dict[str, Any]]:
-    return [acl(operation, one, f"{stem}*") if one in NAMED else acl(operation, one) for one in resources]
+def _acls(prefix: str, operation: Operation, *resources: Resource) -> list[dict[str, Any]]:
+    return [
+        acl(operation, resource, f"{prefix}*") if resource in NAMED_RESOURCES else acl(operation, resource)
+        for resource in resources
+    ]
 
 
 def _errors_with_permission(broker: Broker, operation: Operation, *resources: Resource) -> dict[str, str]:
-    stem = broker.name()
-    with user(broker, *_acls(stem, operation, *resources)) as client:
-        return {request.name: _send(client, request, _errors) for request in _about_a_topic(broker, stem)}
+    prefix = broker.unique_name()
+    with create_user(broker, *_acls(prefix, operation, *resources)) as client:
+        return {
+            request.name: _send(client, request, _error_summary) for request in _requests_for_one_topic(broker, prefix)
+        }
 
 
 def _authorized_by_request(results: Mapping[str, Mapping[str, str]]) -> dict[str, str]:
@@ -114,24 +128,24 @@ def _authorized_by_request(results: Mapping[str, Mapping[str, str]]) -> dict[str
     }
 
 
-def _send(client: Broker, request: Request, show: Callable[[Any], Any], version: int | None = None) -> Any:
+def _send(client: Broker, request: Request, summarize: Callable[[Any], Any], version: int | None = None) -> Any:
     try:
-        return show(request.ask(client, version))
+        return summarize(request.ask(client, version))
     except ConnectionError:
         return "closed"
 
 
-def _errors(response: Any) -> str:
+def _error_summary(response: Any) -> str:
     """All errors of an answer, each with a dot for every list that it is in."""
-    return " ".join(sorted(_codes(response, ""))) or "NONE"
+    return " ".join(sorted(_error_names(response, ""))) or "NONE"
 
 
-def _codes(part: Any, depth: str) -> Iterator[str]:
+def _error_names(part: Any, depth: str) -> Iterator[str]:
     for name, field in part.fields.items():
         if not field.for_version_q(part.version):
             continue
         if name.endswith("error_code") and getattr(part, name):
-            yield depth + code(getattr(part, name))
+            yield depth + error_name(getattr(part, name))
         elif field.is_struct_array():
             for inner in getattr(part, name) or ():
-                yield from _codes(inner, f"{depth}.")
+                yield from _error_names(inner, f"{depth}.")

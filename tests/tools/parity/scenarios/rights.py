@@ -7,7 +7,7 @@ from typing import Any
 from kafka.protocol.admin import CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest
 
 from ..broker import Broker
-from ..normalize import reply
+from ..normalize import ask_normalized
 
 SETTINGS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -16,7 +16,7 @@ SETTINGS = {
 ANY, MATCH, LITERAL, PREFIXED = 1, 2, 3, 4
 TOPIC, GROUP, CLUSTER = 2, 3, 4
 READ, ALLOW, DENY = 3, 3, 2
-RULE = {"host": "*", "principal": "User:a", "operation": READ, "permission_type": ALLOW, "resource_type": TOPIC}
+BASE_ACL = {"host": "*", "principal": "User:a", "operation": READ, "permission_type": ALLOW, "resource_type": TOPIC}
 
 
 def creation(broker: Broker) -> Any:
@@ -43,8 +43,10 @@ def creation(broker: Broker) -> Any:
         "bad_topic": {"resource_name": "a b"},
     }
     return {name: _create(broker, broker.name(), **change) for name, change in changes.items()} | {
-        "nothing": reply(broker, CreateAclsRequest, creations=[]),
-        "good_in_version_1": reply(broker, CreateAclsRequest, 1, creations=[RULE | {"resource_name": broker.name()}]),
+        "nothing": ask_normalized(broker, CreateAclsRequest, creations=[]),
+        "good_in_version_1": ask_normalized(
+            broker, CreateAclsRequest, 1, creations=[BASE_ACL | {"resource_name": broker.unique_name()}]
+        ),
     }
 
 
@@ -54,7 +56,7 @@ def filters(broker: Broker) -> Any:
     _create(broker, name)
     _create(broker, name)
     _create(broker, name[:-1], resource_pattern_type=PREFIXED, permission_type=DENY)
-    broker.settle()
+    broker.wait_for_metadata()
     changes: dict[str, dict[str, Any]] = {
         "literal": {"pattern_type_filter": LITERAL},
         "prefixed": {"pattern_type_filter": PREFIXED, "resource_name_filter": name[:-1]},
@@ -69,7 +71,9 @@ def filters(broker: Broker) -> Any:
         "unknown_pattern": {"pattern_type_filter": 0},
         "unknown_resource": {"resource_type_filter": 0},
     }
-    results = {key: reply(broker, DescribeAclsRequest, **_filter(name) | change) for key, change in changes.items()}
+    results = {
+        key: ask_normalized(broker, DescribeAclsRequest, **_filter(name) | change) for key, change in changes.items()
+    }
     results["matching"]["resources"].sort(key=str)
     return results
 
@@ -78,14 +82,14 @@ def deletion(broker: Broker) -> Any:
     name = broker.name()
     _create(broker, name)
     _create(broker, name, operation=4)
-    broker.settle()
+    broker.wait_for_metadata()
 
     def delete(*filters: dict[str, Any]) -> Any:
-        return reply(broker, DeleteAclsRequest, filters=list(filters))
+        return ask_normalized(broker, DeleteAclsRequest, filters=list(filters))
 
     return {
         "one": delete(_filter(name) | {"operation": READ}),
-        "none": delete(_filter(broker.name())),
+        "none": delete(_filter(broker.unique_name())),
         "two_filters": delete(_filter(name), _filter(broker.name())),
         "again": delete(_filter(name)),
         "unknown_operation": delete(_filter(name) | {"operation": 0}),
@@ -94,10 +98,10 @@ def deletion(broker: Broker) -> Any:
 
 
 def _create(broker: Broker, name: str, **fields: Any) -> Any:
-    rule = RULE | {"resource_name": name, "resource_pattern_type": LITERAL} | fields
-    return reply(broker, CreateAclsRequest, creations=[rule])
+    acl = BASE_ACL | {"resource_name": name, "resource_pattern_type": LITERAL} | fields
+    return ask_normalized(broker, CreateAclsRequest, creations=[acl])
 
 
 def _filter(name: str) -> dict[str, Any]:
-    of_resource = {"resource_type_filter": TOPIC, "resource_name_filter": name, "pattern_type_filter": LITERAL}
-    return of_resource | {"principal_filter": None, "host_filter": None, "operation": 1, "permission_type": 1}
+    resource_filter = {"resource_type_filter": TOPIC, "resource_name_filter": name, "pattern_type_filter": LITERAL}
+    return resource_filter | {"principal_filter": None, "host_filter": None, "operation": 1, "permission_type": 1}

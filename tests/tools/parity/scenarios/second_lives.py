@@ -10,87 +10,92 @@ from kafka.protocol.consumer import FetchRequest, OffsetCommitRequest
 from chronik.testing import wait_for
 
 from ..batches import batch
-from ..broker import READY_SECONDS, Broker, code
-from ..groups import commit, committed
+from ..broker import READY_SECONDS, Broker, error_name
+from ..groups import commit, fetch_offsets
 from ..members import Member
-from ..normalize import normalize, reply
-from ..partition import fetch_entry, list_offsets, now, plain, produce, producer_id
-from ..transactions import Transaction
+from ..normalize import ask_normalized, normalize
+from ..partition import fetch_entry, init_producer_id, list_offsets, now_ms, produce, valid_batch
+from ..transactions import TransactionalProducer
 
 
 def idempotent_producers(broker: Broker) -> Any:
     """They go on with their next sequence number, and may then repeat what they sent."""
-    topic, identity = broker.topic(), producer_id(broker)
+    topic, identity = broker.topic(), init_producer_id(broker)
 
     def send(sequence: int) -> str:
         fields = {"producer_id": identity.producer_id, "producer_epoch": 0, "base_sequence": sequence}
-        return code(produce(broker, topic, batch([(b"k", b"v", now())], **fields)))
+        return error_name(produce(broker, topic, batch([(b"k", b"v", now_ms())], **fields)))
 
     before = [send(sequence) for sequence in range(3)]
-    _again(broker, topic)
+    _recreate_topic(broker, topic)
     return {"before": before, "goes_on": send(3), "repeats": send(3), "next": send(4), "skips": send(9)}
 
 
 def transactional_producers(broker: Broker) -> Any:
-    topic, one = broker.topic(), Transaction(broker)
-    one.write(topic)
-    ended = one.end()
-    one.wait_for_the_end(topic)
-    _again(broker, topic)
-    return {"ended": ended, "adds": one.add_partition(topic), "goes_on": one.send(topic), "ends": one.end()}
+    topic, producer = broker.topic(), TransactionalProducer(broker)
+    producer.write(topic)
+    ended = producer.end()
+    producer.wait_for_marker(topic)
+    _recreate_topic(broker, topic)
+    return {
+        "ended": ended,
+        "adds": producer.add_partition(topic),
+        "goes_on": producer.send(topic),
+        "ends": producer.end(),
+    }
 
 
 def an_open_transaction(broker: Broker) -> Any:
     """Its topic goes while it is begun."""
-    topic, one = broker.topic(), Transaction(broker)
-    one.write(topic)
-    _again(broker, topic)
-    return {"ends": one.end(), "adds": one.add_partition(topic)}
+    topic, producer = broker.topic(), TransactionalProducer(broker)
+    producer.write(topic)
+    _recreate_topic(broker, topic)
+    return {"ends": producer.end(), "adds": producer.add_partition(topic)}
 
 
 def committed_offsets(broker: Broker) -> Any:
     """What a group had read of the first must not be skipped in the second."""
-    topic, group = broker.topic(), broker.name()
+    topic, group = broker.topic(), broker.unique_name()
     commit(broker, group, topic)
-    _again(broker, topic)
-    broker.settle()
-    return {"read": normalize(committed(broker, group, topic)), "committed": commit(broker, group, topic, 1)}
+    _recreate_topic(broker, topic)
+    broker.wait_for_metadata()
+    return {"read": normalize(fetch_offsets(broker, group, topic)), "committed": commit(broker, group, topic, 1)}
 
 
 def consumers(broker: Broker) -> Any:
     """A member is given the partition of the second, which has another id."""
-    topic, group = broker.topic(), broker.name()
+    topic, group = broker.topic(), broker.unique_name()
     member = Member(broker, group)
     member.join(topic)
-    member.owns(1)
-    first = dict(member.partitions)
-    _again(broker, topic)
+    member.wait_for_partitions(1)
+    old_partitions = dict(member.partitions)
+    _recreate_topic(broker, topic)
 
-    def has_the_second() -> bool:
-        member.owns(1)
-        return member.partitions and member.partitions != first
+    def has_new_partition() -> bool:
+        member.wait_for_partitions(1)
+        return member.partitions and member.partitions != old_partitions
 
-    wait_for(has_the_second, READY_SECONDS, "the partition of the second topic")
+    wait_for(has_new_partition, READY_SECONDS, "the partition of the second topic")
     return list(member.partitions.values())
 
 
 def ids_of_the_first(broker: Broker) -> Any:
     topic = broker.topic()
-    produce(broker, topic, plain())
-    gone = broker.topic_id(topic)
-    _again(broker, topic)
-    topics = [{"topic_id": gone, "partitions": fetch_entry(topic)["partitions"]}]
-    commits = [{"topic_id": gone, "partitions": [{"partition_index": 0, "committed_offset": 1}]}]
-    member = {"group_id": broker.name(), "generation_id_or_member_epoch": -1, "member_id": ""}
+    produce(broker, topic, valid_batch())
+    old_id = broker.topic_id(topic)
+    _recreate_topic(broker, topic)
+    topics = [{"topic_id": old_id, "partitions": fetch_entry(topic)["partitions"]}]
+    commits = [{"topic_id": old_id, "partitions": [{"partition_index": 0, "committed_offset": 1}]}]
+    member = {"group_id": broker.unique_name(), "generation_id_or_member_epoch": -1, "member_id": ""}
     return {
-        "fetched": reply(broker, FetchRequest, 17, max_wait_ms=0, min_bytes=1, topics=topics),
-        "committed": reply(broker, OffsetCommitRequest, 10, topics=commits, **member),
+        "fetched": ask_normalized(broker, FetchRequest, 17, max_wait_ms=0, min_bytes=1, topics=topics),
+        "committed": ask_normalized(broker, OffsetCommitRequest, 10, topics=commits, **member),
         "end": list_offsets(broker, topic, -1).offset,
     }
 
 
-def _again(broker: Broker, topic: str) -> None:
+def _recreate_topic(broker: Broker, topic: str) -> None:
     """Deletes the topic and makes another of its name, as soon as nobody takes the first one for it."""
     broker.ask(DeleteTopicsRequest, topics=[{"name": topic}], timeout_ms=5000)
-    broker.settle()
+    broker.wait_for_metadata()
     broker.topic(name=topic)

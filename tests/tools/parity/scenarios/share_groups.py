@@ -8,36 +8,36 @@ from typing import Any
 from kafka.protocol.admin import DeleteGroupsRequest, DeleteTopicsRequest
 
 from ..broker import Broker
-from ..members import LEAVES, Member, share_beat
+from ..members import LEAVE_EPOCH, Member, share_heartbeat
 from ..messages import (
     AlterShareGroupOffsetsRequest,
     DeleteShareGroupOffsetsRequest,
     DescribeShareGroupOffsetsRequest,
     ShareGroupDescribeRequest,
 )
-from ..normalize import normalize, reply
-from ..partition import plain, produce
-from ..share_reader import Acknowledged, ShareReader
+from ..normalize import ask_normalized, normalize
+from ..partition import produce, valid_batch
+from ..share_reader import AcknowledgementBatch, ShareReader
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 
 
 def wrong_beats(broker: Broker) -> Any:
-    group, member = broker.name(), str(uuid.uuid4())
+    group, member = broker.unique_name(), str(uuid.uuid4())
     topics = {"subscribed_topic_names": ["none"]}
     return {
-        "no_group": normalize(share_beat(broker, "", member, 0, **topics)),
-        "no_member": normalize(share_beat(broker, group, "", 0, **topics)),
-        "topics_left_out": normalize(share_beat(broker, group, member, 0)),
-        "no_topics": normalize(share_beat(broker, group, member, 0, subscribed_topic_names=[])),
-        "empty_rack": normalize(share_beat(broker, group, member, 0, **topics, rack_id="")),
-        "good": normalize(share_beat(broker, group, member, 0, **topics)),
-        "epoch_to_come": normalize(share_beat(broker, group, member, 9)),
-        "epoch_minus_2": normalize(share_beat(broker, group, member, -2)),
-        "unknown_member": normalize(share_beat(broker, group, "nobody", 1)),
-        "unknown_group": normalize(share_beat(broker, broker.name(), member, 1)),
-        "leaves": normalize(share_beat(broker, group, member, LEAVES)),
-        "leaves_again": normalize(share_beat(broker, group, member, LEAVES)),
+        "no_group": normalize(share_heartbeat(broker, "", member, 0, **topics)),
+        "no_member": normalize(share_heartbeat(broker, group, "", 0, **topics)),
+        "topics_left_out": normalize(share_heartbeat(broker, group, member, 0)),
+        "no_topics": normalize(share_heartbeat(broker, group, member, 0, subscribed_topic_names=[])),
+        "empty_rack": normalize(share_heartbeat(broker, group, member, 0, **topics, rack_id="")),
+        "good": normalize(share_heartbeat(broker, group, member, 0, **topics)),
+        "epoch_to_come": normalize(share_heartbeat(broker, group, member, 9)),
+        "epoch_minus_2": normalize(share_heartbeat(broker, group, member, -2)),
+        "unknown_member": normalize(share_heartbeat(broker, group, "nobody", 1)),
+        "unknown_group": normalize(share_heartbeat(broker, broker.unique_name(), member, 1)),
+        "leaves": normalize(share_heartbeat(broker, group, member, LEAVE_EPOCH)),
+        "leaves_again": normalize(share_heartbeat(broker, group, member, LEAVE_EPOCH)),
     }
 
 
@@ -62,7 +62,7 @@ def wrong_acknowledgements(broker: Broker) -> Any:
     reader = ShareReader(broker)
     reader.fetch(0)
     reader.fetch(1)
-    cases: dict[str, list[Acknowledged]] = {
+    cases: dict[str, list[AcknowledgementBatch]] = {
         "backwards": [(3, 1, [ACCEPT])],
         "kind_9": [(0, 0, [9])],
         "more_kinds_than_records": [(0, 1, [ACCEPT, ACCEPT, ACCEPT])],
@@ -70,7 +70,9 @@ def wrong_acknowledgements(broker: Broker) -> Any:
         "overlapping": [(0, 2, [ACCEPT]), (1, 3, [ACCEPT])],
         "renewed": [(0, 0, [RENEW])],
     }
-    results = {name: reader.acknowledge(number, *of) for number, (name, of) in enumerate(cases.items(), start=2)}
+    results = {
+        name: reader.acknowledge(number, *batches) for number, (name, batches) in enumerate(cases.items(), start=2)
+    }
     return results | {
         "first_request": reader.acknowledge(0, (0, 0, [ACCEPT])),
         "epoch_to_come": reader.acknowledge(99, (0, 0, [ACCEPT])),
@@ -98,55 +100,61 @@ def a_topic_that_is_gone(broker: Broker) -> Any:
     reader = ShareReader(broker)
     reader.fetch(0)
     broker.ask(DeleteTopicsRequest, topics=[{"name": reader.topic}], timeout_ms=5000)
-    broker.settle()
+    broker.wait_for_metadata()
     return {"acknowledged": reader.acknowledge(1, (0, 9, [ACCEPT])), "fetched": reader.fetch(2)}
 
 
 def beginnings(broker: Broker) -> Any:
     """Offsets of an empty group are set and read, and refused where a member is."""
-    topic, group, read = broker.topic(), broker.name(), broker.name("read")
-    produce(broker, topic, plain(5))
-    member = Member(broker, read, shares=True)
+    topic, group, active_group = broker.topic(), broker.unique_name(), broker.unique_name("read")
+    produce(broker, topic, valid_batch(5))
+    member = Member(broker, active_group, in_share_group=True)
     member.join(topic)
-    member.owns(1)
+    member.wait_for_partitions(1)
 
-    def set_to(offset: int, of: str = group, name: str = topic, partition: int = 0) -> Any:
+    def alter_offset(offset: int, group_id: str = group, name: str = topic, partition: int = 0) -> Any:
         topics = [{"topic_name": name, "partitions": [{"partition_index": partition, "start_offset": offset}]}]
-        return reply(broker, AlterShareGroupOffsetsRequest, 0, group_id=of, topics=topics)
+        return ask_normalized(broker, AlterShareGroupOffsetsRequest, 0, group_id=group_id, topics=topics)
 
-    def read_of(of: str, *names: str) -> Any:
+    def describe_offsets(group_id: str, *names: str) -> Any:
         topics = [{"topic_name": name, "partitions": [0]} for name in names] or None
-        return reply(broker, DescribeShareGroupOffsetsRequest, 1, groups=[{"group_id": of, "topics": topics}])
+        return ask_normalized(
+            broker, DescribeShareGroupOffsetsRequest, 1, groups=[{"group_id": group_id, "topics": topics}]
+        )
 
-    def delete(of: str, name: str = topic) -> Any:
-        return reply(broker, DeleteShareGroupOffsetsRequest, 0, group_id=of, topics=[{"topic_name": name}])
+    def delete(group_id: str, name: str = topic) -> Any:
+        return ask_normalized(
+            broker, DeleteShareGroupOffsetsRequest, 0, group_id=group_id, topics=[{"topic_name": name}]
+        )
 
     return {
-        "set": set_to(3),
-        "read": read_of(group, topic),
-        "all": read_of(group),
-        "negative": set_to(-2),
-        "unknown_partition": set_to(1, partition=9),
-        "unknown_topic": set_to(1, name=broker.name("unknown")),
-        "no_group": set_to(1, ""),
-        "where_a_member_is": set_to(1, read),
-        "read_of_an_unknown_group": read_of(broker.name("unknown"), topic),
-        "read_of_an_unknown_topic": read_of(group, broker.name("unknown")),
-        "deleted_where_a_member_is": delete(read),
-        "deleted_of_an_unknown_topic": delete(group, broker.name("unknown")),
+        "set": alter_offset(3),
+        "read": describe_offsets(group, topic),
+        "all": describe_offsets(group),
+        "negative": alter_offset(-2),
+        "unknown_partition": alter_offset(1, partition=9),
+        "unknown_topic": alter_offset(1, name=broker.name("unknown")),
+        "no_group": alter_offset(1, ""),
+        "where_a_member_is": alter_offset(1, active_group),
+        "read_of_an_unknown_group": describe_offsets(broker.unique_name("unknown"), topic),
+        "read_of_an_unknown_topic": describe_offsets(group, broker.unique_name("unknown")),
+        "deleted_where_a_member_is": delete(active_group),
+        "deleted_of_an_unknown_topic": delete(group, broker.unique_name("unknown")),
         "deleted": delete(group),
-        "deleted_of_an_unknown_group": delete(broker.name()),
-        "after_the_deletion": read_of(group, topic),
+        "deleted_of_an_unknown_group": delete(broker.unique_name()),
+        "after_the_deletion": describe_offsets(group, topic),
     }
 
 
 def descriptions(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.name()
-    member = Member(broker, group, shares=True)
+    topic, group = broker.topic(), broker.unique_name()
+    member = Member(broker, group, in_share_group=True)
     member.join(topic)
-    member.owns(1)
-    group_ids = {"stable": group, "unknown": broker.name("unknown"), "empty": ""}
+    member.wait_for_partitions(1)
+    group_ids = {"stable": group, "unknown": broker.unique_name("unknown"), "empty": ""}
     return {
-        name: reply(broker, ShareGroupDescribeRequest, 1, group_ids=[one], include_authorized_operations=True)
-        for name, one in group_ids.items()
-    } | {"deleted": reply(broker, DeleteGroupsRequest, groups_names=[group])}
+        name: ask_normalized(
+            broker, ShareGroupDescribeRequest, 1, group_ids=[group_id], include_authorized_operations=True
+        )
+        for name, group_id in group_ids.items()
+    } | {"deleted": ask_normalized(broker, DeleteGroupsRequest, groups_names=[group])}

@@ -8,28 +8,28 @@ from kafka.protocol.admin import DeleteGroupsRequest, DescribeGroupsRequest, Lis
 
 from chronik.testing import wait_for
 
-from ..broker import READY_SECONDS, Broker, code
+from ..broker import READY_SECONDS, Broker, error_name
 from ..configs import GROUP, SET, alter
-from ..groups import commit, committed, join
-from ..members import LEAVES, LEAVES_FOR_NOW, beat, share_beat
+from ..groups import commit, fetch_offsets, join
+from ..members import LEAVE_EPOCH, STATIC_LEAVE_EPOCH, consumer_heartbeat, share_heartbeat
 from ..messages import ConsumerGroupDescribeRequest, StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest
-from ..normalize import normalize, reply
+from ..normalize import ask_normalized, normalize
 
-NOTHING: dict[str, Any] = {"active_tasks": [], "standby_tasks": [], "warmup_tasks": []}
+NO_TASKS: dict[str, Any] = {"active_tasks": [], "standby_tasks": [], "warmup_tasks": []}
 
 
 def joining(broker: Broker) -> Any:
     """The tasks come with a later heartbeat, when Kafka has looked at the topics."""
-    topic, group = broker.topic(partitions=2), broker.name()
+    topic, group = broker.topic(partitions=2), broker.unique_name()
     return {
-        "first": _beat(broker, group, "m", 0, **_joins(topic)),
-        "described": reply(broker, StreamsGroupDescribeRequest, group_ids=[broker.name("unknown")]),
-        "leaves": _beat(broker, group, "m", LEAVES),
+        "first": _streams_heartbeat(broker, group, "m", 0, **_join_fields(topic)),
+        "described": ask_normalized(broker, StreamsGroupDescribeRequest, group_ids=[broker.unique_name("unknown")]),
+        "leaves": _streams_heartbeat(broker, group, "m", LEAVE_EPOCH),
     }
 
 
 def wrong_beats(broker: Broker) -> Any:
-    good = _joins(broker.topic())
+    good = _join_fields(broker.create_topic())
     changes: dict[str, dict[str, Any]] = {
         "no_topology": {"topology": None},
         "no_rebalance_timeout": {"rebalance_timeout_ms": -1},
@@ -38,60 +38,70 @@ def wrong_beats(broker: Broker) -> Any:
         "tasks": {"active_tasks": [{"subtopology_id": "0", "partitions": [0]}]},
         "warmup_tasks": {"warmup_tasks": [{"subtopology_id": "0", "partitions": [0]}]},
         "offsets_of_tasks": {"task_offsets": []},
-        "unknown_topic": {"topology": _topology(_part("0", source_topics=[broker.name("unknown")]))},
+        "unknown_topic": {"topology": _topology(_subtopology("0", source_topics=[broker.unique_name("unknown")]))},
         "empty_instance": {"instance_id": ""},
         "instance": {"instance_id": "i"},
         "empty_rack": {"rack_id": ""},
     }
-    return {name: _beat(broker, broker.name(), "m", 0, **good | change) for name, change in changes.items()} | {
-        "no_group": _beat(broker, "", "m", 0, **good),
-        "no_member": _beat(broker, broker.name(), "", 0, **good),
-        "unknown_group": _beat(broker, broker.name(), "m", 1),
-        "leaves_unknown_group": _beat(broker, broker.name(), "m", LEAVES),
-        "leaves_for_now": _beat(broker, broker.name(), "m", LEAVES_FOR_NOW),
-        "epoch_minus_3": _beat(broker, broker.name(), "m", -3),
+    return {
+        name: _streams_heartbeat(broker, broker.name(), "m", 0, **good | change) for name, change in changes.items()
+    } | {
+        "no_group": _streams_heartbeat(broker, "", "m", 0, **good),
+        "no_member": _streams_heartbeat(broker, broker.unique_name(), "", 0, **good),
+        "unknown_group": _streams_heartbeat(broker, broker.unique_name(), "m", 1),
+        "leaves_unknown_group": _streams_heartbeat(broker, broker.unique_name(), "m", LEAVE_EPOCH),
+        "leaves_for_now": _streams_heartbeat(broker, broker.unique_name(), "m", STATIC_LEAVE_EPOCH),
+        "epoch_minus_3": _streams_heartbeat(broker, broker.unique_name(), "m", -3),
     }
 
 
 def wrong_topologies(broker: Broker) -> Any:
     """What can never run, and what does not run with the topics there are."""
-    one, two = broker.topic(partitions=1), broker.topic(partitions=2)
+    one_partition, two_partitions = broker.create_topic(partitions=1), broker.create_topic(partitions=2)
     copartitioned = {"copartition_groups": [{"source_topics": [0, 1]}]}
     topologies = {
-        "pattern": [_part("0", source_topics=[one], source_topic_regex=["x.*"])],
-        "changelog_with_a_size": [_part("0", source_topics=[one], state_changelog_topics=[_topic("c", 3)])],
+        "pattern": [_subtopology("0", source_topics=[one_partition], source_topic_regex=["x.*"])],
+        "changelog_with_a_size": [
+            _subtopology("0", source_topics=[one_partition], state_changelog_topics=[_topic("c", 3)])
+        ],
         "repartition_topic_that_nobody_writes": [
-            _part("0", source_topics=[one], repartition_source_topics=[_topic("r")])
+            _subtopology("0", source_topics=[one_partition], repartition_source_topics=[_topic("r")])
         ],
         "circle": [
-            _part("0", repartition_source_topics=[_topic("a")], repartition_sink_topics=["b"]),
-            _part("1", repartition_source_topics=[_topic("b")], repartition_sink_topics=["a"]),
+            _subtopology("0", repartition_source_topics=[_topic("a")], repartition_sink_topics=["b"]),
+            _subtopology("1", repartition_source_topics=[_topic("b")], repartition_sink_topics=["a"]),
         ],
-        "joined_topics_of_other_sizes": [_part("0", source_topics=[one, two], **copartitioned)],
-        "joined_topics_of_one_size": [_part("0", source_topics=[one, broker.topic()], **copartitioned)],
+        "joined_topics_of_other_sizes": [
+            _subtopology("0", source_topics=[one_partition, two_partitions], **copartitioned)
+        ],
+        "joined_topics_of_one_size": [
+            _subtopology("0", source_topics=[one_partition, broker.create_topic()], **copartitioned)
+        ],
         "changelog_that_is_there_in_another_size": [
-            _part("0", source_topics=[two], state_changelog_topics=[_topic(one)])
+            _subtopology("0", source_topics=[two_partitions], state_changelog_topics=[_topic(one_partition)])
         ],
     }
     return {
-        name: _beat(broker, broker.name(), "m", 0, **_joins(one) | {"topology": _topology(*subtopologies)})
+        name: _streams_heartbeat(
+            broker, broker.name(), "m", 0, **_join_fields(one_partition) | {"topology": _topology(*subtopologies)}
+        )
         for name, subtopologies in topologies.items()
     }
 
 
 def an_application(broker: Broker) -> Any:
     """Two threads of one process count orders: its topics are made, and what others may do with its group."""
-    orders, group = broker.topic(partitions=4), _group_at_once(broker)
-    counts, again = broker.name("counts"), broker.name("again")
+    orders, group = broker.create_topic(partitions=4), _group_without_delays(broker)
+    counts, repartition = broker.unique_name("counts"), broker.unique_name("again")
     subtopologies = (
-        _part("0", source_topics=[orders], repartition_sink_topics=[again]),
-        _part("1", repartition_source_topics=[_topic(again)], state_changelog_topics=[_topic(counts)]),
+        _subtopology("0", source_topics=[orders], repartition_sink_topics=[repartition]),
+        _subtopology("1", repartition_source_topics=[_topic(repartition)], state_changelog_topics=[_topic(counts)]),
     )
-    threads = [_Thread(broker, group, name, _topology(*subtopologies)) for name in ("a", "b")]
+    threads = [_StreamThread(broker, group, name, _topology(*subtopologies)) for name in ("a", "b")]
 
     def is_settled() -> bool:
         for thread in threads:
-            thread.beat()
+            thread.heartbeat()
         described = broker.ask(StreamsGroupDescribeRequest, group_ids=[group]).groups[0]
         return bool(described.group_state == "Stable" and all(len(thread.active) == 4 for thread in threads))
 
@@ -99,56 +109,67 @@ def an_application(broker: Broker) -> Any:
     thread = threads[0]
     results = {
         "tasks": sorted(task for thread in threads for task in thread.active),
-        "described": _described(broker, group),
-        "described_as_classic": reply(broker, DescribeGroupsRequest, 6, groups=[group]),
-        "described_as_consumers": reply(broker, ConsumerGroupDescribeRequest, group_ids=[group]),
-        "listed": _listed(broker, group),
-        "joined_as_classic": code(join(broker, group)),
-        "joined_by_a_consumer": code(
-            beat(broker, group, "c", 0, rebalance_timeout_ms=9, topic_partitions=[], subscribed_topic_names=[orders])
+        "described": _describe_group(broker, group),
+        "described_as_classic": ask_normalized(broker, DescribeGroupsRequest, 6, groups=[group]),
+        "described_as_consumers": ask_normalized(broker, ConsumerGroupDescribeRequest, group_ids=[group]),
+        "listed": _list_group(broker, group),
+        "joined_as_classic": error_name(join(broker, group)),
+        "joined_by_a_consumer": error_name(
+            consumer_heartbeat(
+                broker, group, "c", 0, rebalance_timeout_ms=9, topic_partitions=[], subscribed_topic_names=[orders]
+            )
         ),
-        "joined_by_a_sharer": code(share_beat(broker, group, "c", 0, subscribed_topic_names=[orders])),
-        "deleted": reply(broker, DeleteGroupsRequest, groups_names=[group]),
-        "committed": _commits(broker, group, orders, "a", thread.epoch),
-        "committed_at_an_epoch_to_come": _commits(broker, group, orders, "a", thread.epoch + 1),
-        "committed_at_an_old_epoch": _commits(broker, group, orders, "a", 0),
-        "committed_by_nobody": _commits(broker, group, orders, "", -1),
-        "read_with_another_epoch": normalize(committed(broker, group, orders, member_id="a", member_epoch=99)),
-        "epoch_to_come": _beat(broker, group, "a", thread.epoch + 1),
-        "unknown_member": _beat(broker, group, "c", thread.epoch),
-        "unknown_tasks": _beat(
-            broker, group, "a", thread.epoch, **NOTHING | {"active_tasks": [{"subtopology_id": "1", "partitions": [4]}]}
+        "joined_by_a_sharer": error_name(share_heartbeat(broker, group, "c", 0, subscribed_topic_names=[orders])),
+        "deleted": ask_normalized(broker, DeleteGroupsRequest, groups_names=[group]),
+        "committed": _commit_as(broker, group, orders, "a", thread.epoch),
+        "committed_at_an_epoch_to_come": _commit_as(broker, group, orders, "a", thread.epoch + 1),
+        "committed_at_an_old_epoch": _commit_as(broker, group, orders, "a", 0),
+        "committed_by_nobody": _commit_as(broker, group, orders, "", -1),
+        "read_with_another_epoch": normalize(fetch_offsets(broker, group, orders, member_id="a", member_epoch=99)),
+        "epoch_to_come": _streams_heartbeat(broker, group, "a", thread.epoch + 1),
+        "unknown_member": _streams_heartbeat(broker, group, "c", thread.epoch),
+        "unknown_tasks": _streams_heartbeat(
+            broker,
+            group,
+            "a",
+            thread.epoch,
+            **NO_TASKS | {"active_tasks": [{"subtopology_id": "1", "partitions": [4]}]},
         ),
-        "another_topology": _beat(broker, group, "c", 0, **_joins(orders)),
-        "topology_later": _beat(broker, group, "a", thread.epoch, topology=_topology(*subtopologies)),
-        "leaves": _beat(broker, group, "a", LEAVES),
-        "leaves_again": _beat(broker, group, "a", LEAVES),
+        "another_topology": _streams_heartbeat(broker, group, "c", 0, **_join_fields(orders)),
+        "topology_later": _streams_heartbeat(broker, group, "a", thread.epoch, topology=_topology(*subtopologies)),
+        "leaves": _streams_heartbeat(broker, group, "a", LEAVE_EPOCH),
+        "leaves_again": _streams_heartbeat(broker, group, "a", LEAVE_EPOCH),
     }
-    _beat(broker, group, "b", LEAVES)
+    _streams_heartbeat(broker, group, "b", LEAVE_EPOCH)
     return results | {
-        "empty": _described(broker, group),
-        "committed_without_members": _commits(broker, group, orders, "", -1),
-        "joined_by_a_consumer_when_empty": code(
-            beat(broker, group, "c", 0, rebalance_timeout_ms=9, topic_partitions=[], subscribed_topic_names=[orders])
+        "empty": _describe_group(broker, group),
+        "committed_without_members": _commit_as(broker, group, orders, "", -1),
+        "joined_by_a_consumer_when_empty": error_name(
+            consumer_heartbeat(
+                broker, group, "c", 0, rebalance_timeout_ms=9, topic_partitions=[], subscribed_topic_names=[orders]
+            )
         ),
-        "deleted_when_empty": reply(broker, DeleteGroupsRequest, groups_names=[group]),
+        "deleted_when_empty": ask_normalized(broker, DeleteGroupsRequest, groups_names=[group]),
     }
 
 
 def a_classic_group_before_and_after(broker: Broker) -> Any:
     """Offsets without members make a classic group, which makes room, and so does an empty streams group."""
-    topic, group = broker.topic(), _group_at_once(broker)
+    topic, group = broker.topic(), _group_without_delays(broker)
     commit(broker, group, topic, 7)
-    results = {"joined": _beat(broker, group, "m", 0, **_joins(topic)), "listed": _listed(broker, group)}
-    _beat(broker, group, "m", LEAVES)
+    results = {
+        "joined": _streams_heartbeat(broker, group, "m", 0, **_join_fields(topic)),
+        "listed": _list_group(broker, group),
+    }
+    _streams_heartbeat(broker, group, "m", LEAVE_EPOCH)
     return results | {
-        "joined_as_classic": code(join(broker, group)),
-        "offsets": normalize(committed(broker, group, topic)),
-        "listed_at_last": _listed(broker, group),
+        "joined_as_classic": error_name(join(broker, group)),
+        "offsets": normalize(fetch_offsets(broker, group, topic)),
+        "listed_at_last": _list_group(broker, group),
     }
 
 
-class _Thread:
+class _StreamThread:
     """A member that takes and gives up tasks as it is told."""
 
     def __init__(self, broker: Broker, group: str, name: str, topology: dict[str, Any]) -> None:
@@ -156,9 +177,9 @@ class _Thread:
         self._topology: dict[str, Any] = {"topology": topology, "process_id": "process", "rebalance_timeout_ms": 30_000}
         self.epoch, self.active = 0, list[tuple[str, int]]()
 
-    def beat(self) -> None:
+    def heartbeat(self) -> None:
         tasks = [{"subtopology_id": subtopology, "partitions": [number]} for subtopology, number in self.active]
-        fields = NOTHING | {"active_tasks": tasks} | (self._topology if self.epoch == 0 else {})
+        fields = NO_TASKS | {"active_tasks": tasks} | (self._topology if self.epoch == 0 else {})
         response = self._broker.ask(
             StreamsGroupHeartbeatRequest,
             0,
@@ -168,7 +189,7 @@ class _Thread:
             endpoint_information_epoch=0,
             **fields,
         )
-        assert response.error_code == 0, f"{code(response)}: {response.error_message}"
+        assert response.error_code == 0, f"{error_name(response)}: {response.error_message}"
         self.epoch = response.member_epoch
         if response.active_tasks is not None:
             self.active = [
@@ -178,33 +199,33 @@ class _Thread:
             ]
 
 
-def _group_at_once(broker: Broker) -> str:
+def _group_without_delays(broker: Broker) -> str:
     """The name of a group that waits for nobody."""
-    group = broker.name("application")
+    group = broker.unique_name("application")
     assert alter(broker, GROUP, group, ("streams.initial.rebalance.delay.ms", SET, "0")) == "NONE"
     assert alter(broker, GROUP, group, ("streams.assignment.interval.ms", SET, "0")) == "NONE"
-    broker.settle()
+    broker.wait_for_metadata()
     return group
 
 
-def _described(broker: Broker, group: str) -> Any:
+def _describe_group(broker: Broker, group: str) -> Any:
     """Which thread has which task is the assignor's affair."""
-    left_out = ("active_tasks", "process_id")
-    return reply(broker, StreamsGroupDescribeRequest, None, *left_out, group_ids=[group])
+    omitted = ("active_tasks", "process_id")
+    return ask_normalized(broker, StreamsGroupDescribeRequest, None, *omitted, group_ids=[group])
 
 
-def _listed(broker: Broker, group: str) -> Any:
+def _list_group(broker: Broker, group: str) -> Any:
     groups = broker.ask(ListGroupsRequest).groups
-    return [normalize(one) for one in groups if one.group_id == group]
+    return [normalize(listing) for listing in groups if listing.group_id == group]
 
 
-def _commits(broker: Broker, group: str, topic: str, member: str, epoch: int) -> str:
+def _commit_as(broker: Broker, group: str, topic: str, member: str, epoch: int) -> str:
     return commit(broker, group, topic, member_id=member, generation_id_or_member_epoch=epoch)
 
 
-def _beat(broker: Broker, group: str, member: str, epoch: int, **fields: Any) -> Any:
+def _streams_heartbeat(broker: Broker, group: str, member: str, epoch: int, **fields: Any) -> Any:
     fields = {"endpoint_information_epoch": 0} | fields
-    response = reply(
+    response = ask_normalized(
         broker, StreamsGroupHeartbeatRequest, 0, group_id=group, member_id=member, member_epoch=epoch, **fields
     )
     if isinstance(response, dict):
@@ -212,16 +233,16 @@ def _beat(broker: Broker, group: str, member: str, epoch: int, **fields: Any) ->
     return response
 
 
-def _joins(topic: str) -> dict[str, Any]:
-    topology = _topology(_part("0", source_topics=[topic]))
-    return NOTHING | {"rebalance_timeout_ms": 30_000, "process_id": "process", "topology": topology}
+def _join_fields(topic: str) -> dict[str, Any]:
+    topology = _topology(_subtopology("0", source_topics=[topic]))
+    return NO_TASKS | {"rebalance_timeout_ms": 30_000, "process_id": "process", "topology": topology}
 
 
 def _topology(*subtopologies: dict[str, Any]) -> dict[str, Any]:
     return {"epoch": 0, "subtopologies": list(subtopologies)}
 
 
-def _part(name: str, **fields: Any) -> dict[str, Any]:
+def _subtopology(name: str, **fields: Any) -> dict[str, Any]:
     return {"subtopology_id": name} | fields
 
 

@@ -8,31 +8,34 @@ from kafka.protocol.admin import AlterClientQuotasRequest
 from kafka.protocol.producer import ProduceRequest
 
 from ..batches import batch
-from ..broker import Broker, code
-from ..partition import fetch_entry, fetch_topics, now, plain, produce
+from ..broker import Broker, error_name
+from ..partition import fetch_entry, fetch_topics, now_ms, produce, valid_batch
 
-LARGE = 50_000
+LARGE_VALUE_BYTES = 50_000
 
 
 def writing(broker: Broker) -> Any:
     """The first write is above the limit, and done."""
-    with _limited(broker, "producer_byte_rate") as client:
+    with _client_with_quota(broker, "producer_byte_rate") as client:
         topic = broker.topic()
-        data = {"name": topic, "partition_data": [{"index": 0, "records": _large()}]}
+        data = {"name": topic, "partition_data": [{"index": 0, "records": _large_batch()}]}
         response = client.ask(ProduceRequest, 12, acks=-1, timeout_ms=9000, transactional_id=None, topic_data=[data])
-        return {"waits": response.throttle_time_ms > 0, "code": code(response.responses[0].partition_responses[0])}
+        return {
+            "waits": response.throttle_time_ms > 0,
+            "code": error_name(response.responses[0].partition_responses[0]),
+        }
 
 
 def reading(broker: Broker) -> Any:
     """The first answer is above the limit; the second says how long to wait."""
     topic = broker.topic()
-    produce(broker, topic, _large())
-    with _limited(broker, "consumer_byte_rate") as client:
+    produce(broker, topic, _large_batch())
+    with _client_with_quota(broker, "consumer_byte_rate") as client:
         responses = [fetch_topics(client, [fetch_entry(topic)]) for _ in range(2)]
     return [
         {
             "waits": response.throttle_time_ms > 0,
-            "brings": [len(one.partitions[0].records or b"") > 0 for one in response.responses],
+            "brings": [len(result.partitions[0].records or b"") > 0 for result in response.responses],
         }
         for response in responses
     ]
@@ -40,19 +43,19 @@ def reading(broker: Broker) -> Any:
 
 def below_the_limit(broker: Broker) -> Any:
     topic = broker.topic()
-    with _limited(broker, "producer_byte_rate", 1e9) as client:
-        return code(produce(client, topic, plain()))
+    with _client_with_quota(broker, "producer_byte_rate", 1e9) as client:
+        return error_name(produce(client, topic, valid_batch()))
 
 
-def _limited(broker: Broker, key: str, rate: float = 5000.0) -> Broker:
+def _client_with_quota(broker: Broker, key: str, rate: float = 5000.0) -> Broker:
     """A client with a quota of its own."""
     name = broker.name("client")
     entry = {"entity": [{"entity_type": "client-id", "entity_name": name}]}
     entry["ops"] = [{"key": key, "value": rate, "remove": False}]
-    assert code(broker.ask(AlterClientQuotasRequest, entries=[entry], validate_only=False).entries[0]) == "NONE"
-    broker.settle()
+    assert error_name(broker.ask(AlterClientQuotasRequest, entries=[entry], validate_only=False).entries[0]) == "NONE"
+    broker.wait_for_metadata()
     return Broker(broker.address, name)
 
 
-def _large() -> bytes:
-    return batch([(b"k", b"x" * LARGE, now())])
+def _large_batch() -> bytes:
+    return batch([(b"k", b"x" * LARGE_VALUE_BYTES, now_ms())])

@@ -4,8 +4,20 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..broker import Broker, code
-from ..configs import APPEND, DELETE, SET, SUBTRACT, TOPIC, VALUES, alter, describe, replace, shown, tried
+from ..broker import Broker, error_name
+from ..configs import (
+    APPEND,
+    DELETE,
+    SAMPLE_VALUES,
+    SET,
+    SUBTRACT,
+    TOPIC,
+    alter,
+    describe,
+    probe_values,
+    read_configs,
+    replace,
+)
 from ..normalize import normalize
 
 VALUES_BY_KEY = {
@@ -24,17 +36,17 @@ VALUES_BY_KEY = {
 
 def keys(broker: Broker) -> Any:
     """Values, types, sources and synonyms."""
-    return normalize(describe(broker, TOPIC, broker.topic(), include_synonyms=True))["configs"]
+    return normalize(describe(broker, TOPIC, broker.create_topic(), include_synonyms=True))["configs"]
 
 
 def values(broker: Broker) -> Any:
     """The same dozen of values for every key."""
     topic = broker.topic()
-    return tried(broker, TOPIC, topic, dict.fromkeys(sorted(shown(broker, TOPIC, topic)), VALUES))
+    return probe_values(broker, TOPIC, topic, dict.fromkeys(sorted(read_configs(broker, TOPIC, topic)), SAMPLE_VALUES))
 
 
 def values_of_some_keys(broker: Broker) -> Any:
-    return tried(broker, TOPIC, broker.topic(), VALUES_BY_KEY)
+    return probe_values(broker, TOPIC, broker.create_topic(), VALUES_BY_KEY)
 
 
 def keys_that_fit_together(broker: Broker) -> Any:
@@ -50,8 +62,10 @@ def keys_that_fit_together(broker: Broker) -> Any:
     }
     return {
         name: {
-            "at_creation": code(broker.create(broker.name(), configs)),
-            "later": alter(broker, TOPIC, broker.topic(), *((key, SET, value) for key, value in configs.items())),
+            "at_creation": error_name(broker.try_create_topic(broker.unique_name(), configs)),
+            "later": alter(
+                broker, TOPIC, broker.create_topic(), *((key, SET, value) for key, value in configs.items())
+            ),
         }
         for name, configs in pairs.items()
     }
@@ -80,7 +94,7 @@ def operations(broker: Broker) -> Any:
         "key_twice": alter(broker, TOPIC, topic, ("retention.ms", SET, "1"), ("retention.ms", SET, "2")),
         "one_good_one_bad": alter(broker, TOPIC, topic, ("retention.ms", SET, "1"), ("segment.ms", SET, "x")),
         "nothing": alter(broker, TOPIC, topic),
-        "left": shown(broker, TOPIC, topic, "cleanup.policy", "retention.ms", "segment.ms"),
+        "left": read_configs(broker, TOPIC, topic, "cleanup.policy", "retention.ms", "segment.ms"),
     }
 
 
@@ -88,18 +102,18 @@ def replacement(broker: Broker) -> Any:
     """The older request, which takes back what it does not name."""
     topic = broker.topic({"cleanup.policy": "compact", "segment.ms": "9000"})
     return {
-        "trial": replace(broker, TOPIC, topic, {"retention.ms": "5"}, trial=True),
-        "before": shown(broker, TOPIC, topic, "cleanup.policy", "retention.ms"),
+        "trial": replace(broker, TOPIC, topic, {"retention.ms": "5"}, validate_only=True),
+        "before": read_configs(broker, TOPIC, topic, "cleanup.policy", "retention.ms"),
         "bad": replace(broker, TOPIC, topic, {"retention.ms": "x"}),
         "null": replace(broker, TOPIC, topic, {"retention.ms": None}),
         "unknown": replace(broker, TOPIC, topic, {"no.such.key": "1"}),
         "good": replace(broker, TOPIC, topic, {"retention.ms": "5"}),
-        "after": shown(broker, TOPIC, topic, "cleanup.policy", "retention.ms", "segment.ms"),
+        "after": read_configs(broker, TOPIC, topic, "cleanup.policy", "retention.ms", "segment.ms"),
     }
 
 
 def topics_that_are_none(broker: Broker) -> Any:
-    names = {"unknown": broker.name(), "empty": "", "bad": "a b", "cluster_metadata": "__cluster_metadata"}
+    names = {"unknown": broker.unique_name(), "empty": "", "bad": "a b", "cluster_metadata": "__cluster_metadata"}
     return {
         name: {
             "described": normalize(describe(broker, TOPIC, topic, ["retention.ms"])),

@@ -10,9 +10,9 @@ from kafka.protocol.admin.topics import DescribeTopicPartitionsRequest
 from kafka.protocol.metadata import MetadataRequest
 
 from ..broker import Broker
-from ..normalize import normalize, reply
+from ..normalize import ask_normalized, normalize
 
-NAMES = {
+UNAVAILABLE_NAMES = {
     "empty": "",
     "dot": ".",
     "dots": "..",
@@ -31,7 +31,7 @@ NAMES = {
 def creation(broker: Broker) -> Any:
     topic = broker.topic()
     cases: dict[str, dict[str, Any]] = {
-        "plain": {"name": broker.name()},
+        "plain": {"name": broker.unique_name()},
         "again": {"name": topic},
         "defaults": {"num_partitions": -1, "replication_factor": -1},
         "default_partitions": {"num_partitions": -1},
@@ -40,24 +40,30 @@ def creation(broker: Broker) -> Any:
         "no_replicas": {"replication_factor": 0},
         "minus_2_replicas": {"replication_factor": -2},
         "more_replicas_than_brokers": {"replication_factor": 9},
-        "begins_with_two_underscores": {"name": broker.name("__mine")},
-        "249_characters": {"name": "x" * (249 - len(broker.name())) + broker.name()},
+        "begins_with_two_underscores": {"name": broker.unique_name("__mine")},
+        "249_characters": {"name": "x" * (249 - len(broker.unique_name())) + broker.unique_name()},
     }
-    return {name: _made(broker.create(**{"name": broker.name()} | fields)) for name, fields in cases.items()}
+    return {
+        name: _creation_result(broker.try_create_topic(**{"name": broker.name()} | fields))
+        for name, fields in cases.items()
+    }
 
 
 def configuration_of_a_new_topic(broker: Broker) -> Any:
-    return normalize(broker.create(broker.name(), {"retention.ms": "7000"}))["configs"]
+    return normalize(broker.try_create_topic(broker.unique_name(), {"retention.ms": "7000"}))["configs"]
 
 
 def names_that_are_refused(broker: Broker) -> Any:
-    return {name: _made(broker.create(topic)) for name, topic in NAMES.items()}
+    return {name: _creation_result(broker.try_create_topic(topic)) for name, topic in UNAVAILABLE_NAMES.items()}
 
 
 def names_that_collide(broker: Broker) -> Any:
     """Metrics write a dot as an underscore."""
-    first = broker.topic(name=broker.name("a.b_c"))
-    return [_made(broker.create(first.replace(*swap))) for swap in ((".", "_"), ("_", "."), ("a.b_c", "a_b.c"))]
+    first = broker.create_topic(name=broker.name("a.b_c"))
+    return [
+        _creation_result(broker.try_create_topic(first.replace(*swap)))
+        for swap in ((".", "_"), ("_", "."), ("a.b_c", "a_b.c"))
+    ]
 
 
 def creation_with_assignments(broker: Broker) -> Any:
@@ -75,57 +81,59 @@ def creation_with_assignments(broker: Broker) -> Any:
     def create(replicas: dict[int, list[int]], **fields: Any) -> Any:
         assignments = [{"partition_index": number, "broker_ids": brokers} for number, brokers in replicas.items()]
         fields = {"num_partitions": -1, "replication_factor": -1} | fields
-        return _made(broker.create(broker.name(), assignments=assignments, **fields))
+        return _creation_result(broker.try_create_topic(broker.unique_name(), assignments=assignments, **fields))
 
-    one = {0: [node]}
+    single_partition = {0: [node]}
     return {name: create(replicas) for name, replicas in cases.items()} | {
-        "with_a_count": create(one, num_partitions=1),
-        "with_a_factor": create(one, replication_factor=1),
+        "with_a_count": create(single_partition, num_partitions=1),
+        "with_a_factor": create(single_partition, replication_factor=1),
     }
 
 
 def only_validated(broker: Broker) -> Any:
-    topic, existing = broker.name(), broker.topic()
+    topic, existing = broker.unique_name(), broker.topic()
     defaults = {"num_partitions": 2, "replication_factor": 1, "assignments": [], "configs": []}
 
     def create(name: str, **fields: Any) -> Any:
         topics = [{"name": name} | defaults | fields]
         response = broker.ask(CreateTopicsRequest, topics=topics, timeout_ms=5000, validate_only=True)
-        return _made(response.topics[0])
+        return _creation_result(response.topics[0])
 
     return {
         "new": create(topic),
         "there": create(existing),
         "too_many_replicas": create(topic, replication_factor=9),
-        "is_made": reply(broker, MetadataRequest, topics=[{"name": topic}], allow_auto_topic_creation=False)["topics"],
+        "is_made": ask_normalized(broker, MetadataRequest, topics=[{"name": topic}], allow_auto_topic_creation=False)[
+            "topics"
+        ],
     }
 
 
 def creation_of_several(broker: Broker) -> Any:
     """One name twice: none of them is made."""
-    twice, once = broker.name("twice"), broker.name("once")
+    twice, once = broker.unique_name("twice"), broker.unique_name("once")
     topics = [
         {"name": name, "num_partitions": 1, "replication_factor": 1, "assignments": [], "configs": []}
         for name in (twice, once, twice)
     ]
     return {
-        "twice": reply(broker, CreateTopicsRequest, 4, topics=topics, timeout_ms=5000),
-        "without_waiting": reply(broker, CreateTopicsRequest, topics=topics[:1], timeout_ms=0),
-        "nothing": reply(broker, CreateTopicsRequest, topics=[], timeout_ms=5000),
+        "twice": ask_normalized(broker, CreateTopicsRequest, 4, topics=topics, timeout_ms=5000),
+        "without_waiting": ask_normalized(broker, CreateTopicsRequest, topics=topics[:1], timeout_ms=0),
+        "nothing": ask_normalized(broker, CreateTopicsRequest, topics=[], timeout_ms=5000),
     }
 
 
 def more_partitions(broker: Broker) -> Any:
     topic, node = broker.topic(partitions=2), broker.ask(MetadataRequest, topics=[]).brokers[0].node_id
 
-    def grow(count: int, *replicas: list[int], name: str = topic, only_validated: bool = False) -> Any:
+    def grow(count: int, *replicas: list[int], name: str = topic, validate_only: bool = False) -> Any:
         assignments = [{"broker_ids": brokers} for brokers in replicas] or None
         topics = [{"name": name, "count": count, "assignments": assignments}]
-        response = broker.ask(CreatePartitionsRequest, topics=topics, timeout_ms=5000, validate_only=only_validated)
+        response = broker.ask(CreatePartitionsRequest, topics=topics, timeout_ms=5000, validate_only=validate_only)
         return normalize(response.results[0])
 
     return {
-        "validated": grow(3, only_validated=True),
+        "validated": grow(3, validate_only=True),
         "one_more": grow(3),
         "as_many": grow(3),
         "fewer": grow(1),
@@ -139,16 +147,16 @@ def more_partitions(broker: Broker) -> Any:
         "no_broker": grow(5, []),
         "unknown_topic": grow(5, name=broker.name()),
         "topic_without_a_name": grow(5, name=""),
-        "internal": grow(60, name="__consumer_offsets", only_validated=True),
+        "internal": grow(60, name="__consumer_offsets", validate_only=True),
     }
 
 
 def deletion(broker: Broker) -> Any:
-    by_name, by_id, twice = (broker.topic() for _ in range(3))
+    by_name, by_id, twice = (broker.create_topic() for _ in range(3))
     topic_id = broker.topic_id(by_id)
 
     def delete(*topics: dict[str, Any]) -> Any:
-        return reply(broker, DeleteTopicsRequest, topics=list(topics), timeout_ms=5000)
+        return ask_normalized(broker, DeleteTopicsRequest, topics=list(topics), timeout_ms=5000)
 
     return {
         "by_name": delete({"name": by_name}),
@@ -166,7 +174,9 @@ def deletion(broker: Broker) -> Any:
 
 def deletion_in_old_versions(broker: Broker) -> Any:
     return {
-        version: reply(broker, DeleteTopicsRequest, version, topic_names=[broker.topic(), "none"], timeout_ms=5000)
+        version: ask_normalized(
+            broker, DeleteTopicsRequest, version, topic_names=[broker.create_topic(), "none"], timeout_ms=5000
+        )
         for version in (1, 4, 5)
     }
 
@@ -176,7 +186,7 @@ def metadata(broker: Broker) -> Any:
     cases = {
         "one": {"name": topic},
         "by_id": {"name": None, "topic_id": broker.topic_id(topic)},
-        "unknown": {"name": broker.name("unknown")},
+        "unknown": {"name": broker.unique_name("unknown")},
         "unknown_id": {"name": None, "topic_id": uuid.UUID(int=77)},
         "name_and_unknown_id": {"name": topic, "topic_id": uuid.UUID(int=77)},
         "bad_name": {"name": "a b"},
@@ -184,7 +194,7 @@ def metadata(broker: Broker) -> Any:
         "internal": {"name": "__transaction_state"},
     }
     fields = {"allow_auto_topic_creation": False, "include_topic_authorized_operations": True}
-    responses = {name: broker.ask(MetadataRequest, topics=[wanted], **fields) for name, wanted in cases.items()}
+    responses = {name: broker.ask(MetadataRequest, topics=[entry], **fields) for name, entry in cases.items()}
     return {name: normalize(response.topics[0]) for name, response in responses.items() if name != "internal"} | {
         "internal": normalize(responses["internal"].topics[0], "partitions"),
         "all_of_one": normalize(responses["one"]),
@@ -193,24 +203,27 @@ def metadata(broker: Broker) -> Any:
 
 def internal_topics(broker: Broker) -> Any:
     """Those that a client sees when it asks for all."""
-    everything = broker.ask(MetadataRequest, topics=None, allow_auto_topic_creation=False).topics
-    own = {one.name: one.is_internal for one in everything if one.name.startswith("__")}
-    return {name: own[name] for name in sorted(own) if not name.startswith("__mine")}
+    all_topics = broker.ask(MetadataRequest, topics=None, allow_auto_topic_creation=False).topics
+    is_internal = {topic.name: topic.is_internal for topic in all_topics if topic.name.startswith("__")}
+    return {name: is_internal[name] for name in sorted(is_internal) if not name.startswith("__mine")}
 
 
 def metadata_makes_topics(broker: Broker) -> Any:
-    names = [broker.name("made"), "a b", ""]
+    names = [broker.unique_name("made"), "a b", ""]
     fields = {"topics": [{"name": name} for name in names], "allow_auto_topic_creation": True}
-    return reply(broker, MetadataRequest, **fields)["topics"]
+    return ask_normalized(broker, MetadataRequest, **fields)["topics"]
 
 
 def metadata_in_old_versions(broker: Broker) -> Any:
     topic = broker.topic()
-    return {version: reply(broker, MetadataRequest, version, topics=[{"name": topic}]) for version in (0, 1, 5, 9, 12)}
+    return {
+        version: ask_normalized(broker, MetadataRequest, version, topics=[{"name": topic}])
+        for version in (0, 1, 5, 9, 12)
+    }
 
 
 def pages_of_partitions(broker: Broker) -> Any:
-    first, second = broker.topic(name=broker.name("a"), partitions=3), broker.topic(name=broker.name("b"))
+    first, second = broker.create_topic(name=broker.name("a"), partitions=3), broker.create_topic(name=broker.name("b"))
 
     def describe(*names: str, limit: int = 2000, cursor: tuple[str, int] | None = None) -> Any:
         cursor_entry = {"topic_name": cursor[0], "partition_index": cursor[1]} if cursor else None
@@ -219,7 +232,7 @@ def pages_of_partitions(broker: Broker) -> Any:
             "response_partition_limit": limit,
             "cursor": cursor_entry,
         }
-        return reply(broker, DescribeTopicPartitionsRequest, **fields)
+        return ask_normalized(broker, DescribeTopicPartitionsRequest, **fields)
 
     return {
         "all": describe(second, first),
@@ -228,11 +241,11 @@ def pages_of_partitions(broker: Broker) -> Any:
         "beyond_the_topic": describe(first, second, cursor=(first, 9)),
         "none_allowed": describe(first, limit=0),
         "negative_cursor": describe(first, cursor=(first, -1)),
-        "unknown": describe(broker.name("unknown")),
+        "unknown": describe(broker.unique_name("unknown")),
         "bad_name": describe("a b"),
     }
 
 
-def _made(topic: Any) -> Any:
+def _creation_result(topic: Any) -> Any:
     """What is said about a new topic, without its configuration, which is the same for all."""
     return normalize(topic, "configs")

@@ -41,19 +41,19 @@ from kafka.protocol.producer import (
     TxnOffsetCommitRequest,
 )
 
-from ..broker import Broker, fitting
-from ..groups import commit, joined
-from ..normalize import reply
-from ..partition import leader_epoch, plain, produce
-from ..transactions import Transaction
+from ..broker import Broker, fields_for_version
+from ..groups import commit, join_and_sync
+from ..normalize import ask_normalized
+from ..partition import leader_epoch, produce, valid_batch
+from ..transactions import TransactionalProducer
 
 # What to send, or how to get at it where every request needs something new.
 Fields = dict[str, Any] | Callable[[], dict[str, Any]]
 
 
 def records(broker: Broker) -> Any:
-    topic = _topic(broker)
-    produce(broker, topic["name"], plain(3))
+    topic = _create_topic_entry(broker)
+    produce(broker, topic["name"], valid_batch(3))
     epoch = leader_epoch(broker, topic["name"])
     partition_entry = {"partition": 0, "partition_index": 0, "fetch_offset": 0, "partition_max_bytes": 1 << 20}
     topic_fields = {
@@ -61,7 +61,7 @@ def records(broker: Broker) -> Any:
     }
 
     def write() -> dict[str, Any]:
-        topic = _topic(broker) | {"partition_data": [{"index": 0, "records": plain()}]}
+        topic = _create_topic_entry(broker) | {"partition_data": [{"index": 0, "records": valid_batch()}]}
         return {"acks": -1, "timeout_ms": 9000, "topic_data": [topic]}
 
     requests: dict[type[ApiMessage], Fields] = {
@@ -71,7 +71,7 @@ def records(broker: Broker) -> Any:
         DeleteRecordsRequest: {"timeout_ms": 9000, **topic_fields},
         ProduceRequest: write,
     }
-    return _in_every_version(broker, requests)
+    return _send_in_every_version(broker, requests)
 
 
 def topics(broker: Broker) -> Any:
@@ -81,52 +81,52 @@ def topics(broker: Broker) -> Any:
     resource = {"resource_type": 2, "resource_name": topic, "configuration_keys": ["segment.ms"], "configs": [key]}
 
     def delete() -> dict[str, Any]:
-        name = broker.topic()
+        name = broker.create_topic()
         return {"topic_names": [name], "topics": [{"name": name}], "timeout_ms": 9000}
 
-    made: dict[type[ApiMessage], Fields] = {
-        CreateTopicsRequest: lambda: {"topics": [new | {"name": broker.name()}], "timeout_ms": 9000}
+    creations: dict[type[ApiMessage], Fields] = {
+        CreateTopicsRequest: lambda: {"topics": [new | {"name": broker.unique_name()}], "timeout_ms": 9000}
     }
     requests: dict[type[ApiMessage], Fields] = {
         MetadataRequest: {"topics": [{"name": topic}]},
-        CreatePartitionsRequest: lambda: {"topics": [{"name": broker.topic(), "count": 2}], "timeout_ms": 9000},
+        CreatePartitionsRequest: lambda: {"topics": [{"name": broker.create_topic(), "count": 2}], "timeout_ms": 9000},
         DeleteTopicsRequest: delete,
         DescribeConfigsRequest: {"resources": [resource]},
         AlterConfigsRequest: {"resources": [resource]},
         IncrementalAlterConfigsRequest: {"resources": [resource]},
         ElectLeadersRequest: {"topic_partitions": [{"topic": topic, "partitions": [0]}]},
     }
-    return _in_every_version(broker, made, "configs") | _in_every_version(broker, requests)
+    return _send_in_every_version(broker, creations, "configs") | _send_in_every_version(broker, requests)
 
 
 def groups(broker: Broker) -> Any:
-    topic, group = _topic(broker), broker.name()
-    member = joined(broker, group).member_id
+    topic, group = _create_topic_entry(broker), broker.unique_name()
+    member = join_and_sync(broker, group).member_id
     partition_entry = {"partition_index": 0, "committed_offset": 2, "committed_metadata": "mine"}
-    of = {"group_id": group, "generation_id": 1, "generation_id_or_member_epoch": 1, "member_id": member}
-    read = {"group_id": group, "topics": [topic | {"partition_indexes": [0]}]}
+    member_fields = {"group_id": group, "generation_id": 1, "generation_id_or_member_epoch": 1, "member_id": member}
+    fetch_fields = {"group_id": group, "topics": [topic | {"partition_indexes": [0]}]}
 
     def leave() -> dict[str, Any]:
-        group = broker.name()
-        member = joined(broker, group).member_id
+        group = broker.unique_name()
+        member = join_and_sync(broker, group).member_id
         return {"group_id": group, "member_id": member, "members": [{"member_id": member}]}
 
     def delete() -> dict[str, Any]:
-        group = broker.name()
+        group = broker.unique_name()
         commit(broker, group, topic["name"])
         return {"groups_names": [group]}
 
     requests: dict[type[ApiMessage], Fields] = {
         FindCoordinatorRequest: {"key": group, "key_type": 0, "coordinator_keys": [group]},
-        HeartbeatRequest: of,
-        SyncGroupRequest: of | {"protocol_type": "consumer", "protocol_name": "range", "assignments": []},
-        OffsetCommitRequest: of | {"topics": [topic | {"partitions": [partition_entry]}]},
-        OffsetFetchRequest: read | {"groups": [read]},
+        HeartbeatRequest: member_fields,
+        SyncGroupRequest: member_fields | {"protocol_type": "consumer", "protocol_name": "range", "assignments": []},
+        OffsetCommitRequest: member_fields | {"topics": [topic | {"partitions": [partition_entry]}]},
+        OffsetFetchRequest: fetch_fields | {"groups": [fetch_fields]},
         DescribeGroupsRequest: {"groups": [group]},
         LeaveGroupRequest: leave,
         DeleteGroupsRequest: delete,
     }
-    return _in_every_version(broker, requests)
+    return _send_in_every_version(broker, requests)
 
 
 def transactions(broker: Broker) -> Any:
@@ -135,39 +135,45 @@ def transactions(broker: Broker) -> Any:
     offsets = {"topics": [{"name": topic, "partitions": [partition_entry]}], "group_id": "group"}
 
     def begin() -> dict[str, Any]:
-        one = Transaction(broker)
-        one.write(topic)
-        one.add_offsets("group")
-        of = {"transactional_id": one.name, "producer_id": one.id, "producer_epoch": one.epoch}
-        return of | offsets | {"committed": True}
+        producer = TransactionalProducer(broker)
+        producer.write(topic)
+        producer.add_offsets("group")
+        producer_fields = {
+            "transactional_id": producer.name,
+            "producer_id": producer.id,
+            "producer_epoch": producer.epoch,
+        }
+        return producer_fields | offsets | {"committed": True}
 
     requests: dict[type[ApiMessage], Fields] = {
-        InitProducerIdRequest: lambda: {"transactional_id": broker.name(), "transaction_timeout_ms": 9000},
+        InitProducerIdRequest: lambda: {"transactional_id": broker.unique_name(), "transaction_timeout_ms": 9000},
         AddOffsetsToTxnRequest: begin,
         TxnOffsetCommitRequest: begin,
         EndTxnRequest: begin,
     }
-    return _in_every_version(broker, requests)
+    return _send_in_every_version(broker, requests)
 
 
-def _topic(broker: Broker) -> dict[str, Any]:
+def _create_topic_entry(broker: Broker) -> dict[str, Any]:
     """A new topic under all names that requests have for it."""
-    name = broker.topic()
+    name = broker.create_topic()
     return {"name": name, "topic": name, "topic_id": broker.topic_id(name)}
 
 
-def _in_every_version(broker: Broker, requests: Mapping[type[ApiMessage], Fields], *left_out: str) -> Any:
+def _send_in_every_version(broker: Broker, requests: Mapping[type[ApiMessage], Fields], *omitted: str) -> Any:
     """By request the answers, each with the versions that have it."""
-    offered = {one.api_key: one for one in broker.ask(ApiVersionsRequest, 0).api_keys}
+    advertised = {api.api_key: api for api in broker.ask(ApiVersionsRequest, 0).api_keys}
     results = {}
     for kind, fields in requests.items():
         versions = range(
-            offered[kind.API_KEY].min_version, min(offered[kind.API_KEY].max_version, kind.max_version) + 1
+            advertised[kind.API_KEY].min_version, min(advertised[kind.API_KEY].max_version, kind.max_version) + 1
         )
         responses = []
         for version in versions:
             values = fields() if callable(fields) else fields
-            responses.append((version, reply(broker, kind, version, *left_out, **fitting(kind, version, values))))
-        same = [[*group] for _, group in groupby(responses, lambda one: one[1])]
-        results[kind.name] = {f"{of[0][0]}-{of[-1][0]}": of[0][1] for of in same}
+            responses.append(
+                (version, ask_normalized(broker, kind, version, *omitted, **fields_for_version(kind, version, values)))
+            )
+        runs = [[*group] for _, group in groupby(responses, lambda pair: pair[1])]
+        results[kind.name] = {f"{run[0][0]}-{run[-1][0]}": run[0][1] for run in runs}
     return results

@@ -39,8 +39,8 @@ pub(super) fn run() -> Result<(), BenchError> {
 fn free_addresses() -> std::io::Result<Vec<(NodeId, HostPort)>> {
     let host = "127.0.0.1";
     let listeners = (1..=NODES).map(|_| TcpListener::bind((host, 0))).collect::<Result<Vec<_>, _>>()?;
-    let address = |(node, listeners): (i32, &TcpListener)| {
-        Ok((NodeId(node), HostPort { host: host.to_owned(), port: listeners.local_addr()?.port() }))
+    let address = |(node, listener): (i32, &TcpListener)| {
+        Ok((NodeId(node), HostPort { host: host.to_owned(), port: listener.local_addr()?.port() }))
     };
     (1..).zip(&listeners).map(address).collect()
 }

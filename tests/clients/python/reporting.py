@@ -22,21 +22,21 @@ def report_record(record: Any) -> None:
     report("record", partition=record.partition, offset=record.offset, value=record.value.decode())
 
 
-def arguments() -> tuple[str, dict[str, str]]:
+def parse_arguments() -> tuple[str, dict[str, str]]:
     """The job and its named arguments."""
     return sys.argv[1], dict(argument.split("=", 1) for argument in sys.argv[2:])
 
 
-def input_ended() -> threading.Event:
+def watch_stdin() -> threading.Event:
     """Is set when the standard input ends: a member shall leave."""
-    ended = threading.Event()
+    stdin_closed = threading.Event()
 
     def wait() -> None:
         sys.stdin.read()
-        ended.set()
+        stdin_closed.set()
 
     threading.Thread(target=wait, daemon=True).start()
-    return ended
+    return stdin_closed
 
 
 # The transactions of the job `transact`: what its values are called, and whether it is committed.

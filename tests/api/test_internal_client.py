@@ -14,7 +14,7 @@ from chronik.testing import Connection
 from tests.support.interpreter import run_python
 
 
-def use_every_call(cluster: chronik.Cluster) -> None:
+def call_every_method(cluster: chronik.Cluster) -> None:
     cluster.produce("orders", "a")
     cluster.produce_many("orders", ["b"])
     assert cluster.wait_for_records("orders", 2) == cluster.records("orders")
@@ -28,23 +28,23 @@ def use_every_call(cluster: chronik.Cluster) -> None:
             wait("billing", timeout=0)
 
 
-def test_they_use_up_no_interception(chronik_cluster):
+def test_internal_requests_are_not_intercepted(chronik_cluster):
     apis = ["Produce", "Fetch", "Metadata", "ListOffsets", "OffsetFetch", "FindCoordinator", "DescribeGroups"]
     interceptions = [chronik_cluster.intercept(api=api, error="UNKNOWN_SERVER_ERROR") for api in apis]
-    use_every_call(chronik_cluster)
+    call_every_method(chronik_cluster)
     assert [interception.count for interception in interceptions] == [0] * len(apis)
     with Connection(chronik_cluster.leader("orders").bootstrap_servers) as client:
         assert client.produce("orders", [b"c"]).error_code == -1
 
 
 @pytest.mark.chronik(nodes=1, security="SASL_SSL", users={"alice": "secret"}, acls=[])
-def test_they_need_no_socket_no_certificate_and_no_acl(chronik_cluster, monkeypatch):
+def test_internal_requests_need_no_socket_certificate_or_acl(chronik_cluster, monkeypatch):
     chronik_cluster.use_certificate("expired")
     monkeypatch.setattr(socket, "socket", None)
-    use_every_call(chronik_cluster)
+    call_every_method(chronik_cluster)
 
 
-def test_they_have_no_quota(chronik_cluster):
+def test_internal_requests_are_not_throttled(chronik_cluster):
     with Connection(chronik_cluster.bootstrap_servers) as client:
         entry = {"entity": [{"entity_type": "client-id"}], "ops": [{"key": "consumer_byte_rate", "value": 1.0}]}
         assert client.ask("AlterClientQuotas", 0, entries=[entry])["entries"][0]["error_code"] == 0
@@ -55,9 +55,9 @@ def test_they_have_no_quota(chronik_cluster):
     assert brokers.request(leader, "Fetch", topics=topics)["throttle_time_ms"] == 0
 
 
-def test_only_their_successful_writes_are_on_the_timeline(chronik_cluster):
+def test_timeline_shows_only_the_successful_writes_of_the_internal_client(chronik_cluster):
     fetches = chronik_cluster.stats()["fetches_served_as_leader"]
-    use_every_call(chronik_cluster)
+    call_every_method(chronik_cluster)
     with pytest.raises(chronik.KafkaError):
         chronik_cluster.produce("orders", bytes(2 << 20))
     events = map(json.loads, events_of(chronik_cluster).lines.splitlines())
@@ -66,7 +66,7 @@ def test_only_their_successful_writes_are_on_the_timeline(chronik_cluster):
     assert chronik_cluster.stats()["fetches_served_as_leader"] == fetches
 
 
-def test_they_fail_immediately_when_no_node_is_awake(chronik_cluster):
+def test_internal_requests_fail_immediately_when_all_nodes_are_frozen(chronik_cluster):
     for node in chronik_cluster.nodes:
         node.freeze()
     with pytest.raises(chronik.ClusterStateError, match="thaw"):

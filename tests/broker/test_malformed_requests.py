@@ -31,7 +31,7 @@ def frame(key: int, version: int, body: bytes, *, client_id: bytes | None = b"x"
 # The seven bytes that abort a decoder which trusts lengths: Metadata v9 with an array of 2^32 - 2 topics.
 METADATA_BOMB = b"\xff\xff\xff\xff\x0f\x00\x00"
 
-HOSTILE = {
+MALFORMED_REQUESTS = {
     "metadata-bomb": frame(3, 9, METADATA_BOMB, flexible=True),
     "metadata-bomb-v12": frame(3, 12, METADATA_BOMB, flexible=True),
     "array-of-two-billion": frame(3, 1, struct.pack(">i", 0x7FFFFFFF)),
@@ -65,7 +65,7 @@ HOSTILE = {
 
 
 @pytest.fixture
-def neighbour(replicas: Replicas) -> Generator[Replicas]:
+def other_clients(replicas: Replicas) -> Generator[Replicas]:
     """Clients that were there before, whose work must go on."""
     assert replicas.at(replicas.leader).produce(replicas.topic, [b"before"]).error_code == 0
     yield replicas
@@ -94,31 +94,31 @@ def send_and_await_response_or_close(data: bytes, address: str) -> bytes:
             return b""
 
 
-@pytest.mark.parametrize("name", HOSTILE)
-def test_hostile_bytes_end_in_an_answer_or_a_close(chronik_cluster, neighbour, name):
+@pytest.mark.parametrize("name", MALFORMED_REQUESTS)
+def test_malformed_request_gets_a_response_or_a_closed_connection(chronik_cluster, other_clients, name):
     before = resident_kib()
     for _ in range(20):
-        send_and_await_response_or_close(HOSTILE[name], chronik_cluster.nodes[0].bootstrap_servers)
+        send_and_await_response_or_close(MALFORMED_REQUESTS[name], chronik_cluster.nodes[0].bootstrap_servers)
     assert resident_kib() - before < GROWTH_KIB_MAX
 
 
-def test_half_frames_and_dropped_connections_harm_nobody(chronik_cluster, neighbour):
-    whole = frame(3, 1, struct.pack(">i", 0))
-    for cut in range(len(whole)):
+def test_truncated_frames_do_not_affect_other_clients(chronik_cluster, other_clients):
+    request = frame(3, 1, struct.pack(">i", 0))
+    for length in range(len(request)):
         with socket.create_connection(parse_address(chronik_cluster.nodes[0].bootstrap_servers)) as client:
-            client.sendall(whole[:cut])
+            client.sendall(request[:length])
 
 
-def test_a_frame_in_single_bytes_is_answered(chronik_cluster, neighbour):
-    whole = frame(3, 1, struct.pack(">i", 0))
+def test_request_sent_one_byte_at_a_time_gets_a_response(chronik_cluster, other_clients):
+    request = frame(3, 1, struct.pack(">i", 0))
     with socket.create_connection(parse_address(chronik_cluster.nodes[0].bootstrap_servers), timeout=10) as client:
         client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        for at in range(len(whole)):
-            client.sendall(whole[at : at + 1])
+        for index in range(len(request)):
+            client.sendall(request[index : index + 1])
         assert struct.unpack(">i", client.recv(8)[4:8])[0] == 77
 
 
-def test_random_bodies_for_every_request_are_answered_or_closed(chronik_cluster, neighbour):
+def test_random_bodies_for_every_api_get_a_response_or_a_closed_connection(chronik_cluster, other_clients):
     address = chronik_cluster.nodes[1].bootstrap_servers
     with Connection(address) as connection:
         versions = connection.api_versions()
@@ -140,30 +140,30 @@ def test_random_bodies_for_every_request_are_answered_or_closed(chronik_cluster,
     assert resident_kib() - before < GROWTH_KIB_MAX
 
 
-def test_a_batch_with_a_wrong_crc_is_refused_and_not_stored(chronik_cluster, topic, replicas: Replicas):
+def test_batch_with_a_wrong_crc_is_rejected_and_not_stored(chronik_cluster, topic, replicas: Replicas):
     from chronik.testing import encode_batch
 
-    broken = bytearray(encode_batch([b"value"]))
-    broken[-3] ^= 0x40
-    response = replicas.at(replicas.leader).produce(topic, batch=bytes(broken))
+    corrupt = bytearray(encode_batch([b"value"]))
+    corrupt[-3] ^= 0x40
+    response = replicas.at(replicas.leader).produce(topic, batch=bytes(corrupt))
     assert response.error_code == 2
     assert replicas.at(replicas.leader).fetch(topic, max_wait_ms=0).high_watermark == 0
 
 
 @pytest.mark.parametrize("batch", [b"", b"x", b"\0" * 61, b"\xff" * 200])
-def test_bytes_that_are_no_batch_are_refused_and_not_stored(chronik_cluster, topic, replicas: Replicas, batch):
+def test_malformed_batch_is_rejected_and_not_stored(chronik_cluster, topic, replicas: Replicas, batch):
     response = replicas.at(replicas.leader).produce(topic, batch=batch)
     assert response.error_code in {2, 42, 43, 76, 87}
     assert replicas.at(replicas.leader).fetch(topic, max_wait_ms=0).high_watermark == 0
 
 
-def test_a_batch_above_the_limit_is_refused(chronik_cluster, topic, replicas: Replicas):
+def test_batch_above_the_size_limit_is_rejected(chronik_cluster, topic, replicas: Replicas):
     connection = replicas.at(replicas.leader)
     assert connection.produce(topic, [b"x" * 1_100_000]).error_code == 10
     assert connection.produce(topic, [b"x" * 1_000_000]).error_code == 0
 
 
-def test_two_thousand_idle_connections_harm_nobody(chronik_cluster: chronik.Cluster, neighbour):
+def test_two_thousand_idle_connections_do_not_affect_other_clients(chronik_cluster: chronik.Cluster, other_clients):
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     # Both ends are in this process.
     needed = 2 * IDLE_CONNECTIONS + 500

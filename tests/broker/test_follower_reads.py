@@ -22,7 +22,7 @@ from tests.support.readers import (
     read_with_kafka_python_2_2,
     run_old_kafka_python,
 )
-from tests.support.replicas import Replicas, Rises, assert_follower_served
+from tests.support.replicas import CounterDeltas, Replicas, assert_follower_served
 
 VALUES = [b"one", b"two", b"three", b"four", b"five"]
 
@@ -36,22 +36,22 @@ def produce(cluster: chronik.Cluster, topic: str) -> None:
     assert offsets == list(range(len(VALUES)))
 
 
-def test_every_node_shows_every_node_when_start_returns(chronik_cluster_factory):
+def test_metadata_of_every_node_lists_all_brokers_when_start_returns(chronik_cluster_factory):
     cluster = chronik_cluster_factory(3)
     expected = {(node.id, node.host, node.port, node.rack) for node in cluster.nodes}
     for node in cluster.nodes:
         with Connection(node.bootstrap_servers) as connection:
             metadata = connection.metadata()
         assert {(b.node_id, b.host, b.port, b.rack) for b in metadata.brokers} == expected
-        assert metadata.controller_id in cluster_ids(cluster)
+        assert metadata.controller_id in node_ids(cluster)
         assert len(metadata.cluster_id) == 22
 
 
-def cluster_ids(cluster: chronik.Cluster) -> set[int]:
+def node_ids(cluster: chronik.Cluster) -> set[int]:
     return {node.id for node in cluster.nodes}
 
 
-def test_the_original_scenario_line_by_line(chronik_cluster: chronik.Cluster, chronik_topic: str):
+def test_create_topic_produce_and_consume_from_a_follower(chronik_cluster: chronik.Cluster, chronik_topic: str):
     cluster = chronik_cluster
     assert [node.is_running for node in cluster.nodes] == [True, True, True]
 
@@ -63,11 +63,11 @@ def test_the_original_scenario_line_by_line(chronik_cluster: chronik.Cluster, ch
     produce(cluster, chronik_topic)
 
     leader, follower = cluster.leader(chronik_topic), cluster.followers(chronik_topic)[0]
-    rises = Rises(cluster.nodes)
+    deltas = CounterDeltas(cluster.nodes)
     values = read_with_kafka_python(cluster.bootstrap_servers, chronik_topic, len(VALUES), client_rack=follower.rack)
     assert values == VALUES
-    assert_follower_served(rises, leader, follower)
-    assert rises.of(leader, "preferred_replica_hints") > 0
+    assert_follower_served(deltas, leader, follower)
+    assert deltas.of(leader, "preferred_replica_hints") > 0
 
 
 @pytest.mark.parametrize(
@@ -83,10 +83,10 @@ def test_a_client_with_the_followers_rack_reads_from_it(chronik_cluster, topic, 
     produce(chronik_cluster, topic)
     leader = chronik_cluster.leader(topic)
     for follower in chronik_cluster.followers(topic):
-        rises = Rises(chronik_cluster.nodes)
+        deltas = CounterDeltas(chronik_cluster.nodes)
         values = read(chronik_cluster.bootstrap_servers, topic, len(VALUES), **{rack_option: follower.rack})
         assert values == VALUES
-        assert_follower_served(rises, leader, follower)
+        assert_follower_served(deltas, leader, follower)
 
 
 @pytest.mark.parametrize(
@@ -103,31 +103,31 @@ def test_a_client_with_the_followers_rack_reads_from_it(chronik_cluster, topic, 
 def test_any_client_at_the_pinned_address_reads_from_that_node(chronik_cluster, topic, read):
     produce(chronik_cluster, topic)
     leader, follower = chronik_cluster.leader(topic), chronik_cluster.followers(topic)[1]
-    rises = Rises(chronik_cluster.nodes)
+    deltas = CounterDeltas(chronik_cluster.nodes)
     assert read(follower.pinned_bootstrap_servers, topic, len(VALUES)) == VALUES
-    assert_follower_served(rises, leader, follower)
+    assert_follower_served(deltas, leader, follower)
 
 
 def test_a_raw_fetch_at_each_follower_returns_records_and_watermarks(chronik_cluster, topic):
     produce(chronik_cluster, topic)
     leader = chronik_cluster.leader(topic)
     for follower in chronik_cluster.followers(topic):
-        rises = Rises(chronik_cluster.nodes)
+        deltas = CounterDeltas(chronik_cluster.nodes)
         response = fetch_at(follower, topic, 0)
         assert (response.error_code, response.preferred_read_replica) == (0, -1)
         assert (response.high_watermark, response.last_stable_offset, response.log_start_offset) == (5, 5, 0)
         assert response.values == VALUES
-        assert_follower_served(rises, leader, follower)
+        assert_follower_served(deltas, leader, follower)
 
 
-def test_a_consumer_merely_bootstrapped_at_a_follower_reads_from_the_leader(chronik_cluster, topic):
+def test_consumer_that_only_bootstraps_from_a_follower_reads_from_the_leader(chronik_cluster, topic):
     """The control: without rack and pinned address nothing proves a follower read, and none happens."""
     produce(chronik_cluster, topic)
     leader, follower = chronik_cluster.leader(topic), chronik_cluster.followers(topic)[0]
-    rises = Rises(chronik_cluster.nodes)
+    deltas = CounterDeltas(chronik_cluster.nodes)
     assert read_with_kafka_python(follower.bootstrap_servers, topic, len(VALUES)) == VALUES
-    assert rises.of(follower, "fetches_served_as_follower") == 0
-    assert rises.of(leader, "fetches_served_as_leader") > 0
+    assert deltas.of(follower, "fetches_served_as_follower") == 0
+    assert deltas.of(leader, "fetches_served_as_leader") > 0
 
 
 @pytest.mark.parametrize("version", ["2.0.2", "2.2.21"])
@@ -168,7 +168,7 @@ def test_aiokafka_produces(chronik_cluster, topic, replicas: Replicas):
 
 
 @pytest.mark.parametrize("codec", ["gzip", "snappy", "lz4", "zstd"])
-def test_compressed_batches_come_back_from_a_follower(chronik_cluster, topic, codec):
+def test_follower_serves_compressed_batches(chronik_cluster, topic, codec):
     producer = KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers, compression_type=codec, linger_ms=20)
     values = [b"%d-" % number + b"x" * 500 for number in range(50)]
     futures = [producer.send(topic, value) for value in values]

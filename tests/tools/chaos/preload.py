@@ -16,9 +16,9 @@ from chronik.testing import wait_for
 
 from .servers import NODES
 
-PARTITIONS_OF_A_TOPIC = 1_000
+PARTITIONS_PER_TOPIC = 1_000
 VALUE_BYTES = 100_000
-SAMPLE = 20
+SAMPLED_PARTITIONS = 20
 """Partitions that are read from the first record to the last."""
 END_OFFSETS_SECONDS = 120.0
 READ_SECONDS = 30.0
@@ -26,7 +26,7 @@ SECONDS_PER_GIGABYTE = 60.0
 SECONDS_PER_PARTITION = 0.1
 
 
-class Stock:
+class PreloadedData:
     """Records that were acknowledged before the first fault."""
 
     def __init__(self, gigabytes: float, partitions: int) -> None:
@@ -35,15 +35,15 @@ class Stock:
         self._records = max(partitions, int(gigabytes * 1e9 / len(NODES) / VALUE_BYTES))
         self.refill_seconds = gigabytes / len(NODES) * SECONDS_PER_GIGABYTE + partitions * SECONDS_PER_PARTITION
         """How long a disk that was lost may take to hold all of it again."""
-        whole, rest = divmod(partitions, PARTITIONS_OF_A_TOPIC)
-        sizes = [PARTITIONS_OF_A_TOPIC] * whole + [rest] * bool(rest)
+        full_topics, rest = divmod(partitions, PARTITIONS_PER_TOPIC)
+        sizes = [PARTITIONS_PER_TOPIC] * full_topics + [rest] * bool(rest)
         self._topics = {f"stock-{number}": size for number, size in enumerate(sizes)}
         self._acknowledged: dict[tuple[str, int], int] = {
             (topic, partition): 0 for topic, size in self._topics.items() for partition in range(size)
         }
 
     def write(self, bootstrap_servers: str) -> None:
-        admin = AdminClient(settings_for(bootstrap_servers))
+        admin = AdminClient(client_settings(bootstrap_servers))
         for topic, size in self._topics.items():
             admin.create_topics([NewTopic(topic, size, len(NODES))])[topic].result()
         failed: list[KafkaError] = []
@@ -55,11 +55,11 @@ class Stock:
                 failed.append(error)
 
         limits = {"linger.ms": 5, "queue.buffering.max.kbytes": 64_000}
-        producer = Producer({**settings_for(bootstrap_servers), "enable.idempotence": True, **limits})
-        places, value = list(self._acknowledged), os.urandom(VALUE_BYTES)
+        producer = Producer({**client_settings(bootstrap_servers), "enable.idempotence": True, **limits})
+        partitions, value = list(self._acknowledged), os.urandom(VALUE_BYTES)
         for number in range(self._records):
             # One partition after the other, so that requests are large: Apache Kafka would take hours otherwise.
-            topic, partition = places[number * len(places) // self._records]
+            topic, partition = partitions[number * len(partitions) // self._records]
             while True:
                 try:
                     producer.produce(topic, value, partition=partition, on_delivery=on_delivery)
@@ -71,15 +71,17 @@ class Stock:
         if failed:
             raise AssertionError(f"{len(failed)} records were refused before any fault: {failed[0]}")
 
-    def missing(self, bootstrap_servers: str, seed: int) -> list[str]:
+    def find_problems(self, bootstrap_servers: str, seed: int) -> list[str]:
         """What is not as it was written."""
         end_offsets: dict[tuple[str, int], int] = {}
 
         def fetch_end_offsets() -> bool:
             # Leaders moved a moment ago, and a client that does not know it yet is told so: the next one asks again.
-            admin = AdminClient(settings_for(bootstrap_servers))
-            left = {TopicPartition(*key): OffsetSpec.latest() for key in self._acknowledged if key not in end_offsets}
-            for key, future in admin.list_offsets(left, request_timeout=READ_SECONDS).items():
+            admin = AdminClient(client_settings(bootstrap_servers))
+            pending = {
+                TopicPartition(*key): OffsetSpec.latest() for key in self._acknowledged if key not in end_offsets
+            }
+            for key, future in admin.list_offsets(pending, request_timeout=READ_SECONDS).items():
                 with suppress(KafkaException):
                     # A request that got no answer leaves its partitions without an offset and without an error.
                     if (end := future.result().offset) >= 0:
@@ -94,11 +96,11 @@ class Stock:
         ]
         if problems:
             return problems
-        sample = random.Random(seed).sample(list(self._acknowledged), min(SAMPLE, len(self._acknowledged)))
-        return [problem for key in sample for problem in self._unreadable(bootstrap_servers, *key)]
+        sample = random.Random(seed).sample(list(self._acknowledged), min(SAMPLED_PARTITIONS, len(self._acknowledged)))
+        return [problem for key in sample for problem in self._check_readable(bootstrap_servers, *key)]
 
-    def _unreadable(self, bootstrap_servers: str, topic: str, partition: int) -> list[str]:
-        settings = {**settings_for(bootstrap_servers), "group.id": "stock", "check.crcs": True}
+    def _check_readable(self, bootstrap_servers: str, topic: str, partition: int) -> list[str]:
+        settings = {**client_settings(bootstrap_servers), "group.id": "stock", "check.crcs": True}
         consumer = Consumer({**settings, "enable.auto.commit": False})
         try:
             consumer.assign([TopicPartition(topic, partition, 0)])
@@ -112,6 +114,6 @@ class Stock:
             consumer.close()
 
 
-def settings_for(bootstrap_servers: str) -> dict[str, str | int]:
+def client_settings(bootstrap_servers: str) -> dict[str, str | int]:
     """Of a client that does not print a line for each connection that a fault ends."""
     return {"bootstrap.servers": bootstrap_servers, "log_level": 0}
