@@ -89,7 +89,7 @@ def _run(argv: list[str]) -> int:
     from ._cli.run_command import run_command
     from ._kafka.client.brokers import Brokers
 
-    parser = arguments.parser()
+    parser = arguments.build_parser()
     if argv[:1] == [completion.COMMAND]:
         return completion.complete(parser, " ".join(argv[1:]))
     options = arguments.parse(parser, argv)

@@ -118,7 +118,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         __tracebackhide__ = True  # pytest would show the passwords
         if security is not None:
             options.choice("security", security, PROTOCOLS)
-        self._users = auth.users({} if users is None else users)
+        self._users = auth.validate_users({} if users is None else users)
         if self._users and security in (None, "PLAINTEXT"):
             raise InvalidValueError("users requires a SASL listener; pass security='SASL_PLAINTEXT' or 'SASL_SSL'")
         checked = options.cluster_options(
@@ -137,7 +137,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             name=name,
             security=security,
             users=self._users,
-            acls=None if acls is None else auth.acls("acls", acls),
+            acls=None if acls is None else auth.validate_acls("acls", acls),
             timeline=timeline,
             http=http,
         )

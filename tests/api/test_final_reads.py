@@ -14,7 +14,7 @@ STALL_TIMEOUT_SECONDS = 0.2
 def history(chronik_cluster, monkeypatch):
     with chronik_cluster.history() as history:
         history.wait_for_writes(1)
-    monkeypatch.setattr(readers, "READ_AGAIN_SECONDS", STALL_TIMEOUT_SECONDS)
+    monkeypatch.setattr(readers, "STALL_TIMEOUT_SECONDS", STALL_TIMEOUT_SECONDS)
     return history
 
 

@@ -60,7 +60,7 @@ cluster.stop()
     assert done.stderr == ""
 
 
-@pytest.mark.parametrize("how", ["os.fork", "multiprocessing"])
+@pytest.mark.parametrize("fork_method", ["os.fork", "multiprocessing"])
 def test_a_child_that_outlives_its_parent_keeps_neither_ports_nor_files(fork_method: str, tmp_path: Path):
     fork = {
         "os.fork": """
@@ -111,17 +111,17 @@ def test_child_can_read_addresses_but_control_calls_raise_fork_error():
             child = os.fork()
             if child == 0:
                 node = cluster.node(1)
-                facts = [cluster.bootstrap_servers, cluster.nodes, cluster.is_running, node.port, node.rack, repr(node)]
-                assert all(facts) and "127.0.0.1" in repr(cluster) + str(facts)
+                state = [cluster.bootstrap_servers, cluster.nodes, cluster.is_running, node.port, node.rack, repr(node)]
+                assert all(state) and "127.0.0.1" in repr(cluster) + str(state)
                 assert produced.count == 0
-                refused = [
+                rejected = [
                     cluster.start, cluster.stop, cluster.stats, cluster.controller, cluster.snapshot, cluster.reset,
                     cluster.recover, cluster.add_node, node.restart, node.thaw, node.stats, node.logs, produced.wait,
                     lambda: cluster.create_topic("x"), lambda: cluster.leader("t"), lambda: cluster.advance(1),
                     lambda: cluster.remove_node(1), lambda: cluster.intercept(api="Fetch"), lambda: node.is_running,
                     lambda: cluster.history("t"), history.start,
                 ]
-                for call in refused:
+                for call in rejected:
                     try:
                         call()
                     except chronik.ForkError as error:
@@ -152,7 +152,7 @@ def test_child_can_start_a_cluster_while_parent_threads_start_and_stop_others():
         warnings.simplefilter("ignore", DeprecationWarning)
         import chronik
 
-        # What a thread is about to import when another one forks stays half a module in the child.
+        # Finish all lazy imports first: a fork during an import leaves a partly initialized module in the child.
         chronik.Cluster(1).start().stop()
         ended = threading.Event()
 

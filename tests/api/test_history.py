@@ -90,7 +90,7 @@ def test_every_partition_and_every_address_is_used(chronik_cluster, chronik_topi
 
 
 @pytest.mark.filterwarnings("ignore::chronik.ChronikWarning")
-@pytest.mark.parametrize("fault", ["follower-hears-nothing", "isolated-leader"])
+@pytest.mark.parametrize("fault", ["partitioned-follower", "isolated-leader"])
 def test_checker_finds_stale_reads_when_the_read_gate_is_disabled(chronik_cluster_factory, fault):
     cluster = chronik_cluster_factory(3, config={"chronik.test.gate": "off"})
     with cluster.history() as history:

@@ -107,7 +107,7 @@ def test_interception_survives_a_node_restart_and_ends_on_reset() -> None:
 
 
 @pytest.mark.parametrize(
-    ("options", "says"),
+    ("options", "message"),
     [
         ({"api": "Prodce"}, 'did you mean "Produce"'),
         ({"api": 9999}, 'api="9999" is unknown'),

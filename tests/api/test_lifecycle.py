@@ -189,7 +189,7 @@ def test_use_after_fork_raises_in_the_child_and_does_not_affect_the_parent():
         from chronik.testing import Connection
 
         cluster = chronik.Cluster(3).start()
-        told = cluster.bootstrap_servers
+        servers = cluster.bootstrap_servers
         child = os.fork()
         if child == 0:
             for use in (cluster.stats, lambda: cluster.create_topic("t"), cluster.stop):
@@ -200,10 +200,10 @@ def test_use_after_fork_raises_in_the_child_and_does_not_affect_the_parent():
                 else:
                     os._exit(1)
             repr(cluster)
-            # A client in the child needs no more than the addresses.
-            assert cluster.bootstrap_servers == told
-            assert [node.bootstrap_servers for node in cluster.nodes] == told.split(",")
-            with Connection(told) as connection:
+            # A client in the child needs only the addresses.
+            assert cluster.bootstrap_servers == servers
+            assert [node.bootstrap_servers for node in cluster.nodes] == servers.split(",")
+            with Connection(servers) as connection:
                 assert len(connection.metadata().brokers) == 3
             with chronik.Cluster(1) as own:
                 own.create_topic("t")
@@ -258,7 +258,7 @@ EXIT_SCENARIOS = {
 }
 
 
-@pytest.mark.parametrize("how", EXIT_SCENARIOS)
+@pytest.mark.parametrize("scenario", EXIT_SCENARIOS)
 def test_process_exits_promptly_and_silently_with_a_running_cluster(scenario: str):
     code, exit_code = EXIT_SCENARIOS[scenario]
     setup = """
@@ -359,7 +359,7 @@ def test_a_clean_start_and_stop_logs_no_warning(chronik_cluster_factory):
 def test_ctrl_c_interrupts_a_script_that_is_blocked_in_wait_for():
     code = """
     import chronik, signal, threading, os
-    # A shell that starts jobs in the background has them ignore the signal.
+    # A shell starts background jobs with SIGINT ignored.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     with chronik.Cluster(3) as cluster:
         threading.Timer(0.2, os.kill, (os.getpid(), signal.SIGINT)).start()

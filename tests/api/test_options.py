@@ -38,7 +38,9 @@ INVALID_OPTIONS = [
 ]
 
 
-@pytest.mark.parametrize(("options", "kind", "named"), INVALID_OPTIONS, ids=[str(case[0]) for case in INVALID_OPTIONS])
+@pytest.mark.parametrize(
+    ("options", "kind", "fragments"), INVALID_OPTIONS, ids=[str(case[0]) for case in INVALID_OPTIONS]
+)
 def test_constructor_rejects_an_invalid_option_and_names_it(options, kind, fragments):
     with pytest.raises(kind) as caught:
         chronik.Cluster(**options)
@@ -48,7 +50,7 @@ def test_constructor_rejects_an_invalid_option_and_names_it(options, kind, fragm
 
 
 @pytest.mark.parametrize(
-    ("config", "named"),
+    ("config", "fragments"),
     [
         ({"num.partitions": "many"}, ["num.partitions", "many"]),
         ({"num.partitons": 3}, ["num.partitons", "num.partitions"]),
@@ -139,7 +141,7 @@ INVALID_CALLS = [
 ]
 
 
-@pytest.mark.parametrize(("call", "kind", "named"), INVALID_CALLS)
+@pytest.mark.parametrize(("call", "kind", "fragments"), INVALID_CALLS)
 def test_invalid_call_raises_an_error_that_names_the_cause(chronik_cluster, call, kind, fragments):
     with pytest.raises(chronik.ChronikError) as caught:
         call(chronik_cluster)

@@ -227,7 +227,7 @@ def test_a_declared_size_above_the_limit_is_rejected_before_decompression(tmp_pa
 
 
 @pytest.mark.parametrize(
-    ("spoil", "said"),
+    ("corrupt", "message"),
     [
         (lambda content: b"", "is not a chronik snapshot"),
         (lambda content: b"version https://git-lfs.example/spec/v1\n", "git lfs pull"),

@@ -228,7 +228,9 @@ def test_a_node_that_lost_its_disk_catches_up_and_has_no_vote(chronik_cluster, t
 
     other.kill()
     with Connection(leader.bootstrap_servers, timeout=20) as connection:
-        assert connection.produce(topic, [b"2"], timeout_ms=2000).error_code != 0, "one disk of three acknowledged"
+        assert connection.produce(topic, [b"2"], timeout_ms=2000).error_code != 0, (
+            "the write was acknowledged with only one of three voters"
+        )
     other.restart()
     chronik_cluster.wait_for(lambda: chronik_cluster.leader(topic) != wiped, 10)
     with Connection(chronik_cluster.leader(topic).bootstrap_servers, timeout=20) as connection:

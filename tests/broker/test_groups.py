@@ -117,7 +117,9 @@ def test_committed_offsets_are_equal_on_all_nodes_and_survive_coordinator_failur
     coordinator.kill()
     assert committed_offset(cluster, "t") == 10
     others = [node for node in cluster.nodes if node.id != coordinator.id]
-    assert any(node.stats()["coordinators_opened"] > opened[node.id] for node in others), "another took over"
+    assert any(node.stats()["coordinators_opened"] > opened[node.id] for node in others), (
+        "no other node became the coordinator"
+    )
 
 
 def test_recreated_topic_does_not_inherit_committed_offsets(cluster: chronik.Cluster) -> None:

@@ -26,5 +26,9 @@ def has_keepalive_timer(port: int) -> bool:
 def test_client_and_peer_connections_use_tcp_keepalive(processes):
     with Connection(processes.addresses[1]) as connection:
         connection.metadata([])
-        wait_for(lambda: has_keepalive_timer(int(processes.addresses[1].rpartition(":")[2])), 10, "a client's timer")
-    wait_for(lambda: has_keepalive_timer(processes.peer_port(1)), 10, "a peer's timer")
+        wait_for(
+            lambda: has_keepalive_timer(int(processes.addresses[1].rpartition(":")[2])),
+            10,
+            "a client's keepalive timer",
+        )
+    wait_for(lambda: has_keepalive_timer(processes.peer_port(1)), 10, "a peer's keepalive timer")

@@ -16,7 +16,7 @@ from tests.tools.parity.subject import chronik_broker
 @pytest.mark.parametrize("area", AREAS)
 def test_responses_match_those_recorded_from_kafka(area):
     kafka = recording.read(area)
-    assert list(kafka) == list(scenarios(area)), "the recording is of other questions; make parity PARITY_ARGS=--record"
+    assert list(kafka) == list(scenarios(area)), "the recording is out of date; run make parity PARITY_ARGS=--record"
     with chronik_broker(settings(area)) as address:
         responses = recording.as_json(run_area(area, address))
     problems = IntentionalDifferences.read().problems(area, differences(area, kafka, responses))
@@ -25,7 +25,9 @@ def test_responses_match_those_recorded_from_kafka(area):
 
 @pytest.mark.parametrize("kind", identities.KINDS)
 def test_recorded_identity_cases_are_up_to_date(kind):
-    recorded = [{name: value for name, value in case.items() if name != "kafka"} for case in identities.recorded(kind)]
+    recorded = [
+        {name: value for name, value in case.items() if name != "kafka"} for case in identities.read_recording(kind)
+    ]
     assert recorded == list(identities.KINDS[kind]()), 'run make parity PARITY_ARGS="--only identities --record"'
 
 

@@ -55,7 +55,7 @@ def test_transactional_producer_keeps_working_after_its_topic_is_recreated(clust
         cluster.delete_topic("t")
 
 
-@pytest.mark.parametrize("put_back", ["reset", "restore"])
+@pytest.mark.parametrize("rollback", ["reset", "restore"])
 def test_producer_ids_are_not_reused_after_reset_or_restore(cluster: chronik.Cluster, rollback: str) -> None:
     """With one id for both, the second value of one would be taken for a repetition of the other's."""
     empty_snapshot = cluster.snapshot()

@@ -75,7 +75,7 @@ def connection_error(settings):
         producer.poll(0.05)
         if errors:
             return str(errors[0])
-    pytest.fail("the client was not told that it is refused")
+    pytest.fail("the client reported no connection error")
 
 
 def test_listeners_config_shows_the_security_protocol(cluster):
@@ -182,7 +182,7 @@ def test_acls_are_enforced_and_their_removal_affects_running_clients():
 
 
 @pytest.mark.parametrize(
-    ("options", "says"),
+    ("options", "message"),
     [
         ({"users": {"a": "b"}}, "pass security="),
         ({"security": "TLS"}, "security='TLS' is unknown"),

@@ -30,7 +30,7 @@ def test_topic_is_created_described_given_more_partitions_and_deleted(chronik_cl
 
 
 @pytest.mark.parametrize(
-    ("whose", "name", "source"),
+    ("resource", "name", "source"),
     [
         ("--topic orders", "retention.ms", "DYNAMIC_TOPIC_CONFIG"),
         ("--broker 2", "log.retention.ms", "DYNAMIC_BROKER_CONFIG"),
@@ -112,7 +112,7 @@ def test_commands_work_with_the_oldest_supported_request_versions(chronik_cluste
 
 
 @pytest.mark.parametrize(
-    ("line", "code", "said"),
+    ("line", "code", "message"),
     [
         ("topics descibe orders", 2, "unknown action 'descibe'"),
         ("topics create a -p 0", 2, "not an integer from 1"),

@@ -33,14 +33,14 @@ def load_and_consume(cluster, options: str, content: bytes) -> list[tuple[str, o
 
 
 @pytest.mark.parametrize("text", [CSV, JSONL], ids=["csv", "jsonl"])
-@pytest.mark.parametrize("saved", ENCODERS)
+@pytest.mark.parametrize("encoder", ENCODERS)
 def test_encodings_and_line_endings_load_when_read_one_byte_at_a_time(chronik_cluster, monkeypatch, text, encoder):
     monkeypatch.setattr(limits, "READ_BYTES", 1)
     assert load_and_consume(chronik_cluster, "", ENCODERS[encoder](text)) == [(row["id"], row) for row in ROWS]
 
 
 @pytest.mark.parametrize(
-    ("how", "content"),
+    ("options", "content"),
     [
         ("", CSV.replace(',"', ';"').replace("id,", "id;").replace("\n", ";;\n;;;\n").encode()),
         ("", f"sep=,\n{CSV}".encode()),
@@ -56,7 +56,7 @@ def test_csv_dialects_of_spreadsheets_are_loaded(chronik_cluster, options, conte
 
 
 @pytest.mark.parametrize(
-    ("name", "how", "content", "said"),
+    ("name", "options", "content", "message"),
     [
         ("a.csv", "", CSV.encode("cp1252"), "line 2: the line is not valid UTF-8; use --encoding"),
         ("a.csv", "", f"Orders\n{CSV}".encode(), "line 2: the row has 2 fields, but the header has 1"),

@@ -67,7 +67,7 @@ def test_batch_is_written_once_when_the_leader_fails_and_its_response_is_lost(ch
                 raise AddressError("lost")
         return response
 
-    monkeypatch.setattr(Brokers, "ask_while", lose_second_response)
+    monkeypatch.setattr(Brokers, "request_while", lose_second_response)
     monkeypatch.setattr(limits, "PENDING_BYTES_MAX", 500)
     run(chronik_cluster, f"produce {topic}", input=HUNDRED_LINES)
     assert leaders[1] != leaders[-1]
@@ -176,7 +176,7 @@ def test_unambiguous_times_are_parsed_and_others_are_rejected():
     for text in ("2026-03-01T14:30:00Z", "2026-03-01 9:00:00.0-0530", "1772375400", "1772375400000", "@1772375400000"):
         assert times.parse_timestamp(text) == 1_772_375_400_000
     noon = datetime.combine(date.today() - timedelta(1), time(12))
-    assert times.timestamp("Yesterday 12:00") == noon.timestamp() * 1000
+    assert times.parse_timestamp("Yesterday 12:00") == noon.timestamp() * 1000
     for text in ("01/03/2026", "2026-02-30", "20260301", "46082", "3 months ago", "1960-01-01", ""):
         with pytest.raises(ValueError, match="cannot parse"):
             times.parse_timestamp(text)

@@ -74,7 +74,7 @@ def test_client_certificate_authenticates_and_authorization_errors_are_shown(chr
 
 
 @pytest.mark.parametrize(
-    ("words", "said"),
+    ("words", "message"),
     [
         ("-X sasl.pasword=hunter2", "did you mean sasl.password"),
         ("-X sasl.password:hunter2", "did you mean sasl.password"),

@@ -83,7 +83,7 @@ def test_table_is_truncated_in_a_terminal_but_not_in_a_pipe(chronik_cluster):
     assert run(chronik_cluster, "topics").lines[1].startswith(name)
 
 
-@pytest.mark.parametrize("how", ["", "--json", "-K :"])
+@pytest.mark.parametrize("options", ["", "--json", "-K :"])
 def test_no_control_character_of_a_record_reaches_a_terminal(chronik_cluster, options):
     control_characters = "\x1b[2J\x07\x7f\x9b\u202e"
     run(

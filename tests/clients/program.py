@@ -138,7 +138,7 @@ class Program:
 
     def _diagnostics(self) -> str:
         errors = self._read_errors() if self._errors is None else self._errors
-        return f"{self._name} said {self.events[-40:]}\n{errors}"
+        return f"{self._name} reported {self.events[-40:]}\n{errors}"
 
 
 def run(command: list[str], job: str, **arguments: object) -> list[Event]:

@@ -125,14 +125,16 @@ class ConsumerGroups(Client):
         member = {"topic": topic, "group": f"{topic}-group"}
         with self.start(cluster, "member", **member) as first:
             checker.write(40)
-            first.wait_for(lambda: first.partitions == [0, 1, 2, 3], JOIN_SECONDS, "the whole topic")
+            first.wait_for(lambda: first.partitions == [0, 1, 2, 3], JOIN_SECONDS, "all partitions to be assigned")
             checker.wait_until_consumed(first)
             with self.start(cluster, "member", **member) as second:
                 first.wait_for(lambda: is_evenly_assigned(first, second), JOIN_SECONDS, "two partitions each", second)
                 checker.write(40)
                 checker.wait_until_consumed(first, second)
                 first.finish()
-                second.wait_for(lambda: second.partitions == [0, 1, 2, 3], JOIN_SECONDS, "the partitions of the other")
+                second.wait_for(
+                    lambda: second.partitions == [0, 1, 2, 3], JOIN_SECONDS, "all partitions to be reassigned"
+                )
                 checker.write(20)
                 checker.wait_until_consumed(first, second)
                 second.finish()
@@ -161,9 +163,9 @@ class ShareGroups(Client):
                 checker.wait_until_accepted(first, second)
                 if first.values and second.values and checker.released(first, second):
                     break
-            assert first.values, "it has had records"
-            assert second.values, "it has had records"
-            assert checker.released(first, second), "some were given back"
+            assert first.values, "the first member received no records"
+            assert second.values, "the second member received no records"
+            assert checker.released(first, second), "no record was released"
             checker.assert_redelivered(first, second)
             first.finish()
             checker.write(20)
@@ -172,7 +174,7 @@ class ShareGroups(Client):
         checker.write(8)
         with self.start(cluster, "share", **member) as third:
             checker.wait_until_accepted(first, second, third)
-            assert len(third.values) == 8, "what was accepted does not come again"
+            assert len(third.values) == 8, "an accepted record was redelivered"
             third.finish()
 
     def test_accepted_records_are_not_redelivered_after_leader_failover(self, chronik_cluster, chronik_topic):

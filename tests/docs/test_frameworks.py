@@ -26,7 +26,7 @@ pytestmark = [
 ]
 
 
-@pytest.mark.skipif(sys.version_info >= (3, 13), reason="bytewax is not there for Python 3.13 and newer")
+@pytest.mark.skipif(sys.version_info >= (3, 13), reason="bytewax is not available for Python 3.13 and newer")
 @pytest.mark.parametrize("block", EXAMPLES, ids=lambda block: block.heading)
 def test_framework_example_passes(block: Block, tmp_path: Path):
     if block.heading == "Kafka Streams":

@@ -122,7 +122,7 @@ def test_examples_and_code_blocks_are_discovered():
     assert len(EXAMPLES) >= 5
     # A `text` block shows output or a signature.
     assert {block.language for block in BLOCKS} - {"text"} == {"python", "sh", "toml"}, (
-        "a kind of block that nothing here checks"
+        "a code block has a language that no test checks"
     )
     assert [block.language for block in BLOCKS if block.page == README].count("python") == 2
 
@@ -215,7 +215,7 @@ def check_command(command: str) -> None:
     """One command or several with pipes between them."""
     for part in command.removesuffix("&").split(" | "):
         words = shlex.split(part, comments=True)
-        assert words[0] in CHECKS, f"nothing here knows how to check {words[0]}"
+        assert words[0] in CHECKS, f"CHECKS has no entry for the command {words[0]}"
         CHECKS[words[0]](words)
 
 
@@ -330,7 +330,7 @@ def test_documented_commands_start_three_nodes_then_add_and_remove_one(terminal:
             except chronik.ChronikError:
                 return False
 
-        wait_for(has_expected_brokers, 30, f"the nodes {ids} to be the cluster")
+        wait_for(has_expected_brokers, 30, f"the cluster to consist of the nodes {ids}")
 
     _, second, _ = [terminal.start(command) for command in commands_under(DOCS / "server.md", "Three nodes")]
     wait_for_nodes(1, 2, 3)

@@ -148,9 +148,9 @@ def copy_libraries(binary: Path, root: Path) -> None:
 @pytest.fixture
 def namespaces() -> None:
     if os.geteuid() != 0:
-        pytest.skip("a process 1 of its own needs root")
+        pytest.skip("a PID namespace needs root")
     if shutil.which("unshare") is None or run(["unshare", "--pid", "--fork", "--mount-proc", "true"], {}).returncode:
-        pytest.skip("a process 1 of its own needs unshare, and a kernel that allows it")
+        pytest.skip("a PID namespace needs unshare, and a kernel that allows it")
 
 
 class Container:
@@ -175,13 +175,13 @@ class Container:
         return run([*inside, *self._user, *IMAGE.command("HEALTHCHECK")], self._environment)
 
 
-@pytest.fixture(params=["program", "static_program"])
+@pytest.fixture(params=["binary", "static_binary"])
 def container(request: pytest.FixtureRequest, namespaces: None, tmp_path: Path) -> Generator[Container]:
     binary: Path = request.getfixturevalue(request.param)
     root = tmp_path / "root"
     root.mkdir()
     IMAGE.populate_root(root, binary)
-    if request.param == "program":
+    if request.param == "binary":
         copy_libraries(binary, root)
     [port] = free_ports(1)
     # The way to the root directory of a test is closed to other users.

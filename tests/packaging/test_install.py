@@ -57,7 +57,7 @@ def test_the_source_archive_installs_and_runs_the_demo(archive):
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.skipif(not (ROOT / ".git").exists(), reason="this is no git repository")
+@pytest.mark.skipif(not (ROOT / ".git").exists(), reason="not a git checkout")
 @pytest.mark.extended(reason="compiles and installs the package")
 def test_git_url_installs_and_runs_the_demo():
     assert "verified: a follower served the reads" in check_package(f"git+file://{ROOT}")

@@ -65,8 +65,8 @@ def test_cluster_is_reused_and_reset_between_tests(inner):
             assert dynamic_settings(admin)
             admin.close()
             consumer = kafka.KafkaConsumer(group_id="g", bootstrap_servers=chronik_cluster.bootstrap_servers)
-            place = kafka.TopicPartition("always-the-same-name", 0)
-            consumer.commit({place: kafka.OffsetAndMetadata(0, "", -1)})
+            partition = kafka.TopicPartition("always-the-same-name", 0)
+            consumer.commit({partition: kafka.OffsetAndMetadata(0, "", -1)})
             consumer.close()
             chronik_cluster.intercept(api="Metadata", error="NOT_CONTROLLER")
 
@@ -113,13 +113,13 @@ def test_leaked_consumer_does_not_affect_the_next_test_and_is_reported(inner):
         import threading
         import confluent_kafka
 
-        left = []
+        leaked = []
 
         def consume(servers, group):
             settings = {"bootstrap.servers": servers, "group.id": group, "client.id": "forgotten"}
             consumer = confluent_kafka.Consumer(settings)
             consumer.subscribe(["orders"])
-            left.append(consumer)
+            leaked.append(consumer)
             consumer.poll(0)
 
         def test_leaves(chronik_cluster):
@@ -374,7 +374,7 @@ import pytest
 from chronik import LogLine
 from chronik._plugin import report
 
-real = report.Watch._logs
+real = report.ClusterWatch._logs
 
 def forged(watch, since_ms):
     logs = real(watch, since_ms)
@@ -383,7 +383,7 @@ def forged(watch, since_ms):
 
 @pytest.fixture(autouse=True)
 def forge(monkeypatch):
-    monkeypatch.setattr(report.Watch, "_logs", forged)
+    monkeypatch.setattr(report.ClusterWatch, "_logs", forged)
 """
 
 
@@ -647,7 +647,7 @@ def test_no_report_shows_a_password(inner):
         SECRET = "tiger-lily"
         USERS = {"alice": SECRET}
 
-        MISTAKES = [
+        INVALID_OPTIONS = [
             {"users": USERS},
             {"users": USERS, "securty": "SASL_SSL"},
             {"users": USERS | {"bob": ""}, "security": "SASL_SSL"},
@@ -656,9 +656,9 @@ def test_no_report_shows_a_password(inner):
             {"config": {"ssl.key.password": SECRET, "no.such.key": 1}},
         ]
 
-        @pytest.mark.parametrize("number", range(len(MISTAKES)))
-        def test_mistake(number, chronik_cluster_factory):
-            chronik_cluster_factory(**MISTAKES[number])
+        @pytest.mark.parametrize("number", range(len(INVALID_OPTIONS)))
+        def test_invalid_options(number, chronik_cluster_factory):
+            chronik_cluster_factory(**INVALID_OPTIONS[number])
 
         @pytest.mark.chronik(security="SASL_SSL", users=USERS)
         def test_failure(chronik_cluster):

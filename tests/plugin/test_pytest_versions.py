@@ -71,7 +71,7 @@ def test_skipped():
 
 WITH_CHRONIK = """
 import pytest
-from chronik._plugin.report import Watch
+from chronik._plugin.report import ClusterWatch
 from chronik.testing import Connection
 
 def test_passes(chronik_cluster, chronik_topic):
@@ -87,9 +87,9 @@ def test_fails(chronik_cluster):
     chronik_cluster.create_topic("shown")
     assert False
 
-def test_hears_of_an_error(chronik_cluster, monkeypatch):
+def test_logs_an_error(chronik_cluster, monkeypatch):
     errors = [["node 2: ERROR forged"]]
-    monkeypatch.setattr(Watch, "new_errors", lambda watch: errors.pop() if errors else [])
+    monkeypatch.setattr(ClusterWatch, "new_errors", lambda watch: errors.pop() if errors else [])
 """
 
 
@@ -151,7 +151,7 @@ def test_the_fixtures_and_reports_work(runner, arguments):
     assert re.search(r"- chronik cluster -+\n<chronik.Cluster of 3 nodes at .* leaders shown/0->\d", done.stdout)
     assert re.search(r"- chronik node 3 log -", done.stdout)
     assert re.search(r"= chronik timelines =+\n(file:///.*\.html\n){2}", done.stdout)
-    assert re.search(r"_ test_hears_of_an_error _+\n(.*\n)?a node logged an ERROR:\nnode 2: ERROR forged", done.stdout)
+    assert re.search(r"_ test_logs_an_error _+\n(.*\n)?a node logged an ERROR:\nnode 2: ERROR forged", done.stdout)
 
 
 WITH_LISTEN = """

@@ -30,8 +30,8 @@ def test_data(chronik_cluster):
         if found["error_code"]:
             return False
         with Connection(f"{found['host']}:{found['port']}") as client:
-            answer = client.ask("OffsetCommit", 5, group_id="billing", topics=topics)
-        return answer["topics"][0]["partitions"][0]["error_code"] == 0
+            response = client.ask("OffsetCommit", 5, group_id="billing", topics=topics)
+        return response["topics"][0]["partitions"][0]["error_code"] == 0
     chronik_cluster.wait_for(is_committed, 30)
     assert False
 

@@ -166,7 +166,7 @@ def test_nearly_full_disk_rejects_only_produce_requests(volume, server, topics):
     with admin_client(server) as admin:
         admin.alter_configs([ConfigResource(ConfigResourceType.TOPIC, "large", {"retention.bytes": "1000"})])
         admin.delete_topics(["large"])
-    wait_for(lambda: server.produce("kept", b"second") == 0, 20, "room for records")
+    wait_for(lambda: server.produce("kept", b"second") == 0, 20, "produce to succeed again")
     wait_for(lambda: "accepting produce requests again" in server.log(), 10)
     assert_group_can_consume_and_commit(server, end=2)
 
@@ -181,7 +181,7 @@ def test_lower_retention_frees_a_nearly_full_disk(volume, server):
         volume.fill(free_bytes=40 * MIB)
         assert server.produce("large", b"refused") == KAFKA_STORAGE_ERROR
         admin.alter_configs([ConfigResource(ConfigResourceType.TOPIC, "large", {"retention.ms": "1"})])
-    wait_for(lambda: server.produce("large", b"taken") == 0, 20, "room for records")
+    wait_for(lambda: server.produce("large", b"taken") == 0, 20, "produce to succeed again")
 
 
 def test_topics_can_be_deleted_while_the_disk_is_completely_full(volume, server, topics):
@@ -196,7 +196,7 @@ def test_topics_can_be_deleted_while_the_disk_is_completely_full(volume, server,
             admin.delete_topics(["large"])
             assert "large" not in admin.list_topics()
     volume.fill(free_bytes=120 * MIB)
-    wait_for(lambda: server.produce("kept", b"second") == 0, 20, "room for records")
+    wait_for(lambda: server.produce("kept", b"second") == 0, 20, "produce to succeed again")
 
 
 def test_write_failure_despite_free_space_is_logged_with_its_cause(server):

@@ -127,7 +127,7 @@ def test_process_with_a_wiped_disk_does_not_vote_and_catches_up(processes):
         wait_for(lambda: "non-voting follower" in processes.log(wiped), 10)
         end = time.monotonic() + NO_ELECTION_SECONDS
         while time.monotonic() < end:
-            assert processes.leader(TOPIC) == -1, "a leader that lacks acknowledged records"
+            assert processes.leader(TOPIC) == -1, "a node that lacks acknowledged records was elected"
         processes.start(leader)
         processes.wait_for_all_brokers()
         wait_for(lambda: processes.leader(TOPIC) == leader, 10)

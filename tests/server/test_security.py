@@ -124,7 +124,7 @@ def test_pinned_listener_can_use_its_own_security_protocol(processes, authority)
     (port,) = free_ports(1)
     processes.terminate(3)
     listeners = f"PLAINTEXT://{processes.addresses[3]},SSL://127.0.0.1:{port}"
-    store = authority.store("node")
+    store = authority.issue("node")
     processes.configure(3, ssl_listener_config(store) | {"listeners": listeners, "chronik.pinned.listeners": "SSL"})
     processes.start_and_wait(3)
     client = {
@@ -163,7 +163,7 @@ def ssl_listener_config(store):
 
 @pytest.mark.parametrize("cipher", ["-v2 aes256", "-v2 des3", "-v1 PBE-SHA1-3DES"])
 def test_an_encrypted_key_needs_its_password(authority, cipher):
-    store = authority.store("node", convert=f"{ENCRYPT} {cipher}")
+    store = authority.issue("node", convert=f"{ENCRYPT} {cipher}")
     assert "the key is encrypted; set ssl.key.password" in check(ssl_listener_config(store))
     assert "cannot decrypt" in check(ssl_listener_config(store) | {"ssl.key.password": f"not-{PASSWORD}"})
     assert check(ssl_listener_config(store) | {"ssl.key.password": PASSWORD}) == ""
@@ -172,7 +172,7 @@ def test_an_encrypted_key_needs_its_password(authority, cipher):
 
 
 def test_each_security_config_error_is_reported_in_one_line(authority, tmp_path):
-    store, mismatched = authority.store("node"), tmp_path / "mismatched.pem"
+    store, mismatched = authority.issue("node"), tmp_path / "mismatched.pem"
     mismatched.write_text(authority.certificate.read_text() + store.read_text())
     old = authority.issue("old", convert=f"ec -aes256 -passout pass:{PASSWORD}")
     plain = {"listeners": "SASL_PLAINTEXT://127.0.0.1:9093", "sasl.enabled.mechanisms": "PLAIN"}

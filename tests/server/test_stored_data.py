@@ -84,7 +84,9 @@ def test_snapshot_file_of_version_2_is_complete_and_writable():
         verify_and_append(as_running_cluster(running), json.loads((folder / "snapshot.json").read_text()))
 
 
-@pytest.mark.parametrize("way", ["cluster", pytest.param("servers", marks=pytest.mark.extended(reason="six starts"))])
+@pytest.mark.parametrize(
+    "deployment", ["cluster", pytest.param("servers", marks=pytest.mark.extended(reason="starts six servers"))]
+)
 def test_data_of_release_0_1_is_complete_after_raising_the_cluster_level(deployment, tmp_path):
     expected = unpack(DATA_DIR / "release-0.1" / f"{deployment}-killed.tar.xz", tmp_path)
     with RUN_MODES[deployment](tmp_path, kill=True) as opened:
@@ -123,7 +125,7 @@ def raise_level(address: str) -> None:
             return connection.ask("UpdateFeatures", 1, feature_updates=[update])["error_code"] == 0
 
     # A node that has just started may not have caught up with the metadata.
-    wait_for(is_raised, TIMEOUT_SECONDS, "the rise to level 2")
+    wait_for(is_raised, TIMEOUT_SECONDS, "the cluster to reach level 2")
 
 
 def verify_and_append(opened, expected):

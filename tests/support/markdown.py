@@ -37,5 +37,5 @@ def code_blocks(page: Path) -> list[Block]:
             opened[2].append(line)
         elif line.startswith("#"):
             heading = line.lstrip("#").strip()
-    assert opened is None, f"{page.name}: a block without an end"
+    assert opened is None, f"{page.name}: a code block has no closing fence"
     return blocks

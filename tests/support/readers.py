@@ -96,7 +96,7 @@ def old_kafka_python(version: str) -> Path:
         pytest.skip(f"kafka-python {version} does not run on Python 3.12 and newer")
     folder = ROOT / ".venv" / "clients" / f"kafka-python-{version}"
     if not folder.is_dir():
-        pytest.skip(f"kafka-python {version} is not installed; `make venv` does it")
+        pytest.skip(f"kafka-python {version} is not installed; run `make venv`")
     return folder
 
 

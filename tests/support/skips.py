@@ -32,17 +32,17 @@ ALLOWED = [
         reason="CI does not install fish; the same test runs with bash",
     ),
     AllowedSkip(
-        test="tests/packaging/test_deployment.py::test_the_image_is_healthy_*static_program*",
+        test="tests/packaging/test_deployment.py::test_the_image_is_healthy_*static_binary*",
         message="target/server/chronik-server is *",
         reason="only `make server` builds the static binary; the same test runs with the dynamically linked one",
     ),
     AllowedSkip(
         test="tests/packaging/test_deployment.py::test_the_image_is_healthy_*",
-        message="a process 1 of its own needs *",
+        message="a PID namespace needs *",
         reason="creating a PID namespace requires root, and containers usually forbid it",
     ),
     AllowedSkip(
-        test="tests/packaging/test_deployment.py::test_systemd_takes_the_unit_*",
+        test="tests/packaging/test_deployment.py::test_systemd_accepts_the_unit_*",
         message="systemd is not installed",
         reason="container images usually do not include systemd",
     ),

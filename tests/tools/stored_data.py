@@ -32,7 +32,7 @@ from tests.tools.chaos.servers import NODES, Servers
 
 PartitionId = tuple[str, int]
 """A topic and the number of a partition."""
-ResponseT = TypeVar("Answer", FetchResult, ListOffsetsResult, ProduceResult)
+ResponseT = TypeVar("ResponseT", FetchResult, ListOffsetsResult, ProduceResult)
 
 DATA_DIR = ROOT / "tests" / "data"
 ARCHIVES = sorted(DATA_DIR.glob("*/*.tar.xz"))
@@ -196,7 +196,7 @@ def _records(address: str, partitions: Sequence[PartitionId], isolation: str) ->
     to_read = set(found)
     while to_read:
         message = consumer.poll(TIMEOUT_SECONDS)
-        assert message is not None, f"no end of {to_read} at {address}"
+        assert message is not None, f"timed out reading {to_read} at {address}"
         key = f"{message.topic()}/{message.partition()}"
         if message.error() is None:
             headers = [[name, _text(value)] for name, value in message.headers() or []]
@@ -240,7 +240,7 @@ def retry_until_ok(send: Callable[[], ResponseT]) -> ResponseT:
         responses.append(send())
         return responses[-1].error_code == 0
 
-    wait_for(has_succeeded, TIMEOUT_SECONDS, "an answer without an error")
+    wait_for(has_succeeded, TIMEOUT_SECONDS, "a response without an error")
     return responses[-1]
 
 

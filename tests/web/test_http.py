@@ -88,7 +88,7 @@ def test_records_are_paginated_and_read_from_a_remote_leader(cluster, web):
     assert [int(base64.b64decode(record["value"]["base64"])) for record in middle["records"]] == list(range(7, 57))
     assert web.api("records", topic="orders", timestamp=1)["offset"] == 0
     assert web.api("records", topic="orders", offset=10**15)["records"] == []
-    assert cluster.stats()["fetches_served_as_leader"] == 0, "looking changes no counter of clients' reads"
+    assert cluster.stats()["fetches_served_as_leader"] == 0, "web UI reads must not count as client fetches"
 
 
 def test_record_of_50_mb_is_truncated():

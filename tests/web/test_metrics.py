@@ -160,7 +160,7 @@ def block_replica_open(folder, partition):
         yield leased_file
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="a lease holds the start up")
+@pytest.mark.skipif(sys.platform != "linux", reason="delays startup with a Linux file lease")
 def test_groups_are_not_listed_before_all_their_logs_are_open(tmp_path):
     kafka, http = free_ports(2)
     arguments = ("--kafka-port", kafka, "--http", http, "--set", "offsets.topic.num.partitions=2")
@@ -182,7 +182,7 @@ def test_groups_are_not_listed_before_all_their_logs_are_open(tmp_path):
         wait_for(lambda: list_groups_error_code() == 0, 30)
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="a lease holds the start up")
+@pytest.mark.skipif(sys.platform != "linux", reason="delays startup with a Linux file lease")
 def test_starting_server_serves_open_replicas_and_reports_progress(tmp_path, capfd):
     kafka, http = free_ports(2)
     arguments, web = ("--kafka-port", kafka, "--http", http, "--shards", 1), WebClient(f"http://127.0.0.1:{http}")

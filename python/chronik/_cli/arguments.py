@@ -73,7 +73,7 @@ def _reject_unknown_words(top: Parser, command: Parser, words: list[str]) -> Non
             command.error(message)
     # In `cluster`, a later word may be the value of an abbreviated option, which only argparse can tell.
     candidates = words[:1] if command is top.children["cluster"] else words
-    if command.children and (indexes := command.indexes(candidates)):
+    if command.children and (indexes := command.positional_indexes(candidates)):
         word, kind = words[indexes[0]], "command" if command is top else "action"
         remedy = did_you_mean(word, command.children) or f"; expected one of {', '.join(command.children)}"
         command.error(f"unknown {kind} {word!r}{remedy}")
@@ -231,7 +231,7 @@ def _add_produce_options(command: Parser) -> None:
 
 def _add_consume_options(command: Parser) -> None:
     command.epilog = _POSITION_HELP
-    add, position = command.add_argument, show_value_errors(times.position)
+    add, position = command.add_argument, show_value_errors(times.parse_position)
     add("topic", metavar="TOPIC")
     add("--from", dest="start", type=position, metavar="POSITION", help="start position (default: beginning)")
     end = command.add_mutually_exclusive_group().add_argument

@@ -56,7 +56,8 @@ def _initial_cursors(
         ).items():
             if starts[topic, partition_id] > end:
                 raise ChronikError(
-                    f"group {options.group!r} has committed offset {starts[topic, partition_id]} of {topic}/{partition_id}, "
+                    f"group {options.group!r} has committed offset {starts[topic, partition_id]} "
+                    f"of {topic}/{partition_id}, "
                     f"which ends at {end}; choose a start position with --from"
                 )
     ends = (

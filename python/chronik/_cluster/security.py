@@ -162,7 +162,7 @@ class Security(ClusterBase):
         Example:
             cluster.add_acls([chronik.Acl("alice", "write", topic="orders")])
         """
-        self._runtime.running_engine().add_acls(auth.acls("acls", acls))
+        self._runtime.running_engine().add_acls(auth.validate_acls("acls", acls))
 
     def remove_acls(self, acls: Sequence[Acl]) -> None:
         """Removes ACLs. A client that loses a permission gets an error for its next request.
@@ -177,7 +177,7 @@ class Security(ClusterBase):
         Example:
             cluster.remove_acls([chronik.Acl("alice", "write", topic="orders")])
         """
-        self._runtime.running_engine().remove_acls(auth.acls("acls", acls))
+        self._runtime.running_engine().remove_acls(auth.validate_acls("acls", acls))
 
     def use_certificate(self, certificate: ServerCertificate) -> None:
         """Changes the TLS certificate that the nodes present to new connections.

@@ -105,7 +105,7 @@ def run_final_reads(shared: SharedState, targets: Sequence[Target]) -> None:
 
 def _read_to_end(shared: SharedState, target: Target, partition: int) -> None:
     client = f"final-{target.node}-{partition}"
-    position, end = 0, shared.end(partition)
+    position, end = 0, shared.end_offset(partition)
     deadline = clock.monotonic() + STALL_TIMEOUT_SECONDS
     while position < end:
         if clock.monotonic() >= deadline:

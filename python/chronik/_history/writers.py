@@ -81,7 +81,7 @@ class PlainWriter(Writer):
         """One send."""
         partition = self.random.choice(self.shared.partitions)
         acks = ACKS_LEADER if self.random.random() < ACKS_LEADER_PROBABILITY else ACKS_ALL
-        next_values = [value.encode() for value in self.next_values()]
+        values = [value.encode() for value in self.next_values()]
         target = self.leader(partition)
         connection = RecordedConnection(self.connection(target), self.shared.history, self.client, target.node)
         try:
@@ -164,7 +164,7 @@ class IdempotentWriter(Writer):
     def _new_batches(self, partition: int) -> list[PendingBatch]:
         batches = []
         for _ in range(self.random.randint(1, IN_FLIGHT_MAX)):
-            values, sequence = self.values(), self._sequences[partition]
+            values, sequence = self.next_values(), self._sequences[partition]
             self._sequences[partition] += len(values)
             identity = self._identity
             producer = {"id": identity.producer_id, "epoch": identity.producer_epoch, "sequence": sequence}

@@ -67,7 +67,7 @@ impl Hosts {
 
     /// A node with several shards; `senders[own_shard]` is never used.
     pub fn sharded(host: Rc<RefCell<Host>>, own_shard: usize, senders: Vec<Arc<dyn ShardSender>>) -> Hosts {
-        assert!(own_shard < senders.len(), "shard {own_shard} is none of {}", senders.len());
+        assert!(own_shard < senders.len(), "shard {own_shard} is out of range for {} shards", senders.len());
         Hosts { own: host, own_shard, senders: Rc::new(senders) }
     }
 
@@ -170,9 +170,11 @@ mod tests {
         let senders: Vec<Arc<dyn ShardSender>> = vec![sent.clone(), sent.clone()];
         // The metadata is on shard 0.
         let hosts = Hosts::sharded(Rc::new(RefCell::new(host())), 1, senders);
-        let reply = hosts.with(PartitionKey::META, |host| assert!(host.is_dirty(), "nothing is there"));
+        let reply = hosts.with(PartitionKey::META, |host| assert!(host.is_dirty(), "deliberate panic"));
         sent.0.lock().unwrap().drain(..).for_each(|task| task(&mut host()));
-        let HostReply::Remote(mut reply) = reply else { panic!("the other shard was asked") };
+        let HostReply::Remote(mut reply) = reply else {
+            panic!("expected the task to be sent to the other shard")
+        };
         assert!(reply.try_recv().is_err());
     }
 }

@@ -83,11 +83,11 @@ mod tests {
         assert_eq!(
             (image.offset, image.cluster_id.as_deref()),
             (Offset(1), Some(IDS[0])),
-            "the first one wins"
+            "the first cluster id is kept"
         );
 
         let name = disk.list(&dir).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
-        assert!(disk.flip_bit(&dir, &name, 48 + 64 + 70, 1), "in the first batch");
+        assert!(disk.flip_bit(&dir, &name, 48 + 64 + 70, 1), "flips a bit in the first batch");
         assert_eq!(read_metadata(&dyn_disk).unwrap().cluster_id.as_deref(), Some(IDS[1]));
     }
 }

@@ -132,7 +132,7 @@ fn every_advertised_api_version_is_served() {
     let advertised = cluster.call(NODE, 4, &ApiVersionsRequest::default()).api_keys;
     let advertised: Vec<i16> = advertised.iter().map(|api| api.api_key).collect();
     called_keys.sort_unstable();
-    assert_eq!(called_keys, advertised, "one walk per advertised key");
+    assert_eq!(called_keys, advertised, "every advertised key is covered once");
 }
 
 fn handle_frame(cluster: &mut TestCluster, frame: Bytes) -> Result<Option<Vec<Bytes>>, CloseReason> {
@@ -147,7 +147,7 @@ fn unknown_api_versions_version_gets_unsupported_version_in_v0_format() {
     let mut frame = request_frame(4, 77, None, &ApiVersionsRequest::default()).expect("encodes").concat();
     frame[6..8].copy_from_slice(&99_i16.to_be_bytes());
     let chunks =
-        handle_frame(&mut cluster, Bytes::from(frame).slice(4..)).expect("answered").expect("not silent");
+        handle_frame(&mut cluster, Bytes::from(frame).slice(4..)).expect("open").expect("a response");
     let (correlation, response) =
         decode_response::<ApiVersionsRequest>(Bytes::from(chunks.concat()), 0).expect("version 0 layout");
     assert_eq!((correlation, response.error_code), (77, ErrorCode::UNSUPPORTED_VERSION));
@@ -202,7 +202,11 @@ fn isolated_node_does_not_report_a_topic_as_unknown() {
     assert_eq!(unknown.error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     cluster.isolate(NODE);
     let unconfirmed = cluster.fetch(NODE, "nope", 0, 0);
-    assert_eq!(unconfirmed.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER, "absence is a claim too");
+    assert_eq!(
+        unconfirmed.error_code,
+        ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        "reporting a topic as unknown requires the read gate"
+    );
 }
 
 #[test]

@@ -38,7 +38,7 @@ pub(crate) fn sasl_handshake(
 ) -> Result<ErrorCode, CloseReason> {
     let request = SaslHandshakeRequest { mechanism: mechanism.to_owned() };
     let response = cluster.start_request_on(client, NODE, 1, &request);
-    cluster.run(response).map(|response| response.expect("an answer").error_code)
+    cluster.run(response).map(|response| response.expect("a response").error_code)
 }
 
 pub(crate) fn sasl_authenticate(
@@ -48,7 +48,7 @@ pub(crate) fn sasl_authenticate(
 ) -> Result<SaslAuthenticateResponse, CloseReason> {
     let request = SaslAuthenticateRequest { auth_bytes: Bytes::copy_from_slice(token) };
     let response = cluster.start_request_on(client, NODE, 2, &request);
-    cluster.run(response).map(|response| response.expect("an answer"))
+    cluster.run(response).map(|response| response.expect("a response"))
 }
 
 pub(crate) fn is_served(cluster: &mut TestCluster, client: &Connection) -> bool {
@@ -177,7 +177,7 @@ fn oauthbearer_session_expires_with_its_token() {
         assert_eq!(sasl_handshake(cluster, &client, "OAUTHBEARER"), Ok(ErrorCode::NONE));
         let auth_bytes = format!("n,,\u{1}auth=Bearer {token}\u{1}\u{1}").into();
         let pending = cluster.start_request_on(&client, NODE, 2, &SaslAuthenticateRequest { auth_bytes });
-        cluster.run(pending).expect("open").expect("an answer").session_lifetime_ms
+        cluster.run(pending).expect("open").expect("a response").session_lifetime_ms
     };
     let lifetime_ms = authenticate(&mut cluster, 10);
     assert!((9_000..=10_000).contains(&lifetime_ms), "{lifetime_ms}");

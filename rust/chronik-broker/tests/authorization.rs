@@ -81,7 +81,7 @@ fn call_as<R: Request>(
     request: &R,
 ) -> R::Response {
     let pending = cluster.start_request_on(client, NODE, version, request);
-    cluster.run(pending).expect("the connection stays open").expect("there is an answer")
+    cluster.run(pending).expect("the connection stays open").expect("a response")
 }
 
 fn has_authorization_error(response: impl std::fmt::Debug) -> bool {
@@ -108,7 +108,7 @@ fn enforced_permissions(
     };
     let enforced = required_permissions(api).iter().filter(|permission| is_denied_without(Some(permission)));
     let enforced = enforced.map(|permission| (api, *permission)).collect();
-    assert!(!is_denied_without(None), "{api} is refused with all it needs");
+    assert!(!is_denied_without(None), "{api} is denied with all required permissions");
     enforced
 }
 
@@ -199,7 +199,7 @@ fn every_api_requires_exactly_the_permissions_in_the_table() {
         .iter()
         .flat_map(|api| required_permissions(*api).iter().map(|permission| (*api, *permission)));
     let unenforced: Vec<_> = table.filter(|entry| !enforced.contains(entry)).collect();
-    assert_eq!(unenforced, [], "requests were served without these");
+    assert_eq!(unenforced, [], "requests were served without these permissions");
 }
 
 /// Gives an empty list its first item.
@@ -217,10 +217,13 @@ fn produce_to_several_topics_fails_only_for_unauthorized_topics() {
     let leaders = ["orders", "plans"].map(|topic| cluster.leader(cluster.key(topic, 0)).expect("a leader"));
     for leader in leaders {
         let response = cluster.start_request_on(&mallory(), leader, 12, &request);
-        let response = cluster.run(response).expect("open").expect("an answer");
+        let response = cluster.run(response).expect("open").expect("a response");
         let error_code_of = |name: &str| {
-            let topic =
-                response.responses.iter().find(|topic| topic.name == name).expect("every topic is answered");
+            let topic = response
+                .responses
+                .iter()
+                .find(|topic| topic.name == name)
+                .expect("every topic is in the response");
             topic.partition_responses[0].error_code
         };
         assert_eq!(error_code_of("plans"), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
@@ -228,7 +231,7 @@ fn produce_to_several_topics_fails_only_for_unauthorized_topics() {
         assert_eq!(error_code_of("orders"), expected);
     }
     let stored = cluster.call(leaders[1], 12, &fetch_request("plans", 0, 0));
-    assert!(stored.responses[0].partitions[0].records.is_empty(), "a refused batch was stored");
+    assert!(stored.responses[0].partitions[0].records.is_empty(), "an unauthorized batch was stored");
 }
 
 #[test]
@@ -310,7 +313,7 @@ fn acls_in_the_form_of_release_0_1_apply_at_every_node() {
                 4,
                 &request,
             );
-            has_authorization_error(cluster.run(pending).expect("open").expect("an answer"))
+            has_authorization_error(cluster.run(pending).expect("open").expect("a response"))
         })
     };
     assert_eq!(denials(&mut cluster, r"User:OU=a\=b", "g"), [false; 3]);
@@ -337,7 +340,7 @@ fn incremental_fetch_is_denied_after_read_permission_is_revoked() {
     (request.session_epoch, request.max_wait_ms) = (0, 0);
     let fetch = |cluster: &mut TestCluster, request: &FetchRequest| {
         let pending = cluster.start_request_on(&client, leader, 12, request);
-        cluster.run(pending).expect("open").expect("an answer")
+        cluster.run(pending).expect("open").expect("a response")
     };
     let first = fetch(&mut cluster, &request);
     assert_eq!(first.responses[0].partitions[0].error_code, ErrorCode::NONE);
@@ -360,7 +363,7 @@ fn metadata_needs_describe_to_list_a_topic_and_create_to_auto_create_it() {
         let topics = names.map(|names| names.iter().map(topic).collect());
         let response =
             cluster.start_request_on(&mallory(), NODE, 12, &MetadataRequest { topics, ..Default::default() });
-        let response = cluster.run(response).expect("open").expect("an answer");
+        let response = cluster.run(response).expect("open").expect("a response");
         assert_eq!(response.brokers.len(), 3);
         response
             .topics
@@ -376,7 +379,10 @@ fn metadata_needs_describe_to_list_a_topic_and_create_to_auto_create_it() {
     assert!(cluster.node(NODE).broker.node().image().topic("new").is_none());
     add_acl(&mut cluster, (Create, Topic), "new", ALLOW);
     assert_eq!(request_metadata(&mut cluster, Some(&["new"])), [("new".to_owned(), denied)]);
-    assert!(cluster.node(NODE).broker.node().image().topic("new").is_none(), "created and refused");
+    assert!(
+        cluster.node(NODE).broker.node().image().topic("new").is_none(),
+        "the topic was created despite the denial"
+    );
     add_acl(&mut cluster, (Describe, Topic), "new", ALLOW);
     assert_eq!(request_metadata(&mut cluster, Some(&["new"])), [("new".to_owned(), allowed)]);
 }
@@ -387,9 +393,9 @@ fn describe_topic_partitions_cursor_does_not_reveal_unauthorized_topics() {
     add_acl(&mut cluster, (Describe, Topic), "orders", ALLOW);
     let request = DescribeTopicPartitionsRequest { response_partition_limit: 1, ..Default::default() };
     let page = cluster.start_request_on(&mallory(), NODE, 0, &request);
-    let page = cluster.run(page).expect("open").expect("an answer");
+    let page = cluster.run(page).expect("open").expect("a response");
     assert_eq!(page.topics.len(), 1);
-    assert_eq!(page.next_cursor, None, "the cursor names a topic that the client may not know of");
+    assert_eq!(page.next_cursor, None, "the cursor names a topic that the client may not describe");
 }
 
 #[test]
@@ -403,12 +409,15 @@ fn lagging_node_does_not_delete_a_topic_by_id_without_permission() {
     let named = delete_topics::DeleteTopicState { name: None, topic_id };
     let request =
         DeleteTopicsRequest { topics: vec![named], timeout_ms: 10_000, ..DeleteTopicsRequest::default() };
-    assert!(cluster.node(lagging).broker.node().image().topic("new").is_none(), "it knows the topic already");
+    assert!(
+        cluster.node(lagging).broker.node().image().topic("new").is_none(),
+        "the isolated node already knows the topic"
+    );
     let response = cluster.start_request_on(&mallory(), lagging, 6, &request);
     cluster.heal_links();
-    let response = cluster.run(response).expect("open").expect("an answer");
+    let response = cluster.run(response).expect("open").expect("a response");
     assert_eq!(response.responses[0].error_code, ErrorCode::UNKNOWN_TOPIC_ID);
-    assert!(cluster.node(NODE).broker.node().image().topic("new").is_some(), "deleted without the right");
+    assert!(cluster.node(NODE).broker.node().image().topic("new").is_some(), "deleted without permission");
 }
 
 #[test]
@@ -463,9 +472,9 @@ fn regex_subscription_matches_only_describable_topics_through_any_node() {
                 1,
                 &request,
             );
-            let response = cluster.run(response).expect("open").expect("an answer");
+            let response = cluster.run(response).expect("open").expect("a response");
             assert_eq!(response.error_code, ErrorCode::NONE);
-            response.assignment.expect("who joins is told").topic_partitions.len()
+            response.assignment.expect("a joining member gets an assignment").topic_partitions.len()
         })
     };
     assert_eq!(assigned(&mut cluster), [1; 3]);
@@ -489,5 +498,5 @@ fn restarted_node_does_not_authorize_with_stale_acls() {
     cluster
         .wait_for("the registration", |cluster| cluster.node(late).broker.node().membership.is_registered());
     let pending = cluster.start_request_on(&mallory(), late, 12, &all);
-    assert_eq!(cluster.run(pending).expect("open").expect("an answer").topics, []);
+    assert_eq!(cluster.run(pending).expect("open").expect("a response").topics, []);
 }

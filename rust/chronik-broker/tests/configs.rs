@@ -100,7 +100,7 @@ fn broker_describes_its_static_config_and_hides_sensitive_values() {
     assert_eq!(entry(&result, "node.id").value.as_deref(), Some("2"));
     assert_eq!(entry(&result, "broker.rack").value.as_deref(), Some("rack-2"));
     assert_eq!(entry(&result, "auto.create.topics.enable").value.as_deref(), Some("true"));
-    assert!(!entry(&result, "log.retention.ms").read_only, "it may change at run time");
+    assert!(!entry(&result, "log.retention.ms").read_only, "the key is dynamically updatable");
     for name in ["ssl.key.password", "super.users", "listener.name.a.plain.sasl.jaas.config"] {
         let secret = entry(&result, name);
         assert_eq!(
@@ -150,7 +150,7 @@ fn override_broker(cluster: &mut TestCluster, broker: Option<NodeId>, name: &str
     let broker = cluster.node(NodeId(1)).broker.clone();
     let deadline_ms = cluster.now_ms() + 5_000;
     let reply = cluster.run(async move { broker.call_controller(action, deadline_ms).await });
-    let ReplyBody::ConfigsAltered(altered) = reply.expect("the controller answers").body else {
+    let ReplyBody::ConfigsAltered(altered) = reply.expect("the controller responds").body else {
         panic!("another reply was expected")
     };
     assert!(altered.iter().all(|(_, outcome)| outcome.is_ok()), "{altered:?}");
@@ -169,10 +169,11 @@ fn dynamic_broker_config_reaches_existing_replicas() {
     };
     assert_eq!(effective_min_isr(&cluster, "plain"), [1, 1, 1]);
     override_broker(&mut cluster, None, "min.insync.replicas", "2");
-    cluster.wait_for("every replica to know", |cluster| effective_min_isr(cluster, "plain") == [2, 2, 2]);
-    override_broker(&mut cluster, Some(NodeId(3)), "min.insync.replicas", "3");
-    cluster.wait_for("the replica of one node to know", |cluster| {
-        effective_min_isr(cluster, "plain") == [2, 2, 3]
+    cluster.wait_for("every replica to apply the default", |cluster| {
+        effective_min_isr(cluster, "plain") == [2, 2, 2]
     });
+    override_broker(&mut cluster, Some(NodeId(3)), "min.insync.replicas", "3");
+    cluster
+        .wait_for("node 3 to apply its override", |cluster| effective_min_isr(cluster, "plain") == [2, 2, 3]);
     assert_eq!(effective_min_isr(&cluster, "own"), [1, 1, 1], "a topic's own setting wins");
 }

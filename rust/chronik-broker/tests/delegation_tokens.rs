@@ -32,7 +32,7 @@ fn user(name: &str) -> Connection {
 /// Asks another node than the one at which clients log in.
 fn call_as<R: Request>(cluster: &mut TestCluster, client: &Connection, request: &R) -> R::Response {
     let pending = cluster.start_request_on(client, NodeId(3), *R::KEY.decodable_versions().end(), request);
-    cluster.run(pending).expect("open").expect("an answer")
+    cluster.run(pending).expect("open").expect("a response")
 }
 
 /// A token of alice that bob may renew, for three seconds.
@@ -81,7 +81,7 @@ fn authenticate_with_token(
 fn bearer_acts_as_owner_until_expiry_but_cannot_create_tokens() {
     let mut cluster = cluster();
     let token = create_token(&mut cluster);
-    let bearer = authenticate_with_token(&mut cluster, &token).expect("the token counts");
+    let bearer = authenticate_with_token(&mut cluster, &token).expect("the token is valid");
     assert!(is_served(&mut cluster, &bearer));
     let other = call_as(&mut cluster, &bearer, &CreateDelegationTokenRequest::default());
     assert_eq!(

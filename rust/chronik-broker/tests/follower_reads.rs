@@ -168,7 +168,7 @@ fn a_thousand_parked_fetches_need_at_most_two_read_index_rounds() {
     assert!((1..=2).contains(&rounds), "{rounds} rounds for 1,000 fetches");
     assert!(responses.is_empty());
     cluster.send("t", "wake");
-    cluster.wait_for("all fetches to be answered", |_| {
+    cluster.wait_for("all fetches to complete", |_| {
         poll_all(&mut fetches, &mut responses);
         fetches.is_empty()
     });
@@ -203,7 +203,7 @@ fn leader_redirects_to_the_follower_in_the_clients_rack_without_watermarks() {
     assert_eq!(cluster.node(leader).served_as_leader(), 0, "a hint is not a served fetch");
     // The pinned address means: read here.
     let pinned = cluster.start_request(leader, true, FETCH_VERSION, &request);
-    let pinned = cluster.run(pinned).expect("open").expect("answered");
+    let pinned = cluster.run(pinned).expect("open").expect("a response");
     assert_eq!(values(&pinned.responses[0].partitions[0]), vec!["v".to_owned()]);
 }
 
@@ -240,7 +240,7 @@ fn follower_redirects_rack_aware_client_to_the_leader_when_the_read_gate_fails()
     let (data, took_ms) = fetch_from_rack(&mut cluster, follower, &format!("rack-{follower}"));
     assert_eq!((data.error_code, data.preferred_read_replica), (ErrorCode::NONE, leader.0));
     assert_no_records_or_watermarks(&data);
-    assert!(took_ms >= 500, "sent back after the deadline of the gate, not at network speed: {took_ms}");
+    assert!(took_ms >= 500, "the redirect waits for the gate's deadline: {took_ms}");
     assert_eq!(cluster.node(follower).served_as_follower(), before, "nothing was served");
     // Without a rack the client did not choose this replica by one, and an error is what it understands.
     let (data, _) = fetch_from_rack(&mut cluster, follower, "");
@@ -252,7 +252,11 @@ fn follower_redirects_rack_aware_client_to_the_leader_when_the_read_gate_fails()
     cluster.heal_links();
     cluster.advance_ms(1_000);
     let (data, _) = fetch_from_rack(&mut cluster, follower, &format!("rack-{follower}"));
-    assert_eq!((data.error_code, data.high_watermark), (ErrorCode::NONE, 1), "healed, it serves again");
+    assert_eq!(
+        (data.error_code, data.high_watermark),
+        (ErrorCode::NONE, 1),
+        "the follower serves again once the links are healed"
+    );
 }
 
 #[test]
@@ -355,7 +359,7 @@ fn a_parked_fetch_at_a_follower_is_woken_by_data() {
     }
     let started_ms = cluster.now_ms();
     cluster.send("t", "second");
-    let response = cluster.run(parked).expect("open").expect("answered");
+    let response = cluster.run(parked).expect("open").expect("a response");
     assert_eq!(values(&response.responses[0].partitions[0]), vec!["second".to_owned()]);
     assert!(cluster.now_ms() - started_ms < 100, "woken, not timed out");
 }
@@ -393,7 +397,7 @@ fn tail_mode_skips_the_read_gate_only_below_the_log_end() {
     assert_eq!(values(&below), vec!["v".to_owned()]);
     assert_eq!(cluster.node(follower).gate_rounds(), rounds, "no gate for records below the end");
     let at_end = cluster.fetch(follower, "t", offset + 1, 0);
-    assert_ne!(at_end.error_code, ErrorCode::NONE, "the end is a claim: {at_end:?}");
+    assert_ne!(at_end.error_code, ErrorCode::NONE, "a read at the log end requires the gate: {at_end:?}");
 }
 
 /// With its bug planted each of these scenarios fails.

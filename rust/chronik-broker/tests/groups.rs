@@ -44,8 +44,8 @@ impl TestCluster {
             FindCoordinatorRequest { coordinator_keys: vec![GROUP.to_owned()], ..Default::default() };
         for _ in 0..1_000 {
             let response = self.start_request(via, pinned, 4, &request);
-            let response = self.run(response).expect("open").expect("answered");
-            let found = response.coordinators.into_iter().next().expect("one key, one answer");
+            let response = self.run(response).expect("open").expect("a response");
+            let found = response.coordinators.into_iter().next().expect("one result per key");
             if found.error_code != ErrorCode::COORDINATOR_NOT_AVAILABLE {
                 assert_eq!(found.error_code, ErrorCode::NONE, "{found:?}");
                 return found;
@@ -83,7 +83,7 @@ impl TestCluster {
             ..JoinGroupRequest::default()
         };
         let pending = self.start_request(node, pinned, JOIN_VERSION, &request);
-        self.run(pending).expect("open").expect("answered")
+        self.run(pending).expect("open").expect("a response")
     }
 
     /// Joins as the only member and hands out the assignment. Returns the member and its generation.
@@ -104,7 +104,7 @@ impl TestCluster {
             ..SyncGroupRequest::default()
         };
         let pending = self.start_request(node, pinned, 3, &request);
-        let synced = self.run(pending).expect("open").expect("answered");
+        let synced = self.run(pending).expect("open").expect("a response");
         assert_eq!((synced.error_code, &synced.assignment[..]), (ErrorCode::NONE, &b"has t"[..]));
         (joined.member_id, joined.generation_id)
     }
@@ -203,11 +203,11 @@ fn group_and_offsets_survive_coordinator_failover() {
         assert_eq!(cluster.commit_offset(node, Some(&member), "t", offset), ErrorCode::NONE);
     }
     cluster.kill(node);
-    let via = *cluster.nodes.keys().next().expect("a node lives");
+    let via = *cluster.nodes.keys().next().expect("a running node");
     let next = cluster.await_group_coordinator(via);
     assert_ne!(next, node);
     assert_eq!(cluster.fetch_offset(next, "t", 0), (ErrorCode::NONE, 5));
-    assert_eq!(cluster.heartbeat(next, &member), ErrorCode::NONE, "the generation goes on");
+    assert_eq!(cluster.heartbeat(next, &member), ErrorCode::NONE, "the generation is still valid");
     assert_eq!(cluster.commit_offset(next, Some(&member), "t", 6), ErrorCode::NONE);
     let stale = (member.0.clone(), member.1 - 1);
     assert_eq!(cluster.commit_offset(next, Some(&stale), "t", 1), ErrorCode::ILLEGAL_GENERATION);
@@ -220,7 +220,7 @@ fn deposed_coordinator_does_not_return_stale_offsets() {
     let node = cluster.await_group_coordinator(NodeId(1));
     assert_eq!(cluster.commit_offset(node, None, "t", 1), ErrorCode::NONE);
     cluster.isolate(node);
-    let via = [1, 2, 3].map(NodeId).into_iter().find(|via| *via != node).expect("another");
+    let via = [1, 2, 3].map(NodeId).into_iter().find(|via| *via != node).expect("another node");
     let mut next = node;
     while next == node {
         cluster.advance_ms(50);
@@ -228,7 +228,7 @@ fn deposed_coordinator_does_not_return_stale_offsets() {
     }
     assert_eq!(cluster.commit_offset(next, None, "t", 2), ErrorCode::NONE);
     let (code, offset) = cluster.fetch_offset(node, "t", 0);
-    assert_ne!(code, ErrorCode::NONE, "told of offset {offset} while 2 was acknowledged elsewhere");
+    assert_ne!(code, ErrorCode::NONE, "returned offset {offset} while 2 was acknowledged elsewhere");
     assert_eq!(cluster.fetch_offset(next, "t", 0), (ErrorCode::NONE, 2));
     cluster.heal_links();
     let again = cluster.await_group_coordinator(node);
@@ -248,15 +248,19 @@ fn isolated_coordinator_does_not_acknowledge_offset_commits() {
 fn pinned_address_forwards_requests_to_the_coordinator() {
     let mut cluster = cluster();
     let node = cluster.await_group_coordinator(NodeId(1));
-    let other = [1, 2, 3].map(NodeId).into_iter().find(|other| *other != node).expect("another");
-    assert_eq!(cluster.find_group_coordinator(other, true).node_id, other.0, "that client sees one node");
+    let other = [1, 2, 3].map(NodeId).into_iter().find(|other| *other != node).expect("another node");
+    assert_eq!(
+        cluster.find_group_coordinator(other, true).node_id,
+        other.0,
+        "a pinned client sees only one node"
+    );
     let member = cluster.join_alone(other, true);
     let forwards = |cluster: &TestCluster| cluster.node(other).counter_values()["coordinator_forwards"];
     assert_eq!(forwards(&cluster), 3, "two joins and a sync");
-    assert_eq!(cluster.heartbeat(node, &member), ErrorCode::NONE, "a member there like any other");
+    assert_eq!(cluster.heartbeat(node, &member), ErrorCode::NONE, "the coordinator knows the member");
     let request = ListGroupsRequest::default();
     let pending = cluster.start_request(other, true, 4, &request);
-    let listed = cluster.run(pending).expect("open").expect("answered");
+    let listed = cluster.run(pending).expect("open").expect("a response");
     assert_eq!(listed.groups.len(), 1, "{listed:?}");
 }
 
@@ -268,7 +272,11 @@ fn member_without_heartbeats_is_removed_after_the_session_timeout() {
     cluster.advance_ms(900);
     assert_eq!(cluster.heartbeat(node, &member), ErrorCode::NONE);
     cluster.advance_ms(900);
-    assert_eq!(cluster.heartbeat(node, &member), ErrorCode::NONE, "each sign of life begins a session");
+    assert_eq!(
+        cluster.heartbeat(node, &member),
+        ErrorCode::NONE,
+        "each heartbeat restarts the session timeout"
+    );
     cluster.advance_ms(1_100);
     assert_eq!(cluster.heartbeat(node, &member), ErrorCode::UNKNOWN_MEMBER_ID);
 }
@@ -322,7 +330,7 @@ fn the_first_requests_wait_for_the_coordinator() {
         let mut polled = responses.iter_mut().map(|response| response.as_mut().poll(context));
         polled.find(std::task::Poll::is_ready).unwrap_or(std::task::Poll::Pending)
     }));
-    let found = first.expect("open").expect("answered").coordinators.remove(0);
+    let found = first.expect("open").expect("a response").coordinators.remove(0);
     assert_eq!(found.error_code, ErrorCode::NONE, "{found:?}");
     let joined = cluster.join_group(NodeId(found.node_id), false, "");
     assert_eq!(joined.error_code, ErrorCode::MEMBER_ID_REQUIRED, "{joined:?}");

@@ -25,7 +25,7 @@ fn rule(api: ApiKey) -> InterceptionRule {
 }
 
 fn intercept(options: &Options, rule: InterceptionRule) -> Interception {
-    options.interceptions.add(rule).expect("a rule that may strike")
+    options.interceptions.add(rule).expect("a valid rule")
 }
 
 fn leader(cluster: &TestCluster, topic: &str) -> NodeId {
@@ -124,7 +124,7 @@ fn produces_behind_a_delayed_one_do_not_overtake_it() {
         )
     });
     for response in cluster.run_all(pending.into_iter().collect()) {
-        let response = response.expect("open").expect("answered");
+        let response = response.expect("open").expect("a response");
         // Their time-out of one second began after the delay.
         assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
     }
@@ -141,7 +141,7 @@ fn forwarded_request_is_intercepted_only_once() {
         let request = OffsetFetchRequest { group_id: "g".to_owned(), ..OffsetFetchRequest::default() };
         // The coordinators' topic is made on first use, so that the answer may be "not yet".
         let response = cluster.start_request(node, true, 5, &request);
-        cluster.run(response).expect("open").expect("answered");
+        cluster.run(response).expect("open").expect("a response");
     }
     assert_eq!(counted.count(), 3);
 }
@@ -199,5 +199,5 @@ fn every_api_can_be_rejected_in_every_version() {
     let advertised = cluster.call(NODE, 4, &ApiVersionsRequest::default()).api_keys;
     let advertised: Vec<i16> = advertised.iter().map(|api| api.api_key).collect();
     rejected_keys.sort_unstable();
-    assert_eq!(rejected_keys, advertised, "one refusal per advertised key");
+    assert_eq!(rejected_keys, advertised, "every advertised key is covered once");
 }

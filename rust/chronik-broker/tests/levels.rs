@@ -119,7 +119,7 @@ fn node_downgrade_during_a_level_raise_delays_it_until_the_next_upgrade() {
         assert_eq!(cluster.node(node).broker.node().image().level, Level::V1);
     }
     cluster.restart_with(THREE, Level::LATEST);
-    cluster.wait_for("the rise to complete", |cluster| is_at_level(cluster, Level::V2));
+    cluster.wait_for("the raise to complete", |cluster| is_at_level(cluster, Level::V2));
 }
 
 #[test]

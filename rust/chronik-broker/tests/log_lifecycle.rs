@@ -39,7 +39,7 @@ fn apply_records(table: &mut KeyValueTable, data: &PartitionData) -> Option<i64>
     let mut next = None;
     for batch in split_batches(data.records.to_bytes()) {
         let batch = batch.expect("whole batches");
-        batch.verify_checksum().expect("what is served is intact");
+        batch.verify_checksum().expect("a valid checksum");
         next = Some(batch.header().next_offset().0);
         for record in batch.records().expect("records") {
             let record = record.expect("record");
@@ -61,7 +61,7 @@ fn read_table(cluster: &mut TestCluster, node: NodeId) -> (KeyValueTable, usize)
         fetches += 1;
         match apply_records(&mut table, &data) {
             Some(next) => {
-                assert!(next > offset, "a reader at {offset} moves on");
+                assert!(next > offset, "a reader at {offset} makes progress");
                 offset = next;
             }
             None => {
@@ -99,7 +99,7 @@ fn readers_at_leader_and_followers_see_every_key_while_the_log_is_compacted() {
     let mut tasks: BTreeMap<NodeId, LogTask> = BTreeMap::new();
     for node in &nodes {
         let task = cluster.node(*node).host.borrow_mut().take_log_task(LogTaskKind::Long);
-        tasks.insert(*node, task.expect("every node has something to do"));
+        tasks.insert(*node, task.expect("every node has a compaction task"));
     }
     let mut rounds = 0;
     while !tasks.is_empty() {
@@ -122,7 +122,7 @@ fn readers_at_leader_and_followers_see_every_key_while_the_log_is_compacted() {
             );
         }
     }
-    assert!(rounds > 5, "reads went on during {rounds} rounds");
+    assert!(rounds > 5, "compaction took only {rounds} rounds");
     for node in &nodes {
         assert_eq!(cluster.node(*node).replica_counters.to_map()["compactions"], 1);
         let (table, fetches) = read_table(&mut cluster, *node);
@@ -147,16 +147,18 @@ fn timestamp_lookup_works_in_a_compacted_log() {
     }
     run_retention(&mut cluster, NOW_MS + HOUR_MS);
     for node in cluster.nodes.values() {
-        let mut task = node.host.borrow_mut().take_log_task(LogTaskKind::Long).expect("something to do");
-        let report = std::iter::repeat_with(|| task.step(1 << 20)).flatten().next().expect("it ends");
+        let mut task = node.host.borrow_mut().take_log_task(LogTaskKind::Long).expect("a compaction task");
+        let report =
+            std::iter::repeat_with(|| task.step(1 << 20)).flatten().next().expect("the task finishes");
         node.host.borrow_mut().on_log_task_done(report);
     }
     let nodes: Vec<NodeId> = cluster.nodes.keys().copied().collect();
     for node in nodes {
         let first = cluster.fetch(node, "t", 0, 0);
-        let first = split_batches(first.records.to_bytes()).next().expect("a batch").expect("whole");
+        let first =
+            split_batches(first.records.to_bytes()).next().expect("a batch").expect("a complete batch");
         let base = first.header().base_offset.0;
-        assert!(base > 20, "what was superseded is gone: {base}");
+        assert!(base > 20, "superseded records were removed: {base}");
         // The time of a record that is gone is answered by the first that is left.
         assert_eq!(cluster.list_offset(node, "t", NOW_MS), (ErrorCode::NONE, base));
         assert_eq!(cluster.list_offset(node, "t", NOW_MS + 59), (ErrorCode::NONE, 59));
@@ -180,7 +182,7 @@ fn retention_uses_the_largest_timestamp_of_a_segment_and_the_log_size() {
         assert_eq!(
             log_start(&mut cluster, *node),
             60,
-            "an idle partition empties in time, the last segment too"
+            "retention also deletes the last segment of an idle partition"
         );
     }
 
@@ -222,7 +224,7 @@ fn log_append_time_is_used_for_lookups_and_retention() {
     assert_eq!(cluster.list_offset(NodeId(1), "t", began_ms + 500).1, 5);
     let now_ms = NOW_MS + cluster.now_ms() as i64;
     run_retention(&mut cluster, now_ms);
-    assert_eq!(cluster.list_offset(NodeId(1), "t", -2).1, 0, "young by the broker's clock");
+    assert_eq!(cluster.list_offset(NodeId(1), "t", -2).1, 0, "the records are recent by the broker's clock");
 }
 
 #[test]

@@ -37,7 +37,7 @@ fn all_topics_request() -> MetadataRequest {
 
 fn call_pinned(cluster: &mut TestCluster, node: NodeId, request: &MetadataRequest) -> MetadataResponse {
     let pending = cluster.start_request(node, true, VERSION, request);
-    cluster.run(pending).expect("the connection stays open").expect("there is an answer")
+    cluster.run(pending).expect("the connection stays open").expect("a response")
 }
 
 fn broker_ids(response: &MetadataResponse) -> Vec<i32> {
@@ -220,7 +220,7 @@ fn concurrent_auto_creation_at_two_nodes_creates_one_topic() {
     let responses = cluster.run_all(pending.into());
     let topics: Vec<_> = responses
         .into_iter()
-        .map(|response| single_topic(response.expect("open").expect("answered")))
+        .map(|response| single_topic(response.expect("open").expect("a response")))
         .collect();
     assert_eq!(topics[0], topics[1]);
     assert_eq!(topics[0].error_code, ErrorCode::NONE);
@@ -270,14 +270,18 @@ fn isolated_node_lists_the_other_brokers_and_returns_no_topic_metadata() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     cluster.isolate(NodeId(2));
-    cluster.wait_for("node 2 to be missed", |cluster| {
+    cluster.wait_for("node 2 to be considered down", |cluster| {
         cluster.node(NodeId(1)).broker.node().view(|view| !view.is_alive(NodeId(2)))
     });
     let response = cluster.call(NodeId(2), VERSION, &topics_request(&["t", "absent"], true));
     assert_eq!(broker_ids(&response), [1, 3]);
     assert_eq!(response.controller_id, -1);
     for topic in &response.topics {
-        assert_eq!(topic.error_code, ErrorCode::LEADER_NOT_AVAILABLE, "neither present nor absent is known");
+        assert_eq!(
+            topic.error_code,
+            ErrorCode::LEADER_NOT_AVAILABLE,
+            "an isolated node cannot know whether a topic exists"
+        );
         assert!(topic.partitions.is_empty());
     }
     let everything = cluster.start_request(NodeId(2), false, VERSION, &all_topics_request());

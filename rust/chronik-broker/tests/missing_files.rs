@@ -87,7 +87,7 @@ fn a_missing_directory_is_detected_at_level_1_and_after_the_level_is_raised() {
     for raises_level in [false, true] {
         let (mut cluster, key) = with_topics(TestCluster::start_at_level_1(3, &Options::default()));
         if raises_level {
-            cluster.raise_level(NodeId(1)).expect("the level rises");
+            cluster.raise_level(NodeId(1)).expect("the level is raised");
         }
         assert_no_data_loss_in((cluster, key), |disk, key| {
             disk.remove_dir(&directory(key)).expect("removed")
@@ -288,7 +288,8 @@ fn replica_is_replaced_when_a_fetch_or_timestamp_lookup_finds_a_segment_missing(
         let node = cluster.node(id);
         let take_task = || node.host.borrow_mut().take_log_task(LogTaskKind::Long);
         while let Some(mut task) = take_task() {
-            let report = std::iter::repeat_with(|| task.step(1 << 20)).flatten().next().expect("it ends");
+            let report =
+                std::iter::repeat_with(|| task.step(1 << 20)).flatten().next().expect("the task finishes");
             node.broker.on_log_task_done(report);
         }
         await_repair(&mut cluster, id, key, 30);

@@ -37,7 +37,7 @@ fn multi_fetch_request(topics: &[(&str, i64)], wait_ms: i32) -> FetchRequest {
 }
 
 fn partition_data<'a>(response: &'a [(String, PartitionData)], topic: &str) -> &'a PartitionData {
-    &response.iter().find(|(name, _)| name == topic).expect("answered").1
+    &response.iter().find(|(name, _)| name == topic).expect("the topic is in the response").1
 }
 
 fn fetch(cluster: &mut TestCluster, node: NodeId, request: &FetchRequest) -> Vec<(String, PartitionData)> {
@@ -59,7 +59,7 @@ fn preferred_replica_hint_is_not_delayed_by_another_partitions_stuck_read_gate()
     let responses = fetch(&mut cluster, ONE, &request);
     assert_eq!(partition_data(&responses, "a").preferred_read_replica, 3);
     assert_eq!(partition_data(&responses, "b").error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
-    assert!(cluster.now_ms() - started_ms <= 300, "answered after {} ms", cluster.now_ms() - started_ms);
+    assert!(cluster.now_ms() - started_ms <= 300, "responded after {} ms", cluster.now_ms() - started_ms);
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn tail_mode_records_are_not_delayed_by_another_partitions_stuck_read_gate() {
     let responses = fetch(&mut cluster, ONE, &multi_fetch_request(&[("a", 0), ("b", 0)], 5_000));
     assert_eq!(values(partition_data(&responses, "a")), vec!["v".to_owned()]);
     assert_eq!(partition_data(&responses, "b").error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
-    assert!(cluster.now_ms() - started_ms <= 300, "answered after {} ms", cluster.now_ms() - started_ms);
+    assert!(cluster.now_ms() - started_ms <= 300, "responded after {} ms", cluster.now_ms() - started_ms);
 }
 
 #[test]
@@ -104,8 +104,8 @@ fn a_failed_gate_in_tail_mode_does_not_lift_the_size_limit() {
     }
     let key = cluster.key("b", 0);
     let applied = cluster.node(ONE).host.borrow().view(key).expect("hosted").high_watermark.0;
-    assert!(applied >= 5, "the records came: {applied}");
-    let response = cluster.run(fetch).expect("open").expect("answered");
+    assert!(applied >= 5, "the records were replicated: {applied}");
+    let response = cluster.run(fetch).expect("open").expect("a response");
     let data = &response.responses[0].partitions[0];
     assert_eq!((data.error_code, values(data).len()), (ErrorCode::NONE, 1), "{} bytes", data.records.len());
 }
@@ -146,7 +146,7 @@ fn fetch_session_rotates_partitions_when_one_fills_most_of_each_response() {
         }
         request.topics[0].partitions = moved;
     }
-    assert_eq!(next, [2, 2], "records served per partition after four answers");
+    assert_eq!(next, [2, 2], "records served per partition after four responses");
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn produce_that_includes_an_unknown_topic_keeps_its_pipeline_order() {
         [first, second].map(|request| cluster.start_request(TWO, false, PRODUCE_VERSION, &request));
     let responses = cluster.run_all(requests.into());
     let results = responses.into_iter().map(|response| {
-        let response = response.expect("open").expect("answered");
+        let response = response.expect("open").expect("a response");
         let result = &response.responses[0].partition_responses[0];
         (result.error_code, result.base_offset)
     });
@@ -204,7 +204,7 @@ fn offset_queries_for_many_partitions_share_one_deadline() {
     assert_eq!(response.topics[0].partitions.len(), PARTITION_COUNT as usize);
     assert_ne!(response.topics[0].partitions[0].error_code, ErrorCode::NONE);
     let took_ms = cluster.now_ms() - started_ms;
-    assert!(took_ms <= cap_ms + 100, "epochs answered after {took_ms} ms");
+    assert!(took_ms <= cap_ms + 100, "OffsetForLeaderEpoch took {took_ms} ms");
 
     let query = |partition_index| ListOffsetsPartition { partition_index, ..ListOffsetsPartition::default() };
     let topics =
@@ -214,7 +214,7 @@ fn offset_queries_for_many_partitions_share_one_deadline() {
     let response = cluster.call(TWO, 7, &request);
     assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::LEADER_NOT_AVAILABLE);
     let took_ms = cluster.now_ms() - started_ms;
-    assert!(took_ms <= cap_ms + 100, "offsets answered after {took_ms} ms");
+    assert!(took_ms <= cap_ms + 100, "ListOffsets took {took_ms} ms");
 }
 
 #[test]
@@ -227,7 +227,7 @@ fn pinned_address_returns_no_current_leader_hint() {
         let mut request = fetch_request("t", 0, 0);
         request.topics[0].topic_id = cluster.key("t", 0).topic;
         let pending = cluster.start_request(follower, pinned, 16, &request);
-        let response = cluster.run(pending).expect("open").expect("answered");
+        let response = cluster.run(pending).expect("open").expect("a response");
         let data = &response.responses[0].partitions[0];
         assert_eq!(data.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
         assert_eq!(usize::from(data.current_leader.leader_id >= 0), hinted, "pinned: {pinned}");

@@ -24,7 +24,7 @@ fn future_leader_epoch_has_no_end_offset() {
         (found.leader_epoch, found.end_offset)
     };
     let current_epoch =
-        (0..10).map(&mut end_of).find(|(_, end)| *end == 1).expect("the record's epoch ends behind it").0;
+        (0..10).map(&mut end_of).find(|(_, end)| *end == 1).expect("an epoch that ends after the record").0;
     assert_eq!(end_of(current_epoch + 100), (-1, -1));
 }
 

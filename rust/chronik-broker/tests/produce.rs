@@ -39,7 +39,7 @@ fn pinned_address_forwards_produce_to_the_leader() {
         PRODUCE_VERSION,
         &produce_request("t", 0, single_record("v"), -1, 1_000),
     );
-    let response = cluster.run(pending).expect("open").expect("answered");
+    let response = cluster.run(pending).expect("open").expect("a response");
     let result = &response.responses[0].partition_responses[0];
     assert_eq!((result.error_code, result.base_offset), (ErrorCode::NONE, 0), "{result:?}");
     assert_eq!(values(&cluster.fetch(follower, "t", 0, 0)), vec!["v".to_owned()]);
@@ -94,7 +94,7 @@ fn without_a_quorum_nothing_is_acknowledged() {
     let (mut cluster, leader, _) = cluster(&[]);
     cluster.isolate(leader);
     let result = cluster.produce(leader, "t", single_record("v"));
-    assert_eq!(result.error_code, ErrorCode::REQUEST_TIMED_OUT, "appended, fate open");
+    assert_eq!(result.error_code, ErrorCode::REQUEST_TIMED_OUT, "the batch is appended but not committed");
 }
 
 #[test]
@@ -108,11 +108,15 @@ fn produce_is_rejected_before_the_append_once_the_isr_is_too_small() {
     assert_eq!(cluster.produce(leader, "t", single_record("v")).error_code, ErrorCode::NONE);
     cluster.freeze(follower);
     let after = cluster.produce(leader, "t", single_record("v"));
-    assert_eq!(after.error_code, ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND, "committed, on too few");
+    assert_eq!(
+        after.error_code,
+        ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+        "committed on too few replicas"
+    );
     cluster.advance_ms(1_000);
     let before = cluster.produce(leader, "t", single_record("v"));
     assert_eq!(before.error_code, ErrorCode::NOT_ENOUGH_REPLICAS);
-    assert_eq!(cluster.fetch(leader, "t", 0, 0).high_watermark, 2, "the refused one was not appended");
+    assert_eq!(cluster.fetch(leader, "t", 0, 0).high_watermark, 2, "the rejected batch was not appended");
 }
 
 #[test]
@@ -171,8 +175,8 @@ fn a_produce_appends_before_its_first_suspension() {
     // Started in order, neither finished: what pipelining on one connection does.
     assert!(std::future::Future::poll(first.as_mut(), &mut context).is_pending());
     assert!(std::future::Future::poll(second.as_mut(), &mut context).is_pending());
-    let second = cluster.run(second).expect("open").expect("answered");
-    let first = cluster.run(first).expect("open").expect("answered");
+    let second = cluster.run(second).expect("open").expect("a response");
+    let first = cluster.run(first).expect("open").expect("a response");
     let offset = |response: &chronik_wire::messages::ProduceResponse| {
         response.responses[0].partition_responses[0].base_offset
     };
@@ -187,7 +191,10 @@ fn produce_waiting_for_topic_metadata_is_not_overtaken() {
     assert_eq!(cluster.produce(node, "t", idempotent_batch(0, "a")).error_code, ErrorCode::NONE);
     cluster.kill(node);
     cluster.restart(node);
-    assert!(cluster.node(node).broker.node().image().topic("t").is_none(), "nothing is known at the start");
+    assert!(
+        cluster.node(node).broker.node().image().topic("t").is_none(),
+        "the metadata is not replayed yet"
+    );
     let connection = connection(false);
     let [mut first, mut second] = [1, 2].map(|sequence| {
         let request = produce_request("t", 0, idempotent_batch(sequence, "b"), -1, 1_000);
@@ -203,7 +210,7 @@ fn produce_waiting_for_topic_metadata_is_not_overtaken() {
     assert!(std::future::Future::poll(second.as_mut(), &mut context).is_pending());
     let responses = cluster.run_all(vec![first, second]);
     let results = responses.into_iter().map(|response| {
-        let response = response.expect("open").expect("answered");
+        let response = response.expect("open").expect("a response");
         let result = &response.responses[0].partition_responses[0];
         (result.error_code, result.base_offset)
     });

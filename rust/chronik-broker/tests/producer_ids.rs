@@ -36,7 +36,7 @@ fn concurrent_requests_share_the_allocation_of_each_id_block() {
         .collect();
     let responses = cluster.run_all(pending).into_iter();
     let ids: BTreeSet<i64> =
-        responses.map(|response| response.expect("open").expect("answered").producer_id).collect();
+        responses.map(|response| response.expect("open").expect("a response").producer_id).collect();
     assert_eq!(ids.len(), 1_500);
     assert_eq!(cluster.node(node).broker.node().image().next_producer_id, 2_000, "two blocks for 1,500 ids");
 }
@@ -70,7 +70,7 @@ fn without_a_majority_init_producer_id_returns_a_retriable_error() {
     let started_ms = cluster.now_ms();
     let response = cluster.call(NodeId(1), 4, &InitProducerIdRequest::default());
     assert_eq!((response.error_code, response.producer_id), (ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, -1));
-    assert!(cluster.now_ms() - started_ms < 2_500, "before any client gives up waiting");
+    assert!(cluster.now_ms() - started_ms < 2_500, "the error arrives before clients time out");
 }
 
 const SHARE_PARTITIONS: [&str; 2] = ["g:AAAAAAAAAAAAAAAAAAAAAQ:0", "h:AAAAAAAAAAAAAAAAAAAAAQ:7"];

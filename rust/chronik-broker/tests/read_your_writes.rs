@@ -153,7 +153,10 @@ fn assert_never_stale_under_faults(seeds: u64) {
         let stats = run(seed, 1_250, 5, &Options::default());
         assert_eq!(stats.stale, Vec::<String>::new(), "seed {seed}");
         assert!(stats.served.iter().all(|served| *served > 100), "every replica has served: {stats:?}");
-        assert!(stats.rejected > 0 && stats.leader_bits.count_ones() > 1, "the disorder was felt: {stats:?}");
+        assert!(
+            stats.rejected > 0 && stats.leader_bits.count_ones() > 1,
+            "the faults had an effect: {stats:?}"
+        );
     };
     std::thread::scope(|threads| {
         for seed in 0..seeds {

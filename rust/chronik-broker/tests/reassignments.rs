@@ -20,7 +20,7 @@ fn image(cluster: &TestCluster, node: i32) -> std::sync::Arc<chronik_metadata::M
 }
 
 fn assignment(cluster: &TestCluster) -> Assignment {
-    image(cluster, 2).topic("t").expect("it exists").partitions[0].clone()
+    image(cluster, 2).topic("t").expect("the topic exists").partitions[0].clone()
 }
 
 /// Four nodes, the fourth of which joined later, and topic "t" with some records on the first three.
@@ -78,7 +78,8 @@ fn metadata_voters(cluster: &TestCluster) -> Vec<i32> {
         .find(|node| node.host.borrow().view(PartitionKey::META).is_ok_and(|view| view.confirmed));
     let Some(leader) = leader else { return Vec::new() };
     let host = leader.host.borrow();
-    let voters = host.replica(PartitionKey::META).expect("everybody has it").membership().voters;
+    let voters =
+        host.replica(PartitionKey::META).expect("every node has a metadata replica").membership().voters;
     voters.iter().map(|voter| voter.node.0).collect()
 }
 
@@ -98,7 +99,7 @@ fn partition_moves_to_a_new_node_and_the_reassignment_is_listed() {
     await_reassignment(&mut cluster);
     assert!(list_reassignments(&mut cluster, 3).is_empty());
     assert_eq!(assignment(&cluster).replicas, [4, 1, 2].map(NodeId));
-    cluster.wait_for("node 3 to let go of it", |cluster| !hosts_replica(cluster, 3, key));
+    cluster.wait_for("node 3 to remove its replica", |cluster| !hosts_replica(cluster, 3, key));
     let remaining = cluster.node(NodeId(3)).host.borrow().directories().expect("the disk works");
     assert!(remaining.iter().all(|name| !name.starts_with(&key.topic.to_string())), "{remaining:?}");
     assert_eq!(cluster.send("t", "5"), 5);
@@ -114,7 +115,7 @@ fn partition_moves_to_a_new_node_and_the_reassignment_is_listed() {
     // And node 4 remembers who it is.
     cluster.kill(FOUR);
     cluster.restart(FOUR);
-    cluster.wait_for("node 4 to host it again", |cluster| hosts_replica(cluster, 4, key));
+    cluster.wait_for("node 4 to reopen its replica", |cluster| hosts_replica(cluster, 4, key));
 }
 
 #[test]
@@ -199,7 +200,7 @@ fn readmitted_wiped_node_votes_again_so_another_node_may_fail() {
     });
     assert!(!has_vote(&cluster, 3));
     assert_eq!(cluster.call_controller(NodeId(1), Action::ReadmitBroker { id: three }), ReplyBody::Done);
-    cluster.wait_for("it is a voter of the partition again", |cluster| {
+    cluster.wait_for("node 3 to be a voter of the partition again", |cluster| {
         let leader = cluster.leader(key).expect("a leader");
         let host = cluster.node(leader).host.borrow();
         host.replica(key).is_some_and(|replica| {
@@ -208,7 +209,7 @@ fn readmitted_wiped_node_votes_again_so_another_node_may_fail() {
         })
     });
     cluster.wait_for("three voters of the metadata", |cluster| metadata_voters(cluster) == [1, 2, 3]);
-    cluster.wait_for("it knows", |cluster| has_vote(cluster, 3));
+    cluster.wait_for("node 3 to learn that it has a vote", |cluster| has_vote(cluster, 3));
     let leader = cluster.leader(key).expect("a leader");
     let dead = if leader == NodeId(1) { NodeId(2) } else { leader };
     cluster.kill(dead);
@@ -236,7 +237,7 @@ fn readmitted_wiped_node_votes_again_so_another_node_may_fail() {
     // It stays a voter over its restarts, with the metadata it has.
     cluster.kill(three);
     cluster.restart(three);
-    cluster.wait_for("it is back", |cluster| hosts_replica(cluster, 3, key));
+    cluster.wait_for("node 3 to reopen its replica", |cluster| hosts_replica(cluster, 3, key));
     cluster.wait_for("a leader again", |cluster| {
         cluster.node(survivor).broker.node().view(|view| view.leader(key)).is_some()
     });
@@ -253,7 +254,7 @@ fn a_node_that_was_down_when_its_replica_moved_away_cleans_up() {
     assert_eq!(reassign(&mut cluster, "t", Some(&[1, 2, 4])), ErrorCode::NONE);
     cluster.wait_for("the end of the reassignment", |cluster| !assignment(cluster).is_reassigning());
     cluster.restart(three);
-    cluster.wait_for("node 3 to let go of it", |cluster| {
+    cluster.wait_for("node 3 to remove its replica", |cluster| {
         let remaining = cluster.node(three).host.borrow().directories().expect("the disk works");
         !hosts_replica(cluster, 3, key)
             && remaining.iter().all(|name| !name.starts_with(&key.topic.to_string()))

@@ -25,8 +25,8 @@ fn produce_bytes(cluster: &mut TestCluster, batch: BytesMut) -> PartitionProduce
 
 fn stored_batch(cluster: &mut TestCluster, offset: i64) -> BatchView {
     let data = cluster.fetch(LEADER, "t", offset, 0);
-    let batch = split_batches(data.records.to_bytes()).next().expect("a batch").expect("whole");
-    batch.verify_checksum().expect("a checksum that fits");
+    let batch = split_batches(data.records.to_bytes()).next().expect("a batch").expect("a complete batch");
+    batch.verify_checksum().expect("a valid checksum");
     batch
 }
 
@@ -158,9 +158,10 @@ fn topic_compression_type_overrides_the_producer_codec() {
                 batch.record(NOW_MS, Some(b"k"), Some(b"a value, a value, a value, a value, a value"));
             assert_eq!(cluster.produce(LEADER, topic, batch).error_code, ErrorCode::NONE);
             let data = cluster.fetch(LEADER, topic, number, 0);
-            let stored = split_batches(data.records.to_bytes()).next().expect("a batch").expect("whole");
-            stored.verify_checksum().expect("a checksum of its own");
-            let stored_codec = stored.header().attributes.compression().expect("known");
+            let stored =
+                split_batches(data.records.to_bytes()).next().expect("a batch").expect("a complete batch");
+            stored.verify_checksum().expect("a valid checksum");
+            let stored_codec = stored.header().attributes.compression().expect("a known codec");
             let expected = match compression_type {
                 "producer" => codec.name(),
                 "uncompressed" => "none",

@@ -41,7 +41,7 @@ fn read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate() 
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         lost.iter_mut().for_each(|fetch| drop(std::future::Future::poll(fetch.as_mut(), &mut context)));
     };
-    cluster.wait_for("the answer to be under way", |cluster| {
+    cluster.wait_for("the ReadIndex response to be in flight", |cluster| {
         poll();
         cluster.count_held(leader, follower, is_read_index_response) > 0
     });
@@ -49,7 +49,7 @@ fn read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate() 
     cluster.restart(follower);
     // The confirmation of its disk would wait on the held link.
     cluster.node(follower).host.borrow_mut().release_peer(leader);
-    cluster.wait_for("the replica to be there again", |cluster| {
+    cluster.wait_for("the replica to be reopened", |cluster| {
         cluster.node(follower).host.borrow().view(key).is_ok()
     });
     let offset = cluster.send("t", "new");
@@ -58,7 +58,7 @@ fn read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate() 
     let fetch = cluster.start_request(follower, false, FETCH_VERSION, &fetch_request("t", offset, 0));
     let mut fetch = Box::pin(fetch);
     let rounds = cluster.node(follower).gate_rounds();
-    cluster.wait_for("the barrier of the second incarnation", |cluster| {
+    cluster.wait_for("the ReadIndex request of the second incarnation", |cluster| {
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         assert!(std::future::Future::poll(fetch.as_mut(), &mut context).is_pending());
         cluster.node(follower).gate_rounds() > rounds
@@ -68,7 +68,7 @@ fn read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate() 
         seen += 1;
         seen > 1
     });
-    let response = cluster.run(fetch).expect("open").expect("answered");
+    let response = cluster.run(fetch).expect("open").expect("a response");
     let data = &response.responses[0].partitions[0];
     assert_ne!(data.error_code, ErrorCode::NONE, "a stale, empty success: {data:?}");
 }
@@ -104,9 +104,9 @@ fn data_of_a_topic_deleted_during_downtime_is_removed_after_metadata_catch_up() 
     cluster.restart(node);
     cluster.advance_ms(2_000);
     let present = directories(&cluster.node(node).disk);
-    assert!(present.contains(&orphan), "alone the node cannot know: {present:?}");
+    assert!(present.contains(&orphan), "an isolated node must keep the directory: {present:?}");
     cluster.heal_links();
-    cluster.wait_for("the deleted topic's data to go", |cluster| {
+    cluster.wait_for("the deleted topic's data to be removed", |cluster| {
         !directories(&cluster.node(node).disk).contains(&orphan)
     });
     cluster.advance_ms(500);
@@ -126,12 +126,14 @@ fn a_node_serves_while_a_slow_disk_removes_a_deleted_topic() {
     cluster.slow_down_disks(2_000);
     let topics = vec![DeleteTopicState { name: Some("t".to_owned()), topic_id: TopicId::ZERO }];
     cluster.call(NodeId(1), 6, &DeleteTopicsRequest { topics, timeout_ms: 100, ..Default::default() });
-    cluster.wait_for("the replica to go", |cluster| cluster.node(node).host.borrow().replica(key).is_none());
+    cluster.wait_for("the replica to be removed", |cluster| {
+        cluster.node(node).host.borrow().replica(key).is_none()
+    });
     let offset = cluster.send("first", "meanwhile");
     assert_eq!(cluster.fetch(node, "first", offset, 0).high_watermark, offset + 1);
     let is_present = |cluster: &TestCluster| directories(&cluster.node(node).disk).contains(&directory(key));
-    assert!(is_present(&cluster), "the shard removed it by itself");
-    cluster.wait_for("its data to go", |cluster| !is_present(cluster));
+    assert!(is_present(&cluster), "the directory was removed on the shard thread");
+    cluster.wait_for("the directory to be removed", |cluster| !is_present(cluster));
 }
 
 #[test]
@@ -164,7 +166,7 @@ fn kill_and_break(break_disk: impl FnOnce(&MemDisk, FileScope)) -> TestCluster {
 
 /// A bit of what the replica of `t` at node 3 has written is not as it was.
 fn corrupt_segment(disk: &MemDisk, scope: FileScope) {
-    assert!(disk.flip_random_bit(1, &scope.with_suffix(".log")).is_some(), "there is a segment to damage");
+    assert!(disk.flip_random_bit(1, &scope.with_suffix(".log")).is_some(), "there is a segment to corrupt");
 }
 
 #[test]
@@ -179,7 +181,11 @@ fn node_with_a_corrupt_replica_rejects_that_partition_and_serves_the_others() {
     assert_eq!(rejected.error_code, ErrorCode::KAFKA_STORAGE_ERROR, "{rejected:?}");
     assert_eq!(cluster.list_offset(node, "t", -1).0, ErrorCode::KAFKA_STORAGE_ERROR);
     let offset = cluster.send("t", "w");
-    assert_eq!(cluster.fetch(NodeId(1), "t", offset, 500).high_watermark, offset + 1, "two others go on");
+    assert_eq!(
+        cluster.fetch(NodeId(1), "t", offset, 500).high_watermark,
+        offset + 1,
+        "the other two replicas continue"
+    );
     cluster.heal_links();
     let offset = cluster.send("first", "x");
     assert_eq!(cluster.fetch(node, "first", offset, 500).high_watermark, offset + 1);
@@ -235,7 +241,8 @@ fn run_log_tasks(cluster: &TestCluster, node: NodeId) {
     let node = cluster.node(node);
     loop {
         let Some(mut task) = node.host.borrow_mut().take_log_task(LogTaskKind::Long) else { return };
-        let report = std::iter::repeat_with(|| task.step(1 << 20)).flatten().next().expect("it ends");
+        let report =
+            std::iter::repeat_with(|| task.step(1 << 20)).flatten().next().expect("the task finishes");
         node.broker.on_log_task_done(report);
     }
 }
@@ -278,9 +285,9 @@ fn corrupt_replica_is_not_replaced_until_the_others_form_a_majority() {
     let before = directories(&cluster.node(node).disk);
     cluster.advance_ms(10_000);
     assert_eq!(cluster.node(node).counter_values()["replicas_replaced"], 0);
-    assert_eq!(directories(&cluster.node(node).disk), before, "what is left of the data stays");
+    assert_eq!(directories(&cluster.node(node).disk), before, "the remaining data is kept");
     cluster.restart(NodeId(1));
-    cluster.wait_for("the damaged replica to be replaced", |cluster| {
+    cluster.wait_for("the corrupt replica to be replaced", |cluster| {
         cluster.node(node).counter_values()["replicas_replaced"] == 1
     });
 }
@@ -328,8 +335,14 @@ fn restart_with_stale_metadata(cluster: &mut TestCluster) -> PartitionKey {
     cluster.isolate(node);
     cluster.restart(node);
     cluster.advance_ms(2_000);
-    assert!(cluster.node(node).broker.node().image().topic_by_id(key.topic).is_some(), "it sees the past");
-    assert!(cluster.node(node).host.borrow().replica(key).is_none(), "and creates nothing in it");
+    assert!(
+        cluster.node(node).broker.node().image().topic_by_id(key.topic).is_some(),
+        "the image still has the topic"
+    );
+    assert!(
+        cluster.node(node).host.borrow().replica(key).is_none(),
+        "no replica is created from a stale image"
+    );
     assert!(!directories(&cluster.node(node).disk).contains(&directory(key)));
     key
 }

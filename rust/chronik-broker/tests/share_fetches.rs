@@ -116,7 +116,7 @@ impl TestCluster {
         let changes = vec![ConfigChange { resource, change: ConfigUpdate::Incremental(vec![op]) }];
         let action = Action::AlterConfigs(AlterConfigs::new(changes));
         let ReplyBody::ConfigsAltered(altered) = self.call_controller(NodeId(1), action) else {
-            panic!("altered")
+            panic!("expected ConfigsAltered")
         };
         assert!(altered.iter().all(|(_, result)| result.is_ok()), "{altered:?}");
     }
@@ -140,7 +140,7 @@ impl TestCluster {
 
     /// The key of a topic's partition, whichever nodes live.
     fn key_at_running_node(&self, topic: &str, partition: i32) -> PartitionKey {
-        let node = self.nodes.values().next().expect("a node lives");
+        let node = self.nodes.values().next().expect("a running node");
         let id = node.broker.node().image().topic(topic).expect("the topic").id;
         PartitionKey::new(id, PartitionIndex(partition))
     }
@@ -191,7 +191,7 @@ impl TestCluster {
         request: &ShareFetchRequest,
     ) -> impl Future<Output = ShareFetchResponse> + use<> {
         let pending = self.start_request_on(&member.connection, node, VERSION, request);
-        async move { pending.await.expect("the connection stays open").expect("there is an answer") }
+        async move { pending.await.expect("the connection stays open").expect("a response") }
     }
 
     /// One fetch of the only partition at a node; says `said` on the way.
@@ -224,7 +224,7 @@ impl TestCluster {
     ) -> ShareAcknowledgeResponse {
         let request = self.acknowledge_request(member, epoch, acks);
         let pending = self.start_request_on(&member.connection, node, VERSION, &request);
-        self.run(pending).expect("open").expect("answered")
+        self.run(pending).expect("open").expect("a response")
     }
 
     /// Says something of records at the leader; the partition's code.
@@ -288,7 +288,11 @@ fn members_share_a_partition_and_accepted_records_are_not_redelivered() {
         acquired_values(&first).iter().map(|(_, value, _)| value.as_str()).collect::<Vec<_>>(),
         ["a", "b", "c"]
     );
-    assert_eq!(acquired_values(&cluster.share_fetch(&mut two, &[], 0)), [], "they are somebody's");
+    assert_eq!(
+        acquired_values(&cluster.share_fetch(&mut two, &[], 0)),
+        [],
+        "the first member holds all records"
+    );
     cluster.send_all(&["d"]);
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut two, &[], 1_000)), [3]);
     // Said on the way, and with a request of its own.
@@ -298,7 +302,7 @@ fn members_share_a_partition_and_accepted_records_are_not_redelivered() {
     assert_eq!(
         cluster.acknowledge(&mut two, &[(3, 3, vec![ACCEPT])]),
         ErrorCode::NONE,
-        "of what is done nobody minds"
+        "a duplicate acknowledgement is not an error"
     );
     cluster.advance_ms(2 * LOCK_MS);
     assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 0)), []);
@@ -325,11 +329,11 @@ fn released_record_wakes_another_member_and_has_a_higher_delivery_count() {
             for _ in 0..20 {
                 yield_once().await;
             }
-            ack_request.await.expect("open").expect("answered")
+            ack_request.await.expect("open").expect("a response")
         })
     });
     assert_eq!(ack_response.responses[0].partitions[0].error_code, ErrorCode::NONE);
-    assert!(cluster.now_ms() - started_ms < LOCK_MS, "woken, not by the clock");
+    assert!(cluster.now_ms() - started_ms < LOCK_MS, "woken by the release, not by lock expiry");
     assert_eq!(acquired_values(&response.responses[0].partitions[0]), [(0, "a".to_owned(), 2)]);
     assert!(cluster.counter_total("share_fetches_parked") >= 1);
 }
@@ -408,7 +412,11 @@ fn immediate_reconnect_reloads_the_share_partition_only_once() {
     for _ in 0..3 {
         assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 0)), Vec::<i64>::new());
     }
-    assert_eq!(cluster.counter_total("share_partitions_loaded"), loaded + 1, "the old one took none along");
+    assert_eq!(
+        cluster.counter_total("share_partitions_loaded"),
+        loaded + 1,
+        "the old share-partition leader did not stop the new one"
+    );
 }
 
 #[test]
@@ -453,7 +461,7 @@ fn share_session_limit_is_enforced() {
     let started_ms = cluster.now_ms();
     let pending = cluster.start_share_fetch(leader, &two, &request);
     assert_eq!(cluster.run(pending).error_code, ErrorCode::SHARE_SESSION_LIMIT_REACHED);
-    assert!(cluster.now_ms() >= started_ms + 200, "not at once, or it would be asked for at once again");
+    assert!(cluster.now_ms() >= started_ms + 200, "the error is delayed to prevent a tight retry loop");
 }
 
 #[test]
@@ -461,7 +469,11 @@ fn new_group_starts_at_the_latest_offset_and_keeps_it_across_failover() {
     let mut cluster = cluster_with(&[]);
     cluster.send_all(&["old"]);
     let mut one = Member::new("one");
-    assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 3_000)), [], "behind what is there");
+    assert_eq!(
+        acquired_values(&cluster.share_fetch(&mut one, &[], 3_000)),
+        [],
+        "the group starts at the log end"
+    );
     cluster.send_all(&["new"]);
     // Decided and written down when it came: also a new leader begins there.
     let leader = cluster.share_leader();
@@ -590,7 +602,7 @@ fn acknowledgement_fails_without_a_coordinator_and_the_record_is_redelivered() {
     let leader = cluster.share_leader();
     cluster.isolate(leader);
     let code = cluster.acknowledge_at(leader, &mut one, &[(0, 0, vec![ACCEPT])]);
-    assert_ne!(code, ErrorCode::NONE, "nobody has written it down");
+    assert_ne!(code, ErrorCode::NONE, "the acknowledgement was not persisted");
     cluster.heal_links();
     cluster.advance_ms(2_000);
     // Wherever the partition is led now, the record is not lost.
@@ -647,7 +659,7 @@ fn read_committed_group_skips_markers_and_aborted_records() {
     write(&mut cluster, 1, "aborted");
     write(&mut cluster, 2, "committed");
     let mut one = Member::new("one");
-    assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 100)), [], "nothing is decided");
+    assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 100)), [], "both transactions are open");
     end(&mut cluster, 1, false);
     end(&mut cluster, 2, true);
     cluster.send_all(&["plain"]);
@@ -714,7 +726,7 @@ fn in_flight_records_are_limited_by_max_record_locks() {
     }
     let mut one = Member::new("one");
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)).len(), 120);
-    assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 100)), [], "as many as may be");
+    assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 100)), [], "the lock limit is reached");
     let more = cluster.share_fetch(&mut one, &[(0, 59, vec![ACCEPT])], 1_000);
     assert_eq!(more.acknowledge_error_code, ErrorCode::NONE);
     let more =

@@ -51,7 +51,7 @@ fn heartbeat(member: &str, epoch: i32) -> ShareGroupHeartbeatRequest {
 }
 
 fn assigned_partitions(response: &ShareGroupHeartbeatResponse) -> Vec<i32> {
-    let assignment = response.assignment.as_ref().expect("told what it has");
+    let assignment = response.assignment.as_ref().expect("an assignment");
     assignment.topic_partitions.iter().flat_map(|topic| topic.partitions.clone()).collect()
 }
 
@@ -184,7 +184,7 @@ fn first_heartbeat_returns_the_assignment() {
     assert_eq!(cluster.share_heartbeat(other, &heartbeat("a", 3)).error_code, ErrorCode::NOT_COORDINATOR);
     assert_eq!(cluster.describe_share_offsets(other, None).error_code, ErrorCode::NOT_COORDINATOR);
     let starts = cluster.start_offsets_and_lags(node, &[0, 1, 2]);
-    assert_eq!(starts, [(-1, -1); 3], "nobody has read, so nobody has decided");
+    assert_eq!(starts, [(-1, -1); 3], "start offsets are unset before the first fetch");
 }
 
 #[test]
@@ -200,7 +200,7 @@ fn share_group_survives_coordinator_failover() {
     let described = cluster.describe_share_group(next);
     assert_eq!((described.members.len(), described.group_epoch), (1, joined.member_epoch));
     let known = cluster.share_heartbeat(next, &heartbeat("a", joined.member_epoch));
-    assert_eq!((known.error_code, known.assignment), (ErrorCode::NONE, None), "nothing has changed for it");
+    assert_eq!((known.error_code, known.assignment), (ErrorCode::NONE, None), "the assignment is unchanged");
     let again = cluster.join_share_group(next, "a");
     assert_eq!(assigned_partitions(&again), [0, 1, 2]);
     assert_eq!(cluster.share_heartbeat(next, &heartbeat("a", -1)).error_code, ErrorCode::NONE);
@@ -224,17 +224,17 @@ fn empty_group_allows_altering_and_deleting_offsets_and_group_deletion() {
     assert_eq!(
         cluster.alter_share_offsets(node, "t", &[(0, 0)]).1,
         [ErrorCode::NONE],
-        "back as well as forth"
+        "the offset can move backwards"
     );
     assert_eq!(
         cluster.alter_share_offsets(node, "t", &[(0, -2)]).1,
         [ErrorCode::INVALID_REQUEST],
-        "and nothing is forgotten"
+        "a negative start offset is rejected"
     );
     assert_eq!(cluster.start_offsets_and_lags(node, &[0, 1]), [(0, 4), (-1, -1)]);
     let all = cluster.describe_share_offsets(node, None);
     assert_eq!((all.topics.len(), &*all.topics[0].topic_name), (1, "t"));
-    assert_eq!(all.topics[0].partitions.len(), 1, "that of which something is known");
+    assert_eq!(all.topics[0].partitions.len(), 1, "only the partition with a start offset");
     let absent =
         cluster.describe_share_offsets(node, Some(&[("nope", &[3])])).topics.remove(0).partitions.remove(0);
     assert_eq!((absent.start_offset, absent.error_code), (-1, ErrorCode::NONE));
@@ -245,11 +245,11 @@ fn empty_group_allows_altering_and_deleting_offsets_and_group_deletion() {
     assert_eq!(
         cluster.delete_share_offsets(node, &["t"]),
         (ErrorCode::NONE, vec![unknown]),
-        "nothing is left of it"
+        "the offsets are already deleted"
     );
     assert_eq!(cluster.start_offsets_and_lags(node, &[0]), [(-1, -1)]);
     let joined = cluster.join_share_group(node, "a");
-    assert_eq!(assigned_partitions(&joined), [0, 1, 2], "it begins anew");
+    assert_eq!(assigned_partitions(&joined), [0, 1, 2], "the state is initialized again");
     assert_eq!(cluster.delete_share_group(node), ErrorCode::NON_EMPTY_GROUP);
     assert_eq!(cluster.delete_share_offsets(node, &["t"]).0, ErrorCode::NON_EMPTY_GROUP);
     cluster.share_heartbeat(node, &heartbeat("a", -1));

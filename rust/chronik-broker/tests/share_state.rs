@@ -31,7 +31,7 @@ fn cluster() -> TestCluster {
 
 impl TestCluster {
     fn topic_id(&self) -> TopicId {
-        let node = self.nodes.values().next().expect("a node lives");
+        let node = self.nodes.values().next().expect("a running node");
         node.broker.node().image().topic("t").expect("the topic").id
     }
 
@@ -41,7 +41,7 @@ impl TestCluster {
             coordinator_keys: vec![key.to_owned()],
             ..FindCoordinatorRequest::default()
         };
-        let via = *self.nodes.keys().next().expect("a node lives");
+        let via = *self.nodes.keys().next().expect("a running node");
         let found = self.call(via, 6, &request).coordinators.remove(0);
         (found.error_code, NodeId(found.node_id))
     }
@@ -125,7 +125,11 @@ fn state_is_served_only_by_its_coordinator_and_survives_failover() {
     let node = cluster.await_state_coordinator();
     let other = *cluster.nodes.keys().find(|other| **other != node).expect("another node");
     assert_eq!(cluster.initialize_state(other, 0, 0), ErrorCode::NOT_COORDINATOR);
-    assert_eq!(cluster.read_state(node, 1).error_code, ErrorCode::INVALID_REQUEST, "never begun");
+    assert_eq!(
+        cluster.read_state(node, 1).error_code,
+        ErrorCode::INVALID_REQUEST,
+        "the state is not initialized"
+    );
     assert_eq!(cluster.initialize_state(node, 0, 5), ErrorCode::NONE);
     assert_eq!(cluster.read_state(node, 3).error_code, ErrorCode::NONE);
     assert_eq!(cluster.write_state(node, (0, 3), 6, &[8, 9]), ErrorCode::NONE);

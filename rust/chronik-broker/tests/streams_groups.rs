@@ -127,7 +127,7 @@ fn failed_internal_topic_creation_is_reported_with_the_reason() {
         (joined.error_code, status_codes(&joined)),
         (ErrorCode::NONE, vec![status::MISSING_INTERNAL_TOPICS])
     );
-    let detail = &joined.status.as_ref().expect("one")[0].status_detail;
+    let detail = &joined.status.as_ref().expect("a status")[0].status_detail;
     assert!(detail.contains(CHANGELOG) && detail.contains("cleanup.policy"), "{detail}");
     assert_eq!(joined.active_tasks, Some(Vec::new()));
     // Somebody else creates it.
@@ -145,7 +145,11 @@ fn streams_group_survives_coordinator_failover() {
     let next = cluster.await_application_coordinator();
     assert_ne!(next, node);
     let known = cluster.call(next, 0, &heartbeat("a", joined.member_epoch));
-    assert_eq!((known.error_code, known.active_tasks), (ErrorCode::NONE, None), "nothing has changed for it");
+    assert_eq!(
+        (known.error_code, known.active_tasks),
+        (ErrorCode::NONE, None),
+        "the assignment is unchanged"
+    );
     let described = cluster.describe_application(next);
     assert_eq!((&*described.group_state, described.members.len()), ("Stable", 1));
     assert_eq!(Some(described.members[0].assignment.active_tasks.clone()), all_tasks());

@@ -59,7 +59,7 @@ fn every_node_knows_every_leader_when_create_topics_returns() {
         for node in 1..=3 {
             assert!(knows_leaders(&cluster, node, result.topic_id, 4), "node {node} in round {round}");
         }
-        assert_eq!(cluster.send(&name, "v"), 0, "the topic takes records at once");
+        assert_eq!(cluster.send(&name, "v"), 0, "the topic accepts records immediately");
     }
 }
 
@@ -128,7 +128,7 @@ fn each_topic_of_a_request_succeeds_or_fails_independently() {
     assert_eq!((manual.replicas.as_slice(), manual.designated), (&[NodeId(2), NodeId(1)][..], NodeId(2)));
     assert_eq!(cluster.leader(cluster.key("manual", 0)), Some(NodeId(2)), "the first replica leads");
     let retention =
-        results[8].configs.as_ref().expect("shown").iter().find(|config| config.name == "retention.ms");
+        results[8].configs.as_ref().expect("configs").iter().find(|config| config.name == "retention.ms");
     let retention = retention.expect("every key is shown");
     assert_eq!((retention.value.as_deref(), retention.config_source), (Some("7"), 1));
 }
@@ -163,7 +163,7 @@ fn defaults_come_from_the_brokers_configuration() {
 fn dead_node_does_not_delay_topic_creation_or_lead_new_partitions() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.freeze(NodeId(2));
-    cluster.wait_for("node 2 to be missed", |cluster| {
+    cluster.wait_for("node 2 to be considered down", |cluster| {
         [1, 3]
             .iter()
             .all(|node| cluster.node(NodeId(*node)).broker.node().view(|view| !view.is_alive(NodeId(2))))
@@ -175,7 +175,7 @@ fn dead_node_does_not_delay_topic_creation_or_lead_new_partitions() {
     let image = cluster.node(NodeId(1)).broker.node().image();
     assert!(image.topic("t").expect("created").partitions.iter().all(|p| p.designated != NodeId(2)));
     cluster.thaw(NodeId(2));
-    cluster.wait_for("node 2 to learn of it", |cluster| knows_leaders(cluster, 2, result.topic_id, 6));
+    cluster.wait_for("node 2 to learn of the topic", |cluster| knows_leaders(cluster, 2, result.topic_id, 6));
 }
 
 #[test]
@@ -187,7 +187,11 @@ fn without_a_majority_create_topics_times_out_promptly() {
     let results = cluster.call(NodeId(1), CREATE_VERSION, &create_request).topics;
     assert_eq!(results[0].error_code, ErrorCode::REQUEST_TIMED_OUT);
     assert!(cluster.now_ms() - started_ms < 1_500);
-    assert_eq!(create(&mut cluster, 2, topic("u")).error_code, ErrorCode::NONE, "the majority goes on");
+    assert_eq!(
+        create(&mut cluster, 2, topic("u")).error_code,
+        ErrorCode::NONE,
+        "the majority can still create topics"
+    );
 }
 
 #[test]
@@ -203,7 +207,7 @@ fn a_deleted_topic_is_gone_at_every_node_and_its_name_is_free() {
     }
     let second = create(&mut cluster, 3, topic("t")).topic_id;
     assert_ne!(first, second);
-    assert_eq!(cluster.send("t", "new"), 0, "the new topic begins anew");
+    assert_eq!(cluster.send("t", "new"), 0, "the new topic starts at offset 0");
 }
 
 #[test]

@@ -53,7 +53,7 @@ struct Producer {
 /// A client that goes on until it is told something final, as real ones do.
 impl TestCluster {
     fn any_running_node(&self) -> NodeId {
-        *self.nodes.keys().next().expect("a node lives")
+        *self.nodes.keys().next().expect("a running node")
     }
 
     /// The coordinator of a key, as a live node names it.
@@ -85,7 +85,7 @@ impl TestCluster {
             }
             self.advance_ms(10);
         }
-        panic!("no final answer in time");
+        panic!("timed out retrying the request");
     }
 
     fn init_producer(&mut self) -> Producer {
@@ -145,7 +145,7 @@ impl TestCluster {
             }
             self.advance_ms(10);
         }
-        panic!("no final answer in time");
+        panic!("timed out retrying the produce");
     }
 
     fn key_of_partition(&self, partition: i32) -> PartitionKey {
@@ -193,7 +193,7 @@ fn a_commit_is_visible_at_every_node_when_it_is_acknowledged() {
             assert_eq!(
                 cluster.stable_state_at_every_node(partition),
                 vec![(2 * round, 0); 3],
-                "open, so hidden"
+                "the open transaction is hidden"
             );
         }
         assert_eq!(cluster.end_transaction(&producer, true), ErrorCode::NONE);
@@ -201,14 +201,18 @@ fn a_commit_is_visible_at_every_node_when_it_is_acknowledged() {
             assert_eq!(
                 cluster.stable_state_at_every_node(partition),
                 vec![(2 * round + 2, 0); 3],
-                "with its marker"
+                "the record and its marker are stable"
             );
         }
     }
     assert_eq!(cluster.add_partitions(&producer, &[0]), ErrorCode::NONE);
     assert_eq!(cluster.produce_in_transaction(&mut producer, 0, "x"), ErrorCode::NONE);
     assert_eq!(cluster.end_transaction(&producer, false), ErrorCode::NONE);
-    assert_eq!(cluster.stable_state_at_every_node(0), vec![(12, 1); 3], "named as aborted, everywhere");
+    assert_eq!(
+        cluster.stable_state_at_every_node(0),
+        vec![(12, 1); 3],
+        "every node lists the aborted transaction"
+    );
 }
 
 /// The coordinator is cut off, and alone holds a partition of the transaction: it could write the marker there.
@@ -244,7 +248,7 @@ fn no_marker_is_written_before_the_decision_is_committed() {
     let mut response = pin!(cluster.start_request(node, false, 3, &request));
     assert!(response.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
     cluster.advance_ms(100);
-    let view = cluster.node(node).host.borrow().view(key).expect("it is there");
+    let view = cluster.node(node).host.borrow().view(key).expect("the replica exists");
     assert_eq!((view.last_stable_offset.0, view.high_watermark.0), (0, 1), "open, without a marker");
 }
 
@@ -259,7 +263,7 @@ fn new_producer_fences_the_old_one_and_aborts_its_open_transaction() {
     assert_eq!(
         cluster.stable_state_at_every_node(0),
         vec![(2, 1); 3],
-        "decided before the newer one is let in"
+        "aborted before InitProducerId returns"
     );
     assert_ne!(cluster.end_transaction(&old, true), ErrorCode::NONE);
     assert_ne!(cluster.produce_in_transaction(&mut old, 0, "zombie"), ErrorCode::NONE);
@@ -398,7 +402,7 @@ fn offsets_verified_before_a_transaction_marker_are_not_appended_after_it() {
     while cluster.count_held(txn_coordinator, group_coordinator, is_verification_reply) == 0 {
         cluster.release_before(txn_coordinator, group_coordinator, is_verification_reply);
         let polled = commit.as_mut().poll(&mut Context::from_waker(Waker::noop()));
-        assert!(polled.is_pending(), "it waits for the word");
+        assert!(polled.is_pending(), "the commit waits for the verification");
         cluster.advance_ms(1);
     }
     let image = cluster.node(group_coordinator).broker.node().image();
@@ -423,9 +427,9 @@ fn offsets_verified_before_a_transaction_marker_are_not_appended_after_it() {
         drop(cluster.node(group_coordinator).host.borrow_mut().append_marker(key, marker, u64::MAX));
     }
     cluster.release_link(txn_coordinator, group_coordinator);
-    let response = cluster.run(commit).expect("the connection stays open").expect("there is an answer");
+    let response = cluster.run(commit).expect("the connection stays open").expect("a response");
     let code = response.topics[0].partitions[0].error_code;
-    assert_eq!(code, ErrorCode::NOT_COORDINATOR, "it is to be asked again");
+    assert_eq!(code, ErrorCode::NOT_COORDINATOR, "the client must retry");
     let counters = cluster.node(group_coordinator).counter_values();
     assert_eq!(counters["verifications_lapsed"], 1);
     // The transaction goes on as far as its coordinator knows, so it is verified anew.

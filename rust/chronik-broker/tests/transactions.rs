@@ -78,7 +78,7 @@ fn fetch_read_committed(cluster: &mut TestCluster, node: NodeId, offset: i64, wa
 
 /// What a consumer of committed records makes of an answer.
 fn committed_values(data: &PartitionData) -> Vec<String> {
-    let mut aborted = data.aborted_transactions.clone().expect("a list, if an empty one");
+    let mut aborted = data.aborted_transactions.clone().expect("a list, possibly empty");
     aborted.sort_by_key(|transaction| transaction.first_offset);
     let mut aborted = aborted.into_iter().peekable();
     let mut ignored = BTreeSet::new();
@@ -142,12 +142,12 @@ fn every_node_hides_aborted_records_and_returns_committed_ones() {
     }
     let follower = follower(&cluster);
     let everything = cluster.fetch(follower, "t", 0, 0);
-    assert_eq!(everything.aborted_transactions, None, "whoever reads everything needs no list");
+    assert_eq!(everything.aborted_transactions, None, "read_uncommitted gets no list");
     assert_eq!(everything.high_watermark, 15);
     assert!(cluster.node(follower).served_as_follower() > 0);
     let tail = fetch_read_committed(&mut cluster, follower, 11, 0);
     let aborted: Vec<_> = tail.aborted_transactions.clone().expect("a list");
-    assert_eq!(aborted.len(), 1, "of a range only those that concern it: {aborted:?}");
+    assert_eq!(aborted.len(), 1, "only aborts that overlap the fetched range: {aborted:?}");
     assert_eq!(committed_values(&tail), ["kept", "plain"]);
 }
 
@@ -179,7 +179,7 @@ fn read_committed_stops_at_the_oldest_open_transaction() {
         cluster.advance_ms(100);
         let before_ms = cluster.now_ms();
         assert_eq!(write_marker(&mut cluster, leader, marker(1, true)), ErrorCode::NONE);
-        let response = cluster.run(parked).expect("open").expect("answered");
+        let response = cluster.run(parked).expect("open").expect("a response");
         assert!(cluster.now_ms() - before_ms < 100, "woken by the marker");
         response
     };
@@ -201,7 +201,7 @@ fn open_transaction_survives_leader_failover_before_its_marker() {
     let key = {
         let any = *cluster.nodes.keys().next().expect("a node");
         let image = cluster.node(any).broker.node().image();
-        let topic = image.topic("t").expect("it exists").id;
+        let topic = image.topic("t").expect("the topic exists").id;
         chronik_wire::types::PartitionKey::new(topic, chronik_wire::types::PartitionIndex(0))
     };
     let next_leader = |cluster: &TestCluster| {
@@ -216,7 +216,7 @@ fn open_transaction_survives_leader_failover_before_its_marker() {
     assert_eq!(
         write_marker(&mut cluster, second, marker(1, false)),
         ErrorCode::NONE,
-        "repeated, it ends nothing more"
+        "a duplicate marker is a no-op"
     );
     cluster.restart(first);
     assert_eq!(committed_values_at_every_node(&mut cluster), [["kept"], ["kept"], ["kept"]]);
@@ -240,7 +240,7 @@ fn invalid_transactional_batches_and_markers_get_kafka_error_codes() {
     assert_eq!(
         produce_transactional(&mut cluster, leader, transactional_batch(1, 0, 0, "v")),
         (ErrorCode::NONE, 0),
-        "repeated"
+        "a duplicate batch"
     );
     assert_eq!(
         produce_transactional(&mut cluster, follower, transactional_batch(1, 0, 1, "v")).0,
@@ -272,7 +272,7 @@ fn transactional_produce_requires_verification_by_the_coordinator() {
     let counters = &cluster.node(leader).counters;
     assert_eq!(counters.transactions_verified.load(Ordering::Relaxed), 1);
     assert_eq!(cluster.fetch(leader, "t", 0, 0).high_watermark, 0);
-    assert_eq!(cluster.send("t", "plain"), 0, "other records need no word");
+    assert_eq!(cluster.send("t", "plain"), 0, "non-transactional records need no verification");
 }
 
 #[test]
@@ -282,7 +282,7 @@ fn pinned_address_forwards_a_produce_with_its_transactional_id() {
     let mut request = produce_request("t", 0, transactional_batch(1, 0, 0, "v"), -1, 1_000);
     request.transactional_id = Some("mine".to_owned());
     let pending = cluster.start_request(follower, true, PRODUCE_VERSION, &request);
-    let response = cluster.run(pending).expect("open").expect("answered");
+    let response = cluster.run(pending).expect("open").expect("a response");
     let result = &response.responses[0].partition_responses[0];
     assert_eq!((result.error_code, result.base_offset), (ErrorCode::NONE, 0), "{result:?}");
     assert_eq!(cluster.node(follower).counters.produces_forwarded.load(Ordering::Relaxed), 1);
@@ -321,7 +321,11 @@ fn every_replica_describes_the_producers() {
     }
     cluster.isolate(leader);
     let deposed = describe_producers(&mut cluster, leader);
-    assert_eq!(deposed.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER, "what it has may be old");
+    assert_eq!(
+        deposed.error_code,
+        ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        "the state of an isolated leader may be stale"
+    );
 }
 
 #[test]

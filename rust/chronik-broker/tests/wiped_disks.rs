@@ -34,7 +34,11 @@ fn assert_catches_up(cluster: &mut TestCluster, node: NodeId, next_offset: i64) 
     assert_eq!((data.error_code, data.high_watermark), (ErrorCode::NONE, next_offset));
     let expected: Vec<String> = (0..next_offset).map(|value| value.to_string()).collect();
     assert_eq!(values(&data), expected);
-    assert_eq!(cluster.node(node).served_as_follower(), served + 1, "somebody else served it");
+    assert_eq!(
+        cluster.node(node).served_as_follower(),
+        served + 1,
+        "the wiped node did not serve the fetch as a follower"
+    );
 }
 
 #[test]
@@ -76,14 +80,14 @@ fn wiped_node_does_not_help_elect_a_leader_that_lacks_acknowledged_records() {
     cluster.restart(wiped);
     cluster.advance_ms(LONG_MS);
     assert_eq!(cluster.leader(key), None, "a node without the record leads");
-    assert_eq!(cluster.leader(PartitionKey::META), None, "one member of three decides about the metadata");
-    assert!(cluster.node(wiped).votes_rejected() > 0, "nobody asked for a vote");
+    assert_eq!(cluster.leader(PartitionKey::META), None, "one voter of three elected a metadata leader");
+    assert!(cluster.node(wiped).votes_rejected() > 0, "the wiped node rejected no vote request");
     let rejected = cluster.produce(lagging, "t", single_record("lost"));
     assert_ne!(rejected.error_code, ErrorCode::NONE);
 
     cluster.restart(leader);
     cluster.wait_for("a leader", |cluster| cluster.leader(key).is_some());
-    assert_eq!(cluster.leader(key), Some(leader), "only it may lead");
+    assert_eq!(cluster.leader(key), Some(leader), "only the node with the record may lead");
     assert_eq!(cluster.send("t", "2"), 2);
     assert_catches_up(&mut cluster, wiped, 3);
     // The others go on without each other's help as before, as long as two members run.

@@ -30,8 +30,7 @@ fn read_history(file: &Path) -> (String, History) {
 /// The rules that the head of a bad history names.
 fn expected_rules(file: &Path, text: &str) -> BTreeSet<Rule> {
     let line = text.lines().find_map(|line| line.strip_prefix("# expected: "));
-    let names =
-        line.unwrap_or_else(|| panic!("{}: its head says nothing of what is expected", file.display()));
+    let names = line.unwrap_or_else(|| panic!("{}: no `# expected:` line", file.display()));
     names
         .split(',')
         .map(|name| {
@@ -81,7 +80,7 @@ fn test_every_rule_has_a_history_that_violates_only_that_rule() {
         .flatten()
         .collect();
     let missing: Vec<Rule> = Rule::ALL.into_iter().filter(|rule| !covered.contains(rule)).collect();
-    assert!(missing.is_empty(), "no history in corpus/bad is bad by {missing:?} alone");
+    assert!(missing.is_empty(), "no history in corpus/bad violates only {missing:?}");
     assert!(files.len() >= BAD_HISTORIES_MIN, "{} bad histories", files.len());
     assert!(self::files("good").len() >= GOOD_HISTORIES_MIN);
 }

@@ -5,7 +5,7 @@ use chronik_history::{History, Operation, ReadError, Status};
 const SEND: &str = r#"{"t_inv_ns":1,"t_ret_ns":2,"op":"send","key":"t/0","args":{"values":["a"]},"result":{"offset":0},"status":"ok"}"#;
 
 fn read_error(text: &str) -> ReadError {
-    History::read(text.as_bytes()).expect_err("a line is wrong")
+    History::read(text.as_bytes()).expect_err("the history has an invalid line")
 }
 
 #[test]

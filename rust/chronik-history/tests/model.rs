@@ -284,19 +284,19 @@ fn inject_zombie_write(history: &mut History, seed: u64) -> Option<&'static [Rul
 const INJECTORS: [(&str, InjectAnomaly); 15] = [
     ("stale watermark", inject_stale_watermark),
     ("false empty", inject_false_empty),
-    ("hole in an answer", inject_gap_in_response),
+    ("gap in a response", inject_gap_in_response),
     ("unknown value", inject_unknown_value),
-    ("exchanged values", inject_swapped_values),
+    ("swapped values", inject_swapped_values),
     ("repeated record", inject_repeated_record),
-    ("lost everywhere", inject_lost_write),
-    ("aborted and shown", inject_aborted_read),
+    ("lost write", inject_lost_write),
+    ("aborted read", inject_aborted_read),
     ("diverging dump", inject_diverging_dump),
-    ("refused but stored", inject_rejected_but_stored_send),
+    ("rejected but stored", inject_rejected_but_stored_send),
     ("lost commit", inject_lost_commit),
-    ("late answer", inject_late_response),
-    ("forgotten topic", inject_missing_topic),
-    ("counted too early", inject_premature_high_watermark),
-    ("replaced and accepted", inject_zombie_write),
+    ("late response", inject_late_response),
+    ("missing topic", inject_missing_topic),
+    ("premature high watermark", inject_premature_high_watermark),
+    ("zombie write", inject_zombie_write),
 ];
 
 proptest! {
@@ -329,7 +329,7 @@ const EXTREMES: [&str; 6] =
 /// Replaces about one number in `one_in` by an extreme one; lines that are no events any more are left out.
 fn with_extremes(history: &History, seed: u64, one_in: u64) -> History {
     let mut written = Vec::new();
-    history.write(&mut written).expect("a vector takes everything");
+    history.write(&mut written).expect("writing to a Vec cannot fail");
     let text = String::from_utf8(written).expect("JSON is UTF-8");
     let mut state = seed | 1;
     let mut random = move || {

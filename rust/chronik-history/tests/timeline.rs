@@ -15,8 +15,8 @@ fn stale_read_history() -> History {
 }
 
 fn events_of_kind(page: &str, kind: &str) -> Vec<Value> {
-    let (_, data) = page.split_once("x-ndjson\">").expect("the events begin");
-    let (data, _) = data.split_once('<').expect("the events end");
+    let (_, data) = page.split_once("x-ndjson\">").expect("the page has an events element");
+    let (data, _) = data.split_once('<').expect("the events element is closed");
     let lines = data.lines().filter(|line| !line.is_empty());
     let events = lines.map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
     events.filter(|event| event["kind"] == kind).collect()

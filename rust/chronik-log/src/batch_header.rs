@@ -49,7 +49,10 @@ mod tests {
                 "a prefix of {length} bytes was taken for a batch"
             );
         }
-        assert!(parse_single_batch(&[&good[..], &good[..]].concat()).is_err(), "two batches are not one");
+        assert!(
+            parse_single_batch(&[&good[..], &good[..]].concat()).is_err(),
+            "two concatenated batches were accepted"
+        );
         for (position, value) in [(16, 1), (8, 0x7f), (23, 0x80), (0, 0x80), (0, 0x7f)] {
             let mut bad = good.to_vec();
             bad[position] = value;

@@ -177,8 +177,8 @@ impl NodeIdentity {
     /// # Errors
     /// The disk fails; the list counts as not known here then.
     pub fn set_members(&mut self, members: InitialMembers, levels: StoredLevels) -> Result<(), LogError> {
-        assert!(self.record.members.is_empty(), "a disk is a member of one cluster, from one bootstrap");
-        assert!(members.len() <= IDENTITY_MEMBERS_MAX, "the caller keeps to the bound of members");
+        assert!(self.record.members.is_empty(), "the initial members are already set");
+        assert!(members.len() <= IDENTITY_MEMBERS_MAX, "too many initial members");
         self.replace(IdentityRecord {
             members,
             levels: self.record.levels.merged(levels),
@@ -428,7 +428,7 @@ mod tests {
         let expected = "the disk belongs to node 7, but this is node 1; start it as node 7, or give node 1 an empty disk";
         assert_eq!(open_error(&disk), expected);
         open(&disk, 8).set_members(members(3), LEVEL_1).unwrap();
-        assert_eq!(open_error(&disk), expected, "also where it joined a cluster");
+        assert_eq!(open_error(&disk), expected, "also after the initial members are set");
     }
 
     #[test]
@@ -439,11 +439,11 @@ mod tests {
         assert!(open_as(&disk, 8, NODE).is_ok());
         store_without_owner(&disk, members(3));
         disk.set_quota(Some(disk.used_bytes()));
-        assert!(open_as(&disk, 8, NODE).is_ok(), "a full disk does not keep it from starting");
+        assert!(open_as(&disk, 8, NODE).is_ok(), "a full disk must not prevent the start");
         disk.set_quota(None);
         assert_eq!(open(&disk, 8).members(), &members(3));
         disk.crash(UnsyncedPolicy::Drop);
-        assert!(open_as(&disk, 8, NodeId(1)).is_err(), "it was written down");
+        assert!(open_as(&disk, 8, NodeId(1)).is_err(), "the owner must have been stored durably");
     }
 
     #[test]

@@ -237,7 +237,10 @@ mod tests {
             registry.add(&replicas(0..3)).unwrap();
             disk.cut_power_after(changes);
             let added = registry.add(&replicas(3..40));
-            assert!(added.is_ok() || changes < 129, "the last round completes");
+            assert!(
+                added.is_ok() || changes < 129,
+                "the last iteration must complete before the power fails"
+            );
             disk.crash(UnsyncedPolicy::Torn { seed });
             let found = read_registered(&disk).unwrap();
             assert!(found.is_superset(&ids(0..if added.is_ok() { 40 } else { 3 })));

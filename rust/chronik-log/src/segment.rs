@@ -260,7 +260,7 @@ mod tests {
         };
         let bytes = header.encode();
         assert_eq!(SegmentHeader::decode(&bytes).unwrap(), header);
-        assert_eq!(bytes[..12], *b"CHRONIK\x01lS\x1fB", "its crc covers the rest");
+        assert_eq!(bytes[..12], *b"CHRONIK\x01lS\x1fB", "the on-disk format must not change");
         for bit in 0..bytes.len() * 8 {
             let mut bad = bytes.to_vec();
             bad[bit / 8] ^= 1 << (bit % 8);

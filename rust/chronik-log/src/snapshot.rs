@@ -181,7 +181,7 @@ mod tests {
     fn snapshot_round_trips_and_corruption_is_detected() {
         let bytes = snapshot().encode();
         assert_eq!(Snapshot::decode(&bytes).unwrap(), snapshot());
-        assert_eq!(bytes[..12], *b"CHRONSNPV\x8e\xe75", "its crc covers the rest");
+        assert_eq!(bytes[..12], *b"CHRONSNPV\x8e\xe75", "the on-disk format must not change");
         for length in 0..bytes.len() {
             assert!(Snapshot::decode(&bytes.slice(..length)).is_err());
         }

@@ -31,7 +31,7 @@ impl SparseIndex {
     }
 
     pub(crate) fn push(&mut self, point: IndexPoint) {
-        debug_assert!(self.file.is_none(), "a segment with an index file takes no more entries");
+        debug_assert!(self.file.is_none(), "cannot add a point to an offloaded index");
         if self.points.is_empty() {
             self.points.reserve_exact(1);
         }
@@ -104,7 +104,7 @@ mod tests {
         let start = TermStart { term: Term(3), first_index: Index(11), start_offset: Offset(44) };
         let summary = SegmentSummary { terms: vec![start], ..summary() };
         let bytes = index_file::encode(&summary, &all_points()[..2]);
-        assert_eq!(bytes[..12], *b"CHRINDEX\x16f\xe5y", "its crc covers the rest");
+        assert_eq!(bytes[..12], *b"CHRINDEX\x16f\xe5y", "the on-disk format must not change");
         assert_eq!(bytes[bytes.len() - 4..], *b"g\xd7kP", "the crc of the points");
     }
 
@@ -121,7 +121,7 @@ mod tests {
         disk.create("p", &name).unwrap().append(&[bytes]).unwrap();
         let disk: Arc<dyn Disk> = Arc::new(disk.clone());
         index.offload_to(IndexFile::new(Arc::clone(&disk), "p", name.clone(), &summary, POINTS as usize));
-        assert_eq!(index.points.len(), 4, "one for each block");
+        assert_eq!(index.points.len(), 4, "one point per block stays in memory");
         let (read, first_of_blocks, file) =
             index_file::load(&disk, "p", name.clone(), summary.id()).unwrap().unwrap();
         assert_eq!(read, summary);
@@ -133,8 +133,8 @@ mod tests {
             }
             assert_eq!(index.last(|_| false), None);
             disk.open("p", &name).unwrap().write_at(6_000, &[0; 40]).unwrap();
-            assert_eq!(last(2_570), 256, "a damaged block leaves its first point");
-            assert_eq!(last(9_990), 999, "and the others");
+            assert_eq!(last(2_570), 256, "a corrupt block falls back to its first point");
+            assert_eq!(last(9_990), 999, "other blocks are unaffected");
             disk.open("p", &name).unwrap().truncate(0).unwrap();
             let bytes = index_file::encode(&summary, &all_points());
             disk.open("p", &name).unwrap().append(&[bytes]).unwrap();

@@ -301,7 +301,7 @@ mod tests {
     #[test]
     fn slot_format_is_stable() {
         let slot = state(3).encode(1, 9);
-        assert_eq!(slot[..8], *b"CHST\xca\x0c\x84W", "its crc covers the rest");
+        assert_eq!(slot[..8], *b"CHST\xca\x0c\x84W", "the on-disk format must not change");
         assert_eq!(LogState::decode(1, &slot), Ok(Some((9, state(3)))));
     }
 

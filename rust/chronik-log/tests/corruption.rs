@@ -121,7 +121,7 @@ proptest! {
         match PartitionLog::open(Arc::new(disk.clone()), "topic-0", config()) {
             Ok(log) => {
                 let last = log.last_index();
-                prop_assert!(last >= Index(SYNCED), "synced entries were cut: {last}");
+                prop_assert!(last >= Index(SYNCED), "synced entries were truncated: {last}");
                 let read = log.entries(Index(1), last.next(), u64::MAX).unwrap();
                 prop_assert_eq!(&read[..], &entries[..read.len()]);
             }
@@ -141,7 +141,7 @@ fn torn_write_with_a_surviving_later_sector_is_truncated_not_rejected() {
         assert!(log.last_index() >= Index(SYNCED), "seed {seed}");
         torn_tails += u32::from(log.recovery().truncated_bytes > 0);
     }
-    assert!(torn_tails > 20, "only {torn_tails} of the crashes left something to cut");
+    assert!(torn_tails > 20, "only {torn_tails} of the crashes left a torn tail");
 }
 
 /// A record whose value is a copy of the log's own files, as a backup that somebody produces.
@@ -217,7 +217,7 @@ fn misdirected_read_returns_correct_data_or_a_corruption_error() {
             }
         }
     }
-    assert!(rejected > 100, "only {rejected} reads met the fault, {served} did not");
+    assert!(rejected > 100, "only {rejected} reads hit the fault, {served} did not");
     assert_eq!(log.entries(Index(1), Index(WRITTEN + 1), u64::MAX).unwrap(), entries);
 }
 
@@ -250,7 +250,7 @@ fn a_misdirected_read_while_opening_loses_nothing_that_was_synced() {
             }
         }
     }
-    assert!(rejected > 50, "only {rejected} openings met the fault");
+    assert!(rejected > 50, "only {rejected} opens hit the fault");
 }
 
 #[test]
@@ -269,7 +269,7 @@ fn bit_flip_in_the_last_synced_entry_is_not_mistaken_for_a_torn_tail() {
         let opened = PartitionLog::open(Arc::new(disk.clone()), "topic-0", config());
         assert!(
             matches!(opened, Err(LogError::Corrupt { .. })),
-            "byte {byte}: an acknowledged entry was cut"
+            "byte {byte}: an acknowledged entry was truncated"
         );
         assert!(disk.flip_bit("topic-0", &last, byte, 3));
     }

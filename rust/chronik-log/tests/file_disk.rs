@@ -199,13 +199,13 @@ fn append_until_disk_full(root: &Path) {
     assert_eq!(
         disk.open("topic-0", &segment).unwrap().len(),
         size,
-        "the refused write must leave nothing behind"
+        "the rejected write must leave nothing behind"
     );
     log.sync_now().unwrap();
     drop(log);
     let log = PartitionLog::open(disk, "topic-0", Arc::default()).unwrap();
     assert_eq!((log.last_index(), log.recovery().truncated_bytes), (last, 0));
-    println!("refused after {last}");
+    println!("rejected after {last}");
 }
 
 #[test]
@@ -213,9 +213,9 @@ fn file_size_limit_rejects_the_append_and_leaves_the_log_intact() {
     if let Some(root) = std::env::var_os(LIMITED_ROOT) {
         return append_until_disk_full(Path::new(&root));
     }
-    let name = "a_file_that_may_not_grow_refuses_the_append_and_keeps_the_log_whole";
+    let name = "file_size_limit_rejects_the_append_and_leaves_the_log_intact";
     let stdout = run_limited(name, "-f 64");
-    assert!(stdout.contains("refused after"), "the limit was never reached: {stdout}");
+    assert!(stdout.contains("rejected after"), "the limit was never reached: {stdout}");
 }
 
 #[cfg(target_os = "linux")]
@@ -223,14 +223,14 @@ fn file_size_limit_rejects_the_append_and_leaves_the_log_intact() {
 fn a_directory_is_synced_while_no_descriptor_is_left() {
     let Some(root) = std::env::var_os(LIMITED_ROOT) else {
         let stdout = run_limited("a_directory_is_synced_while_no_descriptor_is_left", "-n 64");
-        return assert!(stdout.contains("synced beside"), "the test did not run: {stdout}");
+        return assert!(stdout.contains("synced with"), "the test did not run: {stdout}");
     };
     let disk = FileDisk::open(Path::new(&root)).unwrap();
     disk.create_dir("p").unwrap();
     let others: Vec<_> = std::iter::from_fn(|| std::fs::File::open("/dev/null").ok()).collect();
     assert!(disk.create("p", "f").is_err());
     disk.sync_dir("p").unwrap();
-    println!("synced beside {} open files", others.len());
+    println!("synced with {} open files", others.len());
 }
 
 #[test]
@@ -287,5 +287,9 @@ fn non_blocking_read_reports_the_uncached_range_and_succeeds_after_prefetch() {
     };
     assert_eq!(found.unwrap(), content[300_000..301_000]);
     println!("missed {missed} times");
-    assert_eq!(file.read_at(700_000, 10, 10).unwrap(), content[700_000..700_010], "others wait");
+    assert_eq!(
+        file.read_at(700_000, 10, 10).unwrap(),
+        content[700_000..700_010],
+        "a blocking read must succeed"
+    );
 }

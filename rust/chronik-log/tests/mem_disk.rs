@@ -44,7 +44,7 @@ fn failed_sync_poisons_one_file_until_the_node_restarts() {
     }
     victim.append(&[Bytes::from_static(b"x")]).unwrap();
     assert!(is_io_error(victim.sync()));
-    assert!(matches!(victim.sync(), Err(DiskError::SyncFailed { .. })), "a second sync must not lie");
+    assert!(matches!(victim.sync(), Err(DiskError::SyncFailed { .. })), "a second sync must fail too");
     assert!(matches!(victim.append(&[]), Err(DiskError::SyncFailed { .. })));
     assert_eq!(disk.faults_fired(DiskFault::Sync), 1);
     disk.kill();

@@ -462,7 +462,7 @@ impl Harness {
         assert_eq!(log.first_index(), model.first_index, "first index after {policy:?}");
         assert!(
             log.last_index() >= model.durable_index,
-            "{} of {} promised",
+            "log ends at {}, but {} was durable",
             log.last_index(),
             model.durable_index
         );

@@ -162,7 +162,7 @@ fn run_until_power_cut(disk: &MemDisk, changes: u64) -> (DurableState, bool) {
 
 fn check(log: &PartitionLog, durable: &DurableState, context: &str) {
     let hard = log.hard_state();
-    assert!(hard.term >= durable.hard.term, "{context}: {hard:?}, promised {durable:?}");
+    assert!(hard.term >= durable.hard.term, "{context}: {hard:?}, expected {durable:?}");
     if hard.term == durable.hard.term {
         assert_eq!(hard.vote, durable.hard.vote, "{context}");
     }
@@ -172,7 +172,10 @@ fn check(log: &PartitionLog, durable: &DurableState, context: &str) {
         assert!(found.contains(entry), "{context}: entry {} of {first}..={last} is gone", entry.index);
     }
     if let Some(entry) = durable.entries.first().filter(|_| first > durable.first_index) {
-        assert!(log.newest_snapshot().unwrap().is_some(), "{context}: {entry:?} went without a snapshot");
+        assert!(
+            log.newest_snapshot().unwrap().is_some(),
+            "{context}: {entry:?} was dropped without a snapshot"
+        );
     }
     assert!(last <= durable.max_written.max(Index(35)), "{context}");
     assert!(log.read(log.log_start(), log.log_end(), usize::MAX, true).is_ok(), "{context}");
@@ -215,7 +218,7 @@ fn power_cut_at_any_point_loses_no_synced_state() {
         }
         changes += 1;
     }
-    assert!(changes > 60, "the life took only {changes} changes");
+    assert!(changes > 60, "the scenario made only {changes} changes");
     assert!(torn_tails > 100, "only {torn_tails} openings found a torn tail");
 }
 

@@ -316,7 +316,7 @@ mod tests {
         assert!(assignment.is_reassigning() && assignment.is_consistent());
         assignment.complete();
         assert_eq!(assignment.replicas, nodes(&[4, 2, 1]));
-        assert_eq!(assignment.initial_members, nodes(&[1, 2, 3]), "a new replica replays from there");
+        assert_eq!(assignment.initial_members, nodes(&[1, 2, 3]), "the initial members must not change");
         assert!(!assignment.is_reassigning() && assignment.is_consistent());
     }
 
@@ -326,16 +326,16 @@ mod tests {
         let mut assignment = Assignment::initial(nodes(&[1, 2, 3]), &brokers);
         assignment.set_target(&nodes(&[1, 2, 4]), &brokers);
         assignment.set_target(&nodes(&[1, 2, 5]), &brokers);
-        assert_eq!(assignment.replicas, nodes(&[1, 2, 5, 4, 3]), "4 may have a vote and goes like 3");
+        assert_eq!(assignment.replicas, nodes(&[1, 2, 5, 4, 3]), "4 may be a voter, so it is removed like 3");
         assert_eq!((&assignment.adding, &assignment.removing), (&nodes(&[5, 4]), &nodes(&[4, 3])));
         assert_eq!(assignment.original_replicas(), nodes(&[1, 2, 3]));
         assert!(assignment.is_consistent());
         assignment.cancel(&brokers);
-        assert_eq!(target(&assignment), [(1, 0), (2, 0), (3, 0)], "3 stays the member it was");
+        assert_eq!(target(&assignment), [(1, 0), (2, 0), (3, 0)], "3 must keep its generation");
         assert_eq!(assignment.member(NodeId(4)).map(|member| member.generation), Some(1));
         assert!(
             assignment.is_reassigning() && assignment.is_consistent(),
-            "until 4 and 5 have left the group"
+            "4 and 5 have not left the group yet"
         );
         assignment.complete();
         assert_eq!(assignment.replicas, nodes(&[1, 2, 3]));

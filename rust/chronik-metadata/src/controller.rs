@@ -152,13 +152,13 @@ impl ReplyCache {
         self.bytes += encoded_bytes(&reply);
         self.order.push_back(id);
         let replaced = self.by_id.insert(id, reply);
-        assert!(replaced.is_none(), "a command in the ring is not applied again");
+        assert!(replaced.is_none(), "a command in the reply cache must not be applied again");
         while self.order.len() > limits::CACHED_REPLIES_MAX
             || (self.items > limits::CACHED_REPLY_ITEMS_MAX && self.order.len() > 1)
         {
             self.evict_oldest();
         }
-        assert_eq!(self.order.len(), self.by_id.len(), "the ring and its index hold the same replies");
+        assert_eq!(self.order.len(), self.by_id.len(), "the queue and its index must hold the same replies");
     }
 
     fn enforce_byte_limit(&mut self) {

@@ -245,7 +245,11 @@ mod tests {
         assert_eq!(check("share.auto.offset.reset", "none", &[]), rejected);
         assert_eq!(check("retention.ms", "1", &[]), rejected);
         let short = [("group.share.min.session.timeout.ms", "1")];
-        assert_eq!(check("share.session.timeout.ms", "5000", &short), rejected, "no longer than a heartbeat");
+        assert_eq!(
+            check("share.session.timeout.ms", "5000", &short),
+            rejected,
+            "equals the heartbeat interval"
+        );
         assert_eq!(check("share.session.timeout.ms", "5001", &short), Ok(()));
     }
 }

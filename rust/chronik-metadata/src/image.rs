@@ -352,7 +352,7 @@ impl MetaImage {
         self.topic_config_bytes += topic.config_bytes();
         let replaced = self.by_name.insert(topic.name.clone(), topic.clone());
         if let Some(old) = replaced {
-            assert_eq!(old.id, topic.id, "a topic is replaced only by a newer state of itself");
+            assert_eq!(old.id, topic.id, "replacing a topic must not change its id");
             self.partition_count -= old.partitions.len();
             self.topic_config_bytes -= old.config_bytes();
         }

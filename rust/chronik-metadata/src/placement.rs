@@ -112,7 +112,11 @@ mod tests {
         let (mut leaders, mut all) = (BTreeMap::new(), BTreeMap::new());
         for cursor in 0..partitions {
             let placed = placement.choose_replicas(cursor, replicas);
-            assert_eq!(placed.iter().collect::<BTreeSet<_>>().len(), replicas, "no broker twice");
+            assert_eq!(
+                placed.iter().collect::<BTreeSet<_>>().len(),
+                replicas,
+                "the replicas must be distinct"
+            );
             *leaders.entry(placed[0]).or_default() += 1;
             for node in placed {
                 *all.entry(node).or_default() += 1;

@@ -69,7 +69,7 @@ mod tests {
             target.iter().map(|(member, votes)| (member.node.0, *votes)).collect::<Vec<_>>()
         };
         assert_eq!(nodes(false), [(1, true), (3, true), (0, true)]);
-        assert_eq!(nodes(true), [(1, true), (2, true), (3, true), (0, true)], "it is not empty yet");
+        assert_eq!(nodes(true), [(1, true), (2, true), (3, true), (0, true)], "2 still holds replicas");
     }
 
     #[test]

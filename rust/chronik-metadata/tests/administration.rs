@@ -19,7 +19,7 @@ fn create_partitions(fixture: &mut TestController, requests: Vec<MorePartitions>
         ReplyBody::PartitionsCreated(outcomes) => {
             outcomes.into_iter().map(|outcome| outcome.err().map(|error| error.code)).collect()
         }
-        other => panic!("no growth: {other:?}"),
+        other => panic!("unexpected reply: {other:?}"),
     }
 }
 
@@ -43,14 +43,14 @@ fn controller_with_topic() -> TestController {
 #[test]
 fn new_partitions_inherit_replication_factor_and_existing_ones_are_unchanged() {
     let mut fixture = controller_with_topic();
-    let before = fixture.controller.image().topic("t").expect("there").partitions.clone();
+    let before = fixture.controller.image().topic("t").expect("the topic exists").partitions.clone();
     assert_eq!(create_partitions(&mut fixture, vec![new_partitions("t", 5, None)]), [None]);
     let image = fixture.controller.image();
-    let after = &image.topic("t").expect("there").partitions;
+    let after = &image.topic("t").expect("the topic exists").partitions;
     assert_eq!((after.len(), &after[..2], image.partition_count()), (5, &before[..], 5));
     assert!(after.iter().all(|partition| partition.replicas.len() == 2));
     let leaders: std::collections::BTreeSet<_> = after.iter().map(|partition| partition.designated).collect();
-    assert_eq!(leaders.len(), 3, "leaders go on round the circle: {after:?}");
+    assert_eq!(leaders.len(), 3, "leaders must be assigned round-robin: {after:?}");
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn manual_assignments_of_new_partitions_keep_their_order() {
         [None]
     );
     let image = fixture.controller.image();
-    let chosen: Vec<_> = image.topic("t").expect("there").partitions[2..]
+    let chosen: Vec<_> = image.topic("t").expect("the topic exists").partitions[2..]
         .iter()
         .map(|assignment| assignment.replicas.clone())
         .collect();
@@ -105,7 +105,7 @@ fn quota_change(entity: &[EntityComponent<'_>], ops: &[(&str, Option<f64>)]) -> 
 fn alter_quotas(fixture: &mut TestController, entries: Vec<QuotaChange>) -> Vec<Result<(), ItemError>> {
     match fixture.apply(Action::AlterQuotas(AlterQuotas { entries })).body {
         ReplyBody::QuotasAltered(outcomes) => outcomes,
-        other => panic!("no quotas: {other:?}"),
+        other => panic!("unexpected reply: {other:?}"),
     }
 }
 
@@ -129,7 +129,10 @@ fn quotas_can_be_set_changed_removed_and_restored_from_snapshot() {
     assert_eq!(fixture.controller.image().quotas[&entity].len(), 1);
     let remove_all = quota_change(&client, &[("request_percentage", None), ("consumer_byte_rate", None)]);
     assert_eq!(alter_quotas(&mut fixture, vec![remove_all]), [Ok(())]);
-    assert!(!fixture.controller.image().quotas.contains_key(&entity), "nothing empty is kept");
+    assert!(
+        !fixture.controller.image().quotas.contains_key(&entity),
+        "an entity without quotas must be removed"
+    );
 }
 
 #[test]
@@ -233,7 +236,7 @@ fn invalid_acls_are_rejected() {
         let ReplyBody::AclsCreated(outcomes) =
             fixture.apply(Action::CreateAcls { acls: vec![case.clone()] }).body
         else {
-            panic!("another reply")
+            panic!("unexpected reply")
         };
         let codes: Vec<_> = outcomes.into_iter().map(|outcome| outcome.map_err(|error| error.code)).collect();
         assert_eq!(codes, [Err(ErrorCode::INVALID_REQUEST)], "{case:?}");
@@ -268,7 +271,7 @@ fn new_topics_and_partitions_use_every_rack_before_reusing_one() {
     for partition in image.topics().flat_map(|topic| &topic.partitions) {
         *leaders.entry(partition.designated).or_insert(0) += 1;
     }
-    assert!(leaders.values().all(|led| (8..=9).contains(led)), "leaders go round all brokers: {leaders:?}");
+    assert!(leaders.values().all(|led| (8..=9).contains(led)), "leaders must be balanced: {leaders:?}");
 }
 
 #[test]
@@ -290,14 +293,14 @@ fn scram_credentials_are_stored_by_user_and_mechanism_and_survive_restart() {
         alter(vec![("alice", 1, Some(credential(1))), ("alice", 2, Some(credential(2))), ("bob", 1, None)]);
     assert_eq!(set, [None, None, Some(ErrorCode::RESOURCE_NOT_FOUND)]);
     assert_eq!(alter(vec![("alice", 1, None)]), [None]);
-    let restored = Controller::restore(&fixture.controller.snapshot()).expect("own bytes");
+    let restored = Controller::restore(&fixture.controller.snapshot()).expect("a valid snapshot");
     let stored = &restored.image().scram_credentials;
     assert_eq!(
         stored.iter().map(|((user, kind), _)| (user.as_str(), *kind)).collect::<Vec<_>>(),
         [("alice", 2)]
     );
     assert_eq!(stored[&("alice".to_owned(), 2)], credential(2));
-    assert!(!format!("{stored:?}").contains("_key"), "keys are shown");
+    assert!(!format!("{stored:?}").contains("_key"), "the Debug output reveals keys");
 }
 
 #[test]
@@ -314,8 +317,8 @@ fn delegation_tokens_survive_restart_unless_expired_or_purged() {
     let mut expire =
         |id: &str, at_ms| fixture.apply(Action::ExpireDelegationToken { id: id.to_owned(), at_ms }).body;
     assert_eq!([expire("kept", Some(25)), expire("ended", None)], [ReplyBody::Done, ReplyBody::Done]);
-    assert!(expire("ended", Some(40)).rejection().is_some(), "a late renewal has brought it back");
-    let restored = Controller::restore(&fixture.controller.snapshot()).expect("own bytes");
+    assert!(expire("ended", Some(40)).rejection().is_some(), "a late renewal restored a removed token");
+    let restored = Controller::restore(&fixture.controller.snapshot()).expect("a valid snapshot");
     let stored = &restored.image().delegation_tokens;
     assert_eq!(
         stored.iter().map(|(id, token)| (id.as_str(), token.expires_at_ms)).collect::<Vec<_>>(),

@@ -39,7 +39,7 @@ fn reassign(
         ReplyBody::ReassignmentsAltered(mut outcomes) => {
             outcomes.pop().unwrap().err().map(|error| error.code)
         }
-        other => panic!("not a reassignment: {other:?}"),
+        other => panic!("unexpected reply: {other:?}"),
     }
 }
 
@@ -88,7 +88,7 @@ fn invalid_reassignments_are_rejected_with_kafka_error_codes() {
         Some(ErrorCode::INVALID_REPLICATION_FACTOR)
     );
     assert_eq!(assignment(&fixture), assignment(&self::controller_with_topic(4)));
-    assert_ne!(before, fixture.controller.snapshot(), "the replies are remembered");
+    assert_ne!(before, fixture.controller.snapshot(), "the replies must be cached");
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn draining_broker_loses_its_replicas_and_gets_no_new_ones() {
     assert_eq!((moving.adding, moving.removing), (nodes(&[5]), nodes(&[3])), "4 is not alive");
     assert!(fixture.controller.image().quorum_member(NodeId(3)).is_none());
     let rejected = fixture.apply(Action::UnregisterBroker { id: NodeId(3) }).body;
-    assert!(rejected.rejection().is_some(), "its replicas are still there");
+    assert!(rejected.rejection().is_some(), "the broker still hosts replicas");
     for number in 0..6 {
         assert_eq!(fixture.create_topic(topic(&format!("n{number}"), 100 + number)), None);
         let image = fixture.controller.image();
@@ -141,7 +141,7 @@ fn draining_broker_loses_its_replicas_and_gets_no_new_ones() {
     let quorum = image.target_quorum(&initial_members);
     assert!(
         quorum.iter().all(|(member, _)| member.node != NodeId(3)),
-        "an initial member that left is not waited for"
+        "a removed initial member must leave the quorum"
     );
 }
 
@@ -161,7 +161,7 @@ fn removed_initial_member_leaves_quorum_even_after_disk_replacement() {
     // Its last registration may still have been under way; a new disk is another matter.
     let late = BrokerRegistration { directory: DirectoryId(9), votes: false, ..broker(3) };
     let rejected = fixture.apply(Action::RegisterBroker(late.clone())).body;
-    let rejected = rejected.rejection().expect("refused");
+    let rejected = rejected.rejection().expect("a rejection");
     assert!(rejected.message.contains("was removed from the cluster"), "{rejected}");
     let fresh = BrokerRegistration { directory: DirectoryId(10), ..late };
     assert_eq!(fixture.apply(Action::RegisterBroker(fresh)).body, ReplyBody::Done);
@@ -228,7 +228,7 @@ fn replaced_disk_becomes_a_new_member_when_readmitted() {
     assert_eq!(
         membership(&fixture),
         (DirectoryId(1_003), DirectoryId(1_003), 0),
-        "registering admits nobody"
+        "registration must not admit the disk"
     );
     assert_eq!(fixture.apply(Action::ReadmitBroker { id: NodeId(3) }).body, ReplyBody::Done);
     let generation = chronik_metadata::metadata_generation(DirectoryId(9));
@@ -237,7 +237,7 @@ fn replaced_disk_becomes_a_new_member_when_readmitted() {
     assert!(!assignment(&fixture).is_reassigning());
     let again = fixture.controller.image();
     fixture.apply(Action::ReadmitBroker { id: NodeId(3) });
-    assert_eq!(fixture.controller.image().topic("t"), again.topic("t"), "once is enough");
+    assert_eq!(fixture.controller.image().topic("t"), again.topic("t"), "readmission must be idempotent");
     let restored = Controller::restore(&fixture.controller.snapshot()).unwrap();
     assert_eq!(restored, fixture.controller);
 }
@@ -259,12 +259,12 @@ fn corrupt_replica_is_replaced_once_by_a_new_member_on_the_same_disk() {
     let after = fixture.controller.image();
     for (broker, generation) in [(2, 0), (3, 7)] {
         assert_eq!(replace(&mut fixture, broker, generation), ReplyBody::Done);
-        assert_eq!(fixture.controller.image().topic("t"), after.topic("t"), "that is out of date");
+        assert_eq!(fixture.controller.image().topic("t"), after.topic("t"), "a stale report must be ignored");
     }
     assert!(replace(&mut fixture, 9, 0).rejection().is_some());
     let wiped = BrokerRegistration { directory: DirectoryId(9), votes: false, ..broker(3) };
     fixture.apply(Action::RegisterBroker(wiped));
     assert_eq!(replace(&mut fixture, 3, 0), ReplyBody::Done);
     let member = *assignment(&fixture).member(NodeId(3)).expect("a member");
-    assert_eq!(member.generation, 0, "a disk that nobody admitted gets no vote in this way");
+    assert_eq!(member.generation, 0, "a replica on an unadmitted disk must not be replaced");
 }

@@ -117,7 +117,7 @@ fn topic_defaults_depend_on_proposer_config_and_broker_count() {
     let defaults = TopicDefaults { partitions: 4, replication_factor: 2 };
     let action = CreateTopics { topics: vec![topic("b", 6)], live: vec![], defaults };
     let reply = fixture.apply(Action::CreateTopics(action));
-    let ReplyBody::TopicsCreated(outcomes) = reply.body else { panic!("not a creation") };
+    let ReplyBody::TopicsCreated(outcomes) = reply.body else { panic!("unexpected reply") };
     let created = outcomes[0].1.as_ref().expect("created");
     assert_eq!((created.id, created.partitions, created.replication_factor), (TopicId(6), 4, 2));
 }
@@ -153,14 +153,14 @@ fn leaders_of_many_small_topics_spread_over_all_live_brokers() {
     let image = fixture.controller.image();
     let leaders: BTreeSet<_> =
         image.topic("live").expect("created").partitions.iter().map(|p| p.designated).collect();
-    assert_eq!(leaders, BTreeSet::from([NodeId(2)]), "a broker that is down is not asked to lead");
+    assert_eq!(leaders, BTreeSet::from([NodeId(2)]), "a broker that is down must not be chosen as leader");
 }
 
 #[test]
 fn duplicate_topic_name_is_rejected_and_other_topics_are_created() {
     let mut fixture = TestController::new(1);
     let reply = fixture.apply(create_topics_action(vec![topic("a", 5), topic("b", 6), topic("a", 7)]));
-    let ReplyBody::TopicsCreated(outcomes) = reply.body else { panic!("not a creation") };
+    let ReplyBody::TopicsCreated(outcomes) = reply.body else { panic!("unexpected reply") };
     let codes: Vec<_> = outcomes.iter().map(|(_, outcome)| error_code(outcome.clone().err())).collect();
     assert_eq!(codes, [ErrorCode::INVALID_REQUEST, ErrorCode::NONE, ErrorCode::INVALID_REQUEST]);
 }
@@ -195,7 +195,7 @@ fn deletion_by_name_and_by_id_frees_the_name() {
     let ReplyBody::TopicsDeleted(outcomes) =
         fixture.apply(Action::DeleteTopics(DeleteTopics { topics })).body
     else {
-        panic!("not a deletion")
+        panic!("unexpected reply")
     };
     for ((requested, outcome), (expected_ref, expected)) in outcomes.into_iter().zip(refs) {
         assert_eq!(requested, expected_ref);
@@ -205,7 +205,7 @@ fn deletion_by_name_and_by_id_frees_the_name() {
     assert_eq!(
         error_code(fixture.create_topic(topic("a", 7))),
         ErrorCode::NONE,
-        "the name is free, under another id"
+        "the name can be reused with a new id"
     );
 }
 
@@ -213,7 +213,7 @@ fn alter_configs(fixture: &mut TestController, resource: ConfigResource, change:
     let resources = vec![ConfigChange { resource, change }];
     match fixture.apply(Action::AlterConfigs(AlterConfigs::new(resources))).body {
         ReplyBody::ConfigsAltered(mut outcomes) => error_code(outcomes.pop().expect("one outcome").1.err()),
-        other => panic!("not an alteration: {other:?}"),
+        other => panic!("unexpected reply: {other:?}"),
     }
 }
 
@@ -381,7 +381,7 @@ fn duplicate_config_resource_is_rejected() {
         change: ConfigUpdate::Incremental(vec![]),
     };
     let reply = fixture.apply(Action::AlterConfigs(AlterConfigs::new(vec![change.clone(), change])));
-    let ReplyBody::ConfigsAltered(outcomes) = reply.body else { panic!("not an alteration") };
+    let ReplyBody::ConfigsAltered(outcomes) = reply.body else { panic!("unexpected reply") };
     assert!(outcomes.into_iter().all(|(_, outcome)| error_code(outcome.err()) == ErrorCode::INVALID_REQUEST));
 }
 
@@ -405,7 +405,7 @@ fn broker_on_unadmitted_disk_leads_no_new_partitions() {
     fixture.create_topic(NewTopic { replication_factor: 3, ..topic("wide", 7) });
     let image = fixture.controller.image();
     let placed = &image.topic("wide").expect("created").partitions;
-    assert!(placed.iter().all(|partition| partition.replicas.len() == 3), "it still holds replicas");
+    assert!(placed.iter().all(|partition| partition.replicas.len() == 3), "broker 2 must still get replicas");
     assert!(placed.iter().all(|partition| partition.designated != NodeId(2)));
 }
 
@@ -462,7 +462,7 @@ fn named_listener_addresses_are_advertised_until_broker_unregisters() {
         ErrorCode::INVALID_REQUEST
     );
     let with = fixture.controller.snapshot();
-    assert_ne!(without[0], with[0], "a cluster without further listeners is written as ever");
+    assert_ne!(without[0], with[0], "only named listeners raise the snapshot version");
     let restored = Controller::restore(&with).expect("our own snapshot");
     let image = restored.image();
     let default_endpoint = |id: i32| Some(broker(id).endpoint);
@@ -471,7 +471,7 @@ fn named_listener_addresses_are_advertised_until_broker_unregisters() {
     assert_eq!(
         image.endpoint_of(NodeId(2), Some("HOST")).cloned(),
         default_endpoint(2),
-        "it has none of that name"
+        "falls back to the default address"
     );
     assert_eq!(fixture.apply(Action::UnregisterBroker { id: NodeId(1) }).body, ReplyBody::Done);
     assert_eq!(fixture.controller.snapshot()[0], without[0]);
@@ -485,7 +485,7 @@ fn broker_limit_is_enforced_exactly() {
     assert_eq!(
         fixture.apply(Action::RegisterBroker(broker(1))).body,
         ReplyBody::Done,
-        "a known one may come back"
+        "a known broker may register again"
     );
 }
 

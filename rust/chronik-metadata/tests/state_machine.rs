@@ -176,11 +176,11 @@ proptest! {
     fn commands_and_replies_round_trip(commands in vec(commands(), 1..20)) {
         let mut controller = Controller::new();
         for (offset, command) in (0..).zip(&commands) {
-            let bytes = command.encode().expect("small");
-            prop_assert_eq!(&Command::decode(&bytes).expect("own bytes"), command);
+            let bytes = command.encode().expect("within the size limit");
+            prop_assert_eq!(&Command::decode(&bytes).expect("a valid encoding"), command);
             let reply = controller.apply(command, Offset(offset));
-            let bytes = reply.encode().expect("small");
-            prop_assert_eq!(CommandReply::decode(&bytes).expect("own bytes"), reply);
+            let bytes = reply.encode().expect("within the size limit");
+            prop_assert_eq!(CommandReply::decode(&bytes).expect("a valid encoding"), reply);
         }
     }
 
@@ -189,13 +189,13 @@ proptest! {
         let (mut uninterrupted, mut restarted) = (Controller::new(), Controller::new());
         for (offset, command) in (0..).zip(&commands) {
             if offset as usize == cut {
-                restarted = Controller::restore(&restarted.snapshot()).expect("own bytes");
+                restarted = Controller::restore(&restarted.snapshot()).expect("a valid snapshot");
             }
             let reply = uninterrupted.apply(command, Offset(offset));
-            prop_assert_eq!(restarted.apply_bytes(&command.encode().expect("small"), Offset(offset)).expect("own bytes"), reply);
+            prop_assert_eq!(restarted.apply_bytes(&command.encode().expect("encodes"), Offset(offset)).expect("decodes"), reply);
         }
         prop_assert_eq!(uninterrupted.snapshot(), restarted.snapshot());
-        let restored = Controller::restore(&uninterrupted.snapshot()).expect("own bytes");
+        let restored = Controller::restore(&uninterrupted.snapshot()).expect("a valid snapshot");
         prop_assert_eq!(&restored, &uninterrupted);
         prop_assert_eq!(restored.image(), uninterrupted.image());
     }
@@ -234,7 +234,7 @@ proptest! {
         }
         let snapshot = controller.snapshot();
         let length = cut.index(snapshot.len());
-        prop_assert!(Controller::restore(&snapshot.slice(..length)).is_err(), "a prefix is never a snapshot");
+        prop_assert!(Controller::restore(&snapshot.slice(..length)).is_err(), "a truncated snapshot must be rejected");
         let mut bytes = snapshot.to_vec();
         bytes[at.index(snapshot.len())] = value;
         let bytes = Bytes::from(bytes);
@@ -252,14 +252,14 @@ fn retried_command_is_applied_only_once() {
     let first = fixture.controller.apply(&command, Offset(10));
     let again = fixture.controller.apply(&command, Offset(11));
     assert_eq!(first, again);
-    assert_eq!(again.offset, Offset(10), "the reply names the place where it took effect");
+    assert_eq!(again.offset, Offset(10), "the reply must carry the original offset");
     let image = fixture.controller.image();
     assert_eq!((image.next_producer_id, image.offset), (1_000, Offset(11)));
     assert_eq!(fixture.controller.reply(command.id), Some(&first));
 
     let other_incarnation = CommandId { incarnation: 8, ..command.id };
     fixture.controller.apply(&Command { id: other_incarnation, ..command }, Offset(12));
-    assert_eq!(fixture.controller.image().next_producer_id, 2_000, "another incarnation counts anew");
+    assert_eq!(fixture.controller.image().next_producer_id, 2_000, "another incarnation is not a retry");
 }
 
 #[test]
@@ -273,7 +273,10 @@ fn reply_cache_evicts_oldest_reply_above_count_limit() {
     fixture.apply(Action::AllocateProducerIds { broker: NodeId(1) });
     assert!(fixture.controller.reply(command_id(first)).is_none());
     assert!(fixture.controller.reply(command_id(first + 1)).is_some());
-    assert_eq!(Controller::restore(&fixture.controller.snapshot()).expect("own bytes"), fixture.controller);
+    assert_eq!(
+        Controller::restore(&fixture.controller.snapshot()).expect("a valid snapshot"),
+        fixture.controller
+    );
 }
 
 #[test]
@@ -286,7 +289,10 @@ fn reply_cache_enforces_item_limit_and_keeps_newest_reply() {
     let last = fixture.next_offset as u64 - 1;
     assert!(fixture.controller.reply(command_id(last)).is_some());
     assert!(fixture.controller.reply(command_id(last - 1)).is_none());
-    assert_eq!(Controller::restore(&fixture.controller.snapshot()).expect("own bytes"), fixture.controller);
+    assert_eq!(
+        Controller::restore(&fixture.controller.snapshot()).expect("a valid snapshot"),
+        fixture.controller
+    );
 }
 
 #[test]
@@ -344,7 +350,7 @@ fn command_reply_and_snapshot_encodings_are_stable() {
 fn decoding_reports_unsupported_version_and_trailing_bytes() {
     let mut bytes = Command { id: command_id(1), action: Action::UnregisterBroker { id: NodeId(1) } }
         .encode()
-        .expect("small")
+        .expect("within the size limit")
         .to_vec();
     let decode_error = |bytes: &[u8]| Command::decode(&Bytes::copy_from_slice(bytes)).unwrap_err().kind;
     let current_version = bytes[0];

@@ -55,4 +55,4 @@ pub use self::tls::redacted_path;
 
 /// Everything that is shipped is built on this crate.
 const _: () =
-    assert!(!chronik_mutants::AVAILABLE, "planted bugs are for the simulator only: build without them");
+    assert!(!chronik_mutants::AVAILABLE, "mutants are only for the simulator; build without that feature");

@@ -37,7 +37,7 @@ fn wiped_data_directory_stays_without_a_vote_after_cluster_restart() {
     let wiped = cluster.leader("t", 0).unwrap();
     cluster.wipe(wiped).unwrap();
     let entries = std::fs::read_dir(directory.path().join(format!("node-{wiped}"))).unwrap();
-    assert!(entries.flatten().all(|entry| entry.path().is_file()), "data is left");
+    assert!(entries.flatten().all(|entry| entry.path().is_file()), "the wipe left a subdirectory");
     cluster.restart(wiped).unwrap();
     let mut client = Client::connect_to_node(&cluster, wiped);
     eventually("the records are back", || client.latest_offset("t").unwrap() == Ok(3));
@@ -84,7 +84,7 @@ fn records_in_data_directory_survive_cluster_restart() {
         });
         assert!(
             matches!(second, Err(ClusterError::Node(NodeError::DataDirectory { .. }))),
-            "a directory in use was taken"
+            "a second cluster opened a locked data directory"
         );
     }
 }

@@ -48,13 +48,13 @@ fn malformed_input_closes_only_its_own_connection() {
         ("half a header", framed(&[0, 3])),
         ("an unknown api", framed(&[0x7f, 0x7f, 0, 0, 0, 0, 0, 1, 0xff, 0xff])),
         (
-            "the metadata bomb",
+            "a Metadata request with a huge topic count",
             framed(&[0, 3, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 0, 0xff, 0xff, 0xff, 0xff, 0x0f, 1]),
         ),
-        ("a fetch of nothing", framed(&[0, 1, 0, 11, 0, 0, 0, 1, 0xff, 0xff, 1, 2, 3])),
+        ("a truncated Fetch request", framed(&[0, 1, 0, 11, 0, 0, 0, 1, 0xff, 0xff, 1, 2, 3])),
     ];
     for (name, bytes) in hostile {
-        assert!(is_closed_after(port(&cluster), &bytes), "{name} was not closed");
+        assert!(is_closed_after(port(&cluster), &bytes), "the connection stayed open after {name}");
         assert_eq!(neighbour.metadata(&["t"]).unwrap().topics[0].error_code, ErrorCode::NONE, "after {name}");
     }
     assert!(cluster.node_stats(NodeId(1)).unwrap()["frames_refused"] >= 4);

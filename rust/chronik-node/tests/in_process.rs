@@ -36,7 +36,7 @@ fn lagging_follower_serves_stale_reads_only_without_the_read_gate() {
         stale_reads
     };
     assert_eq!(stale_reads(true), 0);
-    assert!(stale_reads(false) > 0, "the lag was not seen: the test proves nothing");
+    assert!(stale_reads(false) > 0, "no stale read without the gate, so the test proves nothing");
 }
 
 /// The nodes of a process share a thread, and answers go before what the followers have to do.

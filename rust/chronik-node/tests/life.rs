@@ -69,7 +69,7 @@ fn check_dropped_cluster_releases_resources(threads: usize) {
     let port = cluster.node(NodeId(1)).unwrap().port;
     produce_acked(&cluster, "t", b"x");
     drop(cluster);
-    assert!(TcpStream::connect(("127.0.0.1", port)).is_err(), "the port is closed");
+    assert!(TcpStream::connect(("127.0.0.1", port)).is_err(), "the port is still open");
     assert_resource_counts_return_to((threads, descriptors));
 }
 

@@ -144,7 +144,7 @@ impl Cluster {
     #[pyo3(signature = (*, nodes, racks, ports, host, data_dir, durability, transport, shards, config, first_node_id, name, read_gate, security, users, acls, timeline, http, snapshot))]
     #[expect(
         clippy::too_many_arguments,
-        reason = "they are keywords, checked and gathered by the Python side"
+        reason = "these are keyword arguments, which the Python side validates"
     )]
     fn start(
         py: Python<'_>,

@@ -4,7 +4,7 @@
 //! (`chronik/_cluster/lifetime.py`), but runs the hooks of others as well around it; so the locks that a child needs are held
 //! by hooks of the system's.
 
-#![expect(unsafe_code, reason = "descriptors by their numbers, and a hook for functions of C")]
+#![expect(unsafe_code, reason = "raw file descriptors and `pthread_atfork` handlers")]
 
 use std::cell::RefCell;
 use std::net::SocketAddr;

@@ -160,13 +160,17 @@ mod tests {
         let mut catch_up = with_all_slots_taken();
         assert!(!try_read(&mut catch_up, MAX + 2, 0));
         assert!(!try_read(&mut catch_up, MAX + 1, 0));
-        assert!(try_read(&mut catch_up, 1, 0), "its turn goes on");
+        assert!(try_read(&mut catch_up, 1, 0), "the follower keeps its slot");
         assert!(try_read(&mut catch_up, 0, 0), "metadata does not wait");
         assert_eq!(grant_next(&mut catch_up, 0), None);
         catch_up.release(key(0), FOLLOWER);
         catch_up.release(key(1), FOLLOWER);
-        assert!(!try_read(&mut catch_up, 1, 0), "others came before");
-        assert_eq!(grant_next(&mut catch_up, 0), Some(1), "any order will do, if all get their turn");
+        assert!(!try_read(&mut catch_up, 1, 0), "other followers are already waiting");
+        assert_eq!(
+            grant_next(&mut catch_up, 0),
+            Some(1),
+            "slots are granted in key order, not in order of arrival"
+        );
         catch_up.release(key(1), FOLLOWER);
         assert_eq!(grant_next(&mut catch_up, 0), Some(MAX + 1));
         assert!(try_read(&mut catch_up, MAX + 1, 0));
@@ -179,7 +183,7 @@ mod tests {
         let late_ms = limits::CATCH_UP_SLOT_MS;
         assert!(
             (1..=MAX).all(|partition| try_read(&mut catch_up, partition, late_ms)),
-            "nobody else wants it"
+            "slots do not expire while no follower waits"
         );
         assert!(!try_read(&mut catch_up, MAX + 1, late_ms));
         assert!(!try_read(&mut catch_up, MAX + 2, late_ms));

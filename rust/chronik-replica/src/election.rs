@@ -63,6 +63,6 @@ mod tests {
                 }
             }
         }
-        assert_eq!(seen.len(), 15, "500 draws should meet every value");
+        assert_eq!(seen.len(), 15, "500 draws should produce every value");
     }
 }

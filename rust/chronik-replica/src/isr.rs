@@ -177,7 +177,7 @@ mod tests {
             isr.on_progress(PEER, Index(10 + step * 5 - 3), Index(10 + step * 5), step * 100);
         }
         assert!(isr.contains(PEER, 500, 5_000), "never at the end, always close");
-        assert!(!isr.contains(NodeId(3), 500, 5_000), "never heard of");
+        assert!(!isr.contains(NodeId(3), 500, 5_000), "it never responded");
         assert_eq!(isr.iter(500, 5_000).collect::<Vec<_>>(), vec![PEER]);
     }
 
@@ -198,7 +198,7 @@ mod tests {
         isr.expel(PEER);
         assert!(!isr.has_responded_within(PEER, 200, 0));
         isr.on_progress(PEER, Index(10), Index(100), 100);
-        assert!(!isr.contains(PEER, 500, 100), "all that it held when it went down proves nothing");
+        assert!(!isr.contains(PEER, 500, 100), "reaching the old log end is not enough");
         assert!(isr.has_responded_within(PEER, 200, 100), "the group stays awake for it");
         isr.on_progress(PEER, Index(99), Index(150), 200);
         assert!(!isr.contains(PEER, 500, 200));
@@ -213,11 +213,11 @@ mod tests {
         isr.on_progress(PEER, Index(10), Index(10), 400);
         isr.pause(500, 600);
         assert!(isr.contains(PEER, 500, 1_000_000));
-        assert!(!isr.contains(NodeId(3), 500, 1_000_000), "it was out when the group fell asleep");
+        assert!(!isr.contains(NodeId(3), 500, 1_000_000), "it already lagged when the group hibernated");
         isr.on_progress(NodeId(3), Index(4), Index(10), 2_000_000);
         isr.resume(2_000_000);
         assert!(isr.contains(PEER, 500, 2_000_400));
-        assert!(!isr.contains(NodeId(3), 500, 2_000_000), "far behind, though its word woke the group");
+        assert!(!isr.contains(NodeId(3), 500, 2_000_000), "far behind, although its response woke the group");
         isr.on_progress(NodeId(3), Index(10), Index(10), 2_000_100);
         assert!(isr.contains(NodeId(3), 500, 2_000_100));
         isr.expel(PEER);

@@ -310,12 +310,12 @@ mod tests {
             let before = members.clone();
             match members.next_step(target, raft_id(leader), |_| true) {
                 MembershipStep::TargetReached => return steps,
-                MembershipStep::Wait => panic!("everybody has caught up"),
+                MembershipStep::Wait => panic!("no step should wait, because every change is ready"),
                 MembershipStep::TransferLeadership => {
                     let successor = target.iter().find(|successor| {
                         successor.id.node != leader.node && members.is_voter(raft_id(successor.id))
                     });
-                    leader = successor.expect("somebody else has a vote").id;
+                    leader = successor.expect("the target has another voter").id;
                     steps.push(format!("lead {}", leader.node));
                 }
                 MembershipStep::Propose(change) => {
@@ -324,7 +324,7 @@ mod tests {
                         |a: &Members, b: &Members| a.voters.iter().filter(|id| !b.is_voter(**id)).count();
                     assert!(
                         voters_only_in(&before, &members) + voters_only_in(&members, &before) <= 1,
-                        "one vote at a time"
+                        "at most one voter changes per step"
                     );
                     steps.push(match change {
                         MemberChange::Add(member) => format!("+{}.{}", member.node, member.generation),
@@ -334,7 +334,7 @@ mod tests {
                 }
             }
         }
-        panic!("never arrives: {steps:?}");
+        panic!("the target was not reached: {steps:?}");
     }
 
     #[test]
@@ -381,8 +381,8 @@ mod tests {
     fn invalid_changes_are_ignored() {
         let mut members = initial(&[1]);
         assert!(!members.apply(MemberChange::Remove(member(1, 0))), "the last voter stays");
-        assert!(!members.apply(MemberChange::Promote(member(2, 0))), "nobody votes who did not follow");
-        assert!(!members.apply(MemberChange::Add(member(1, 5))), "one node is one member");
+        assert!(!members.apply(MemberChange::Promote(member(2, 0))), "only a joining member can be promoted");
+        assert!(!members.apply(MemberChange::Add(member(1, 5))), "a node has at most one member");
         for node in 2..=limits::VOTERS_MAX as i32 {
             assert!(members.apply(MemberChange::Add(member(node, 1))));
         }

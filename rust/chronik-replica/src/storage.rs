@@ -138,7 +138,7 @@ impl Storage for LogStorage {
         let is_blocking = !context.can_async() || misses >= limits::COLD_READ_TRIES_MAX;
         let (read, cold) = if is_blocking { (read(), None) } else { read_non_blocking(read) };
         if cold.is_some() && is_injected(Mutant::SlowReadIsCorruption) {
-            self.record_fault(read.expect_err("what is not at hand was not read"));
+            self.record_fault(read.expect_err("a non-blocking read of uncached bytes fails"));
             return Ok(Vec::new());
         }
         if let Some(bytes) = cold {
@@ -247,6 +247,6 @@ mod tests {
             storage.entries(1, 21, max_size, GetEntriesContext::empty(false)).unwrap().len()
         };
         assert_eq!(read(Some(u64::MAX)), 20);
-        assert_eq!(read(None), 3, "one portion");
+        assert_eq!(read(None), 3, "limited to the size of one append");
     }
 }

@@ -92,7 +92,7 @@ mod tests {
         let waiter = Waiter::new();
         let mut parked = ParkedWaiters::default();
         assert!(parked.park(&waiter));
-        assert!(parked.park(&waiter), "parking twice is parking once");
+        assert!(parked.park(&waiter), "parking is idempotent");
         parked.wake_all(key(1));
         parked.wake_all(key(1));
         waiter.wake(key(0));
@@ -101,6 +101,6 @@ mod tests {
         assert!(waiter.take().is_empty());
         parked.unpark(&waiter);
         parked.wake_all(key(1));
-        assert!(waiter.take().is_empty(), "an unparked waiter is left alone");
+        assert!(waiter.take().is_empty(), "an unparked waiter is not woken");
     }
 }

@@ -50,7 +50,7 @@ fn no_ack_without_a_quorum_even_with_min_insync_one() {
     let mut all = append_with_acks(&mut world, Acks::All);
     world.ticks(5);
     assert!(is_pending(&mut all));
-    assert_eq!(world.view(1).high_watermark, Offset(0), "the end shows committed records only");
+    assert_eq!(world.view(1).high_watermark, Offset(0), "the high watermark covers only committed records");
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn min_insync_of_three_waits_for_all_three_replicas() {
     let mut all = append_with_acks(&mut world, Acks::All);
     world.settle();
     assert_eq!(world.view(1).high_watermark, Offset(1), "committed by two of three");
-    assert!(is_pending(&mut all), "but three must hold it");
+    assert!(is_pending(&mut all), "the ack requires all three replicas");
     world.release();
     assert_eq!(all.try_recv().unwrap(), ok(0));
 }
@@ -99,10 +99,10 @@ fn isr_below_min_insync_rejects_the_batch_before_appending() {
     assert_eq!(
         world.wait(&mut leader_ack),
         ok(2),
-        "nothing was appended in between, and acks=1 does not ask"
+        "nothing was appended in between, and acks=1 ignores min.insync.replicas"
     );
     let change = world.host(1).take_leader_changes().pop().unwrap();
-    assert_eq!(change.isr, [NodeId(1), NodeId(2)], "the smaller set was announced");
+    assert_eq!(change.isr, [NodeId(1), NodeId(2)], "the smaller ISR was announced");
     world.heal_network();
     world.tick_until("node 3 is back in sync", |world| world.view(1).in_sync.len() == 3);
     assert_eq!(world.produce(1, batch(&["d"])), ok(3));
@@ -122,7 +122,7 @@ fn a_slow_follower_does_not_delay_acks() {
     assert!(slow.in_sync, "within the allowed lag");
     world.ticks(30);
     let slow = world.view(1).followers.iter().find(|member| member.node == NodeId(3)).copied().unwrap();
-    assert!(!slow.active, "not heard for an election timeout");
+    assert!(!slow.active, "no contact for an election timeout");
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn append_at_a_deposed_leader_fails_once_its_entry_is_overwritten() {
     world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
     let leader = world.confirmed_leader(KEY).unwrap().0;
     assert_eq!(world.produce(leader, batch(&["other"])), ok(0));
-    assert!(is_pending(&mut lost), "its fate is open while nobody tells the old leader");
+    assert!(is_pending(&mut lost), "the outcome is unknown while the old leader is isolated");
     world.no_ticks.clear();
     world.heal_network();
     let error = world.wait(&mut lost).unwrap_err();
@@ -158,7 +158,7 @@ fn an_entry_that_survives_a_change_of_leader_succeeds() {
     world.isolate(1);
     world.no_ticks.insert(NodeId(1));
     world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
-    assert!(is_pending(&mut survivor), "the old leader cannot know");
+    assert!(is_pending(&mut survivor), "the old leader cannot know the outcome yet");
     world.heal_network();
     world.no_ticks.clear();
     assert_eq!(world.wait(&mut survivor), ok(0));
@@ -175,7 +175,7 @@ fn a_new_leader_counts_offsets_from_the_end_of_its_log() {
     world.isolate(1);
     world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
     let leader = world.confirmed_leader(KEY).unwrap().0;
-    assert_eq!(world.produce(leader, batch(&["next"])), ok(1), "behind the entry of the old leader");
+    assert_eq!(world.produce(leader, batch(&["next"])), ok(1), "the batch follows the old leader's entry");
     assert!(matches!(world.wait(&mut survivor), Err(AppendError::TimedOut)));
 }
 
@@ -185,10 +185,17 @@ fn an_isolated_leader_times_out_pending_appends_before_their_deadline() {
     world.isolate(1);
     let start_ms = world.now_ms;
     let mut pending = append_with_acks(&mut world, Acks::All);
-    assert_eq!(world.wait(&mut pending), Err(AppendError::TimedOut), "though its own deadline is far away");
+    assert_eq!(
+        world.wait(&mut pending),
+        Err(AppendError::TimedOut),
+        "the append times out long before its deadline"
+    );
     assert_eq!(world.view(1).role, Role::Follower);
     let took_ms = world.now_ms - start_ms;
-    assert!(took_ms <= 500, "answered after {took_ms} ms: two election timeouts to notice, one of grace");
+    assert!(
+        took_ms <= 500,
+        "completed after {took_ms} ms: expected at most two election timeouts to step down and one as a grace period"
+    );
 }
 
 #[test]
@@ -228,8 +235,8 @@ fn appends_during_a_transfer_are_rejected_with_the_target_as_leader_hint() {
     world.host(1).transfer_leader(KEY, NodeId(3)).unwrap();
     let rejected = world.produce(1, batch(&["x"]));
     assert_eq!(rejected, Err(AppendError::NotLeader { hint: Some(NodeId(3)) }));
-    assert!(world.host(1).transfer_leader(KEY, NodeId(9)).is_err(), "no voter");
-    assert!(world.host(2).transfer_leader(KEY, NodeId(3)).is_err(), "not led there");
+    assert!(world.host(1).transfer_leader(KEY, NodeId(9)).is_err(), "node 9 is not a voter");
+    assert!(world.host(2).transfer_leader(KEY, NodeId(3)).is_err(), "node 2 is not the leader");
 }
 
 #[test]
@@ -356,10 +363,10 @@ fn a_full_disk_rejects_appends_until_space_is_freed() {
     let used = world.node(1).disk.used_bytes();
     world.node(1).disk.set_quota(Some(used + 60 * 1024));
     assert_eq!(world.produce(1, batch(&["b"])), Err(AppendError::Storage));
-    assert!(!world.view(1).stopped, "a full disk stops nothing");
-    assert!(world.pass_gate(1).is_ok(), "reads go on");
+    assert!(!world.view(1).stopped, "a full disk must not stop the replica");
+    assert!(world.pass_gate(1).is_ok(), "reads continue");
     world.node(1).disk.set_quota(None);
-    assert_eq!(world.produce(1, batch(&["c"])), ok(1), "and it recovers by itself");
+    assert_eq!(world.produce(1, batch(&["c"])), ok(1), "appends resume when there is free space");
     assert_eq!(world.values(2), ["a", "c"]);
     let counters = world.counters(1);
     assert_eq!((counters.disk_full_refusals.get(), counters.disk_full_recoveries.get()), (1, 1));
@@ -406,13 +413,19 @@ fn internal_partitions_and_log_start_moves_may_use_the_disk_reserve() {
     let mut written = world.host(1).append(internal_key, batch(&["offsets"]), Acks::All, 10_000);
     assert_eq!(world.wait(&mut written), ok(0));
     world.host(1).move_log_start(KEY, Offset(1)).unwrap();
-    world.tick_until("all moved", |world| (1..=3).all(|node| world.view(node).log_start == Offset(1)));
+    world.tick_until("the log start moved on all nodes", |world| {
+        (1..=3).all(|node| world.view(node).log_start == Offset(1))
+    });
     for node in 1..=3 {
         let disk = &world.node(node).disk;
         disk.set_quota(Some(disk.used_bytes() + RESERVE_BYTES / 32));
     }
     let mut rejected = world.host(1).append(internal_key, batch(&["offsets"]), Acks::All, 10_000);
-    assert_eq!(world.wait(&mut rejected), Err(AppendError::Storage), "the rest is for raft's own records");
+    assert_eq!(
+        world.wait(&mut rejected),
+        Err(AppendError::Storage),
+        "the last part of the reserve is kept for Raft's own records"
+    );
 }
 
 #[test]
@@ -430,7 +443,7 @@ fn a_follower_with_a_full_disk_waits_for_space_and_catches_up() {
     assert!(!world.view(3).stopped);
     assert_eq!(world.view(3).high_watermark, Offset(1));
     world.node(3).disk.set_quota(None);
-    world.tick_until("it caught up", |world| world.view(3).high_watermark == Offset(11));
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(11));
     assert_eq!(world.counters(3).disk_full_recoveries.get(), 1);
 }
 
@@ -456,7 +469,9 @@ fn a_disk_that_fills_in_mid_write_stalls_the_replica_and_not_the_group() {
         world.node(node).disk.set_quota(None);
     }
     assert!(world.wait(&mut pending).is_ok());
-    world.tick_until("all have it", |world| (1..=3).all(|node| world.view(node).high_watermark == Offset(2)));
+    world.tick_until("all nodes applied the batch", |world| {
+        (1..=3).all(|node| world.view(node).high_watermark == Offset(2))
+    });
     assert_eq!(world.sum_counter(|counters| &counters.disk_full_recoveries), 2);
 }
 
@@ -494,11 +509,15 @@ fn a_leader_commits_without_the_follower_that_is_furthest_behind() {
         [2, 3].map(|follower| replica.can_commit_without(NodeId(follower)))
     };
     let mut world = World::with_leader();
-    assert_eq!(not_needed(&mut world, 1), [false, true], "of equals the higher id");
+    assert_eq!(
+        not_needed(&mut world, 1),
+        [false, true],
+        "on a tie, the follower with the higher id is not needed"
+    );
     assert_eq!(not_needed(&mut world, 2), [false, false], "a follower commits nothing");
     world.isolate(2);
     world.produce(1, batch(&["a"])).unwrap();
     assert_eq!(not_needed(&mut world, 1), [true, false]);
     world.host(1).set_settings(KEY, TopicSettings { min_insync_replicas: 3, ..TopicSettings::default() });
-    assert_eq!(not_needed(&mut world, 1), [false, false], "all are needed");
+    assert_eq!(not_needed(&mut world, 1), [false, false], "min.insync.replicas=3 needs both followers");
 }

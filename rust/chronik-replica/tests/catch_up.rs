@@ -22,7 +22,7 @@ fn hibernating_world() -> World {
     for partition in 0..PARTITIONS {
         world.create_all(key(partition), TopicSettings::default());
     }
-    world.tick_until("all lead", |world| {
+    world.tick_until("every partition has a leader", |world| {
         (0..PARTITIONS).all(|number| world.confirmed_leader(key(number)).is_some())
     });
     for partition in 0..PARTITIONS {
@@ -30,7 +30,7 @@ fn hibernating_world() -> World {
         let mut response = world.host(leader.0).append(key(partition), batch(&["a"]), Acks::All, NO_DEADLINE);
         world.wait(&mut response).unwrap();
     }
-    world.tick_until("all sleep", |world| {
+    world.tick_until("all groups hibernate", |world| {
         world.nodes.values().all(|node| !node.host.as_ref().unwrap().needs_ticks())
     });
     world
@@ -50,7 +50,9 @@ fn wiped_followers_catch_up_a_few_at_a_time() {
     world.notify_peer_down(3, true);
     world.notify_peer_up(3);
     world.hold = Some(Box::new(|envelope| envelope.to == NodeId(3) && carries_first_entry(envelope)));
-    world.tick_until("somebody waits", |world| world.sum_counter(|counters| &counters.catch_up_waits) > 0);
+    world.tick_until("a follower waits for a catch-up slot", |world| {
+        world.sum_counter(|counters| &counters.catch_up_waits) > 0
+    });
     for leader in [1, 2] {
         let from_leader = world.held.iter().filter(|envelope| envelope.from == NodeId(leader));
         let catching_up: BTreeSet<PartitionKey> = from_leader.map(|envelope| envelope.key).collect();
@@ -60,7 +62,9 @@ fn wiped_followers_catch_up_a_few_at_a_time() {
         let host = world.nodes[&NodeId(node)].host.as_ref().unwrap();
         host.keys().filter(|key| host.replica(*key).unwrap().is_hibernating()).count()
     };
-    world.tick_until("who waits sleeps", |world| hibernating_count(world, 3) > PARTITIONS as usize / 2);
+    world.tick_until("the waiting followers hibernate", |world| {
+        hibernating_count(world, 3) > PARTITIONS as usize / 2
+    });
     assert!(hibernating_count(&world, 1) + hibernating_count(&world, 2) >= PARTITIONS as usize);
     // A read at a follower that waits brings its turn forward.
     let last = (0..PARTITIONS)
@@ -73,8 +77,11 @@ fn wiped_followers_catch_up_a_few_at_a_time() {
     world.release();
     world.wait(&mut gate).unwrap();
     assert_eq!(high_watermark(&world, 3, last), Offset(1));
-    assert!(world.now_ms < since_ms + limits::CATCH_UP_IDLE_TIMEOUT_MS, "it waited for its turn");
-    world.tick_until("node 3 holds everything", |world| {
+    assert!(
+        world.now_ms < since_ms + limits::CATCH_UP_IDLE_TIMEOUT_MS,
+        "the follower with a pending read was not prioritized"
+    );
+    world.tick_until("node 3 caught up", |world| {
         (0..PARTITIONS).all(|partition| high_watermark(world, 3, key(partition)) == Offset(1))
     });
 }
@@ -104,7 +111,7 @@ fn world_with_a_lagging_follower(status: VoterStatus, last_delivered_index: u64)
         is_blocked.set(is_blocked.get() || is_append && is_next);
         is_append && is_blocked.get()
     }));
-    world.tick_until("entries are under way", |world| !world.held.is_empty());
+    world.tick_until("an append is held", |world| !world.held.is_empty());
     world
 }
 
@@ -142,7 +149,7 @@ fn reads_do_not_overrun_the_append_window_and_lost_appends_are_resent() {
             world.held.clear();
             world.release();
             let end = Offset(LARGE_RECORDS as i64);
-            world.tick_until("node 3 holds everything", |world| world.view(3).high_watermark == end);
+            world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == end);
             assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
         }
     }
@@ -160,9 +167,7 @@ fn catch_up_sends_megabytes_of_small_entries_with_few_duplicates() {
         world.wait(responses.last_mut().unwrap()).unwrap();
         world.journal = Some(Vec::new());
         restart_node_3(&mut world, status);
-        world.tick_until("node 3 holds everything", |world| {
-            world.view(3).high_watermark == Offset(RECORDS as i64)
-        });
+        world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(RECORDS as i64));
         let sent: usize = world.journal.unwrap().iter().map(|(_, envelope)| entries_of(envelope).len()).sum();
         assert!(sent < RECORDS * 11 / 10, "{status:?}: {sent} entries were sent");
     }
@@ -175,7 +180,7 @@ fn followers_catching_up_from_disk_share_one_append_window() {
     let keys = [key(0), key(3)];
     let mut world = World::new(3);
     keys.iter().for_each(|key| world.create_all(*key, TopicSettings::default()));
-    world.tick_until("both lead", |world| {
+    world.tick_until("node 1 leads both partitions", |world| {
         keys.iter().all(|key| world.confirmed_leader(*key) == Some(NodeId(1)))
     });
     world.kill(3);
@@ -184,17 +189,17 @@ fn followers_catching_up_from_disk_share_one_append_window() {
         let mut response = world.host(1).append(key, large_batch(), Acks::All, NO_DEADLINE);
         world.wait(&mut response).unwrap();
     }
-    world.tick_until("nothing is in memory", |world| {
+    world.tick_until("node 1 hibernates and has dropped its cached entries", |world| {
         !world.nodes[&NodeId(1)].host.as_ref().unwrap().needs_ticks()
     });
     world.hold = Some(Box::new(|envelope| entries_of(envelope).first().is_some_and(|entry| entry.index > 2)));
     restart_node_3(&mut world, VoterStatus::Voter);
-    world.tick_until("entries are under way", |world| !world.held.is_empty());
+    world.tick_until("an append is held", |world| !world.held.is_empty());
     for key in keys {
         assert_eq!(world.held.iter().filter(|envelope| envelope.key == key).count(), window / 2);
     }
     world.release();
-    world.tick_until("node 3 holds everything", |world| {
+    world.tick_until("node 3 caught up", |world| {
         keys.iter().all(|key| high_watermark(world, 3, *key) == Offset(window as i64))
     });
 }

@@ -102,7 +102,7 @@ impl Readers {
                         let end = world.view(node).high_watermark.0;
                         assert!(
                             end >= min_end,
-                            "seed {seed}: node {node} shows {end}, {min_end} was proved before"
+                            "seed {seed}: node {node} shows {end}, {min_end} was observed before the read began"
                         );
                         self.max_observed_end = self.max_observed_end.max(end);
                     }
@@ -162,7 +162,9 @@ fn heal_and_drain(world: &mut World, client: &mut Client, seed: u64) {
         client.unacked.front()
     );
     for node in 1..=3 {
-        world.pass_gate(node).unwrap_or_else(|error| panic!("seed {seed}: node {node} is not well: {error}"));
+        world
+            .pass_gate(node)
+            .unwrap_or_else(|error| panic!("seed {seed}: node {node} did not recover: {error}"));
     }
 }
 
@@ -175,7 +177,7 @@ fn check_logs(world: &mut World, client: &Client, seed: u64) {
             world.host(node).replica(KEY).unwrap().stop_reason()
         );
     }
-    world.tick_until("all are equal", |world| {
+    world.tick_until("all nodes have the same applied index", |world| {
         let ends: Vec<Index> = (1..=3).map(|node| world.view(node).applied).collect();
         ends.iter().all(|end| *end == ends[0])
     });
@@ -204,7 +206,10 @@ fn random_faults_cause_no_loss_duplication_or_stale_read() {
             acked += seed_acked;
         }
     }
-    assert!(passes > 15_000 && acked > 5_000, "the runs did too little: {passes} passes, {acked} batches");
+    assert!(
+        passes > 15_000 && acked > 5_000,
+        "too few operations completed: {passes} passes, {acked} batches"
+    );
 }
 
 #[test]

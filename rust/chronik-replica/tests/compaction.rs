@@ -106,7 +106,7 @@ fn all_replicas_compact_to_the_same_records() {
         assert_eq!(latest_values(&mut world, node), before, "node {node}");
         assert!(
             world.host(node).replica(KEY).unwrap().log().first_index().0 > 50,
-            "node {node} let go of entries"
+            "node {node} discarded its compacted Raft entries"
         );
     }
     assert_same_records_on_all_nodes(&mut world);
@@ -116,7 +116,10 @@ fn all_replicas_compact_to_the_same_records() {
         "{} of 80 are left",
         remaining.len()
     );
-    assert!(remaining.iter().any(|(_, _, value)| value.is_none()), "tombstones can be read for a while");
+    assert!(
+        remaining.iter().any(|(_, _, value)| value.is_none()),
+        "tombstones stay readable for delete.retention.ms"
+    );
 
     // A second plan while producers go on; tombstones of the first are old enough to go.
     produce_keyed(&mut world, 1, 80, 80);
@@ -162,8 +165,13 @@ fn a_replica_that_compacts_late_ends_with_the_same_records() {
     produce_keyed(&mut world, 1, 80, 60);
     let second = latest_values(&mut world, 1);
     compact(&mut world, HOUR_MS + 2_000);
-    assert_eq!(compacted_to(&world, 2), Offset::ZERO, "node 2 was held up");
-    assert_eq!(latest_values(&mut world, 2), second, "and serves what it has: {}", before.len());
+    assert_eq!(compacted_to(&world, 2), Offset::ZERO, "compaction is held at node 2");
+    assert_eq!(
+        latest_values(&mut world, 2),
+        second,
+        "node 2 serves its uncompacted log (keys before the first plan: {})",
+        before.len()
+    );
     assert!(records(&mut world, 2).len() > records(&mut world, 1).len());
 
     // It loses power before it began; what was decided is carried out after the restart.
@@ -199,7 +207,7 @@ fn a_member_far_behind_fetches_the_compacted_log_before_its_snapshot() {
     assert!(world.counters(1).prefix_pieces_sent.get() + world.counters(2).prefix_pieces_sent.get() > 1);
     assert_same_records_on_all_nodes(&mut world);
     assert_eq!(latest_values(&mut world, 3), before);
-    assert_eq!(world.view(3).log_start, Offset(0), "nothing was dropped");
+    assert_eq!(world.view(3).log_start, Offset(0), "the log start has not moved");
 
     // It can lead, and its successors find everything after a power cut of all.
     world.host(1).transfer_leader(KEY, NodeId(3)).unwrap();
@@ -213,7 +221,7 @@ fn a_member_far_behind_fetches_the_compacted_log_before_its_snapshot() {
     for node in 1..=3 {
         world.restart(node);
     }
-    world.tick_until("somebody leads", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
     world.tick_until("all applied", |world| {
         (1..=3).all(|node| world.view(node).high_watermark == Offset(163))
     });
@@ -249,7 +257,7 @@ fn a_new_leader_completes_the_transfer_of_the_compacted_log() {
     let before = latest_values(&mut world, 1);
     world.heal_network();
     world.hold = Some(Box::new(|envelope| matches!(envelope.message, ReplicaMessage::PrefixChunk { .. })));
-    world.tick_until("a piece is on its way", |world| !world.held.is_empty());
+    world.tick_until("a chunk is held", |world| !world.held.is_empty());
     world.crash(1, UnsyncedPolicy::Drop);
     world.notify_peer_down(1, true);
     world.held.clear();
@@ -311,7 +319,7 @@ fn check_compaction_of_transactions() {
     assert_eq!(world.view(2).last_stable_offset, open_from);
     assert!(
         (1..=3).all(|node| aborted_count(&mut world, node) < 10),
-        "those whose markers are gone are forgotten"
+        "aborted transactions are forgotten once their markers are removed"
     );
 }
 
@@ -334,7 +342,11 @@ fn an_idle_segment_is_closed_by_age_and_compacted() {
     let closed_before = compacted_to(&world, 2);
     compact(&mut world, 1_000 + 60_000);
     compact(&mut world, 1_000 + 60_001);
-    assert_eq!(compacted_to(&world, 2), Offset(30), "before its time: {closed_before}");
+    assert_eq!(
+        compacted_to(&world, 2),
+        Offset(30),
+        "compacted offset before segment.ms had passed: {closed_before}"
+    );
     assert_same_records_on_all_nodes(&mut world);
 }
 

@@ -247,7 +247,7 @@ impl DiskFaultRun {
             let end = Some(Offset(end.0 + 1));
             assert!(
                 state.is_some_and(|(_, high_watermark, _)| Some(high_watermark) == end),
-                "seed {}: node {node} is at {state:?}, not at {end:?}; refused {:?}, victim {:?}",
+                "seed {}: node {node} is at {state:?}, not at {end:?}; corrupt node {:?}, victim {:?}",
                 self.seed,
                 self.corrupt_node,
                 self.victim,
@@ -257,7 +257,7 @@ impl DiskFaultRun {
         for (offset, value) in &self.acked {
             assert_eq!(
                 &values[*offset as usize], value,
-                "seed {}: acknowledged at {offset} and lost",
+                "seed {}: the record acknowledged at offset {offset} was lost",
                 self.seed
             );
         }
@@ -296,7 +296,7 @@ fn disk_faults_on_a_minority_cause_no_data_loss_or_wrong_read() {
             reads += seed_reads;
         }
     }
-    assert!(fired > 200, "only {fired} faults were played");
+    assert!(fired > 200, "only {fired} faults fired");
     assert!(reads > 2_000, "only {reads} records were read under faults");
 }
 

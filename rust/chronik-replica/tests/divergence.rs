@@ -196,7 +196,11 @@ fn logs_of_level_1_get_a_common_checksum_after_the_upgrade_to_level_2() {
         for node in restarted {
             world.kill(*node);
             world.restart(*node);
-            assert_eq!(replica(&world, *node).checksum(), None, "a snapshot of level 1 has a checksum");
+            assert_eq!(
+                replica(&world, *node).checksum(),
+                None,
+                "a level 1 snapshot must not have a checksum"
+            );
         }
         (1..=3).for_each(|node| world.host(node).set_level(Level::V2));
         wait_for_equal_checksums(&mut world);

@@ -51,7 +51,7 @@ fn read_passes_at_a_deposed_leader(gate: GateMode) -> bool {
     world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
     let leader = world.confirmed_leader(KEY).unwrap();
     world.produce(leader.0, batch(&["v2"])).unwrap();
-    assert_eq!(world.view(1).role, Role::Leader, "it still believes that it leads");
+    assert_eq!(world.view(1).role, Role::Leader, "node 1 still considers itself the leader");
     let mut gate = world.enter_gate_until(1, NO_DEADLINE);
     world.ticks(20);
     world.no_ticks.clear();
@@ -85,11 +85,11 @@ fn a_delayed_heartbeat_response_confirms_no_read_at_a_deposed_leader() {
         _ => bytes::Bytes::new(),
     };
     delayed.retain(|envelope| !context(envelope).is_empty());
-    assert!(delayed.len() >= 2, "two answers to one context");
+    assert!(delayed.len() >= 2, "expected two responses with the same context");
     assert_eq!(context(&delayed[0]), context(&delayed[1]));
     world.deliver(delayed[0].clone());
     world.settle();
-    assert!(first.try_recv().unwrap().is_ok(), "answered rightly by the first");
+    assert!(first.try_recv().unwrap().is_ok(), "the first response confirms the first read");
 
     world.isolate(1);
     world.no_ticks.insert(NodeId(1));
@@ -156,7 +156,7 @@ fn without_a_leader_a_read_is_rejected_at_its_deadline() {
     for node in 1..=3 {
         world.isolate(node);
     }
-    world.tick_until("nobody leads", |world| (1..=3).all(|node| world.view(node).leader.is_none()));
+    world.tick_until("no node knows a leader", |world| (1..=3).all(|node| world.view(node).leader.is_none()));
     let deadline_ms = world.now_ms + 300;
     let mut gate = world.enter_gate_until(2, deadline_ms);
     assert_eq!(world.wait(&mut gate), Err(GateError { kind: GateErrorKind::NoLeader, leader: None }),);
@@ -188,7 +188,7 @@ fn a_reader_waits_for_the_leader_to_commit_in_its_own_term() {
     assert!(is_pending(&mut at_leader) && is_pending(&mut at_follower));
     world.release();
     let passed = world.wait(&mut at_leader).unwrap();
-    assert!(passed.index >= Index(3), "its own no-op is among what it must show: {passed:?}");
+    assert!(passed.index >= Index(3), "the read index must include the new leader's no-op: {passed:?}");
     world.wait(&mut at_follower).unwrap();
     assert!(world.view(2).confirmed);
 }
@@ -201,13 +201,16 @@ fn a_follower_read_fails_if_the_leader_never_commits_in_its_term() {
     }));
     world.host(1).transfer_leader(KEY, NodeId(2)).unwrap();
     world.tick_until("node 2 leads", |world| world.view(2).role == Role::Leader);
-    world.tick_until("its heartbeats are heard", |world| world.view(1).leader == Some(NodeId(2)));
+    world.tick_until("node 1 follows node 2", |world| world.view(1).leader == Some(NodeId(2)));
     let deadline_ms = world.now_ms + 400;
     let mut gate = world.enter_gate_until(1, deadline_ms);
     let error = world.wait(&mut gate).unwrap_err();
     assert_eq!(error, GateError { kind: GateErrorKind::Behind, leader: Some(NodeId(2)) });
-    assert!(world.counters(2).barriers_parked.get() >= 1, "the leader held the request");
-    assert!(world.counters(2).barriers_refused.get() >= 1, "and refused it in time");
+    assert!(world.counters(2).barriers_parked.get() >= 1, "the leader queued the request");
+    assert!(
+        world.counters(2).barriers_refused.get() >= 1,
+        "the leader rejected the request before the deadline"
+    );
 }
 
 #[test]
@@ -223,7 +226,7 @@ fn a_leader_change_immediately_starts_a_new_read_index_round() {
     world.hold = None;
     world.host(1).transfer_leader(KEY, NodeId(2)).unwrap();
     world.settle();
-    assert!(gate.try_recv().unwrap().is_ok(), "no tick passed");
+    assert!(gate.try_recv().unwrap().is_ok(), "the read passes without a tick");
     assert_eq!(world.counters(3).read_gate_rounds.get(), 2);
     assert_eq!(world.counters(3).read_gate_retries.get(), 1);
     for response in stale_responses {
@@ -323,8 +326,8 @@ fn a_read_that_arrives_during_a_round_waits_for_the_next_round() {
     let response = take_held_response(&mut world);
     world.deliver(response);
     world.settle();
-    assert!(early.try_recv().unwrap().is_ok(), "nothing but the first record was there when it came");
-    assert!(is_pending(&mut late), "it came after the second one was acknowledged");
+    assert!(early.try_recv().unwrap().is_ok(), "the early read needs only the first record");
+    assert!(is_pending(&mut late), "the late read began after the second record was acknowledged");
     world.release();
     assert!(world.wait(&mut late).is_ok());
     assert_eq!(world.view(3).high_watermark, Offset(2));
@@ -339,7 +342,7 @@ fn a_response_to_a_timed_out_round_releases_no_later_read() {
     assert!(is_pending(&mut late));
     world.deliver(response);
     world.settle();
-    assert!(is_pending(&mut late), "its round is another one");
+    assert!(is_pending(&mut late), "the late read belongs to the second round");
     world.release();
     assert!(world.wait(&mut late).is_ok());
 }
@@ -364,7 +367,7 @@ fn the_read_gate_and_the_leaders_read_index_queue_are_bounded() {
     world.settle();
     world.held.clear();
     world.ticks(10);
-    assert_eq!(world.counters(1).barriers_refused.get(), flood, "none was dropped in silence");
+    assert_eq!(world.counters(1).barriers_refused.get(), flood, "every request must get a response");
 }
 
 /// One random run: faults, writes, and readers at every node. Returns stale passes and passes in all.

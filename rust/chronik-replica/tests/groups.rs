@@ -55,7 +55,11 @@ fn groups_that_wait_longer_than_an_election_timeout_for_a_turn_elect_once() {
         world.busy_tick();
         (1..=3).all(|node| !world.host(node).needs_ticks())
     });
-    assert!(all_hibernate, "{} campaigns and no end", world.sum_counter(|counters| &counters.campaigns));
+    assert!(
+        all_hibernate,
+        "the groups are still awake after {} campaigns",
+        world.sum_counter(|counters| &counters.campaigns)
+    );
     assert_eq!(world.sum_counter(|counters| &counters.elections_won), groups as u64);
     assert!(world.sum_counter(|counters| &counters.ticks_skipped) > 0);
 }
@@ -141,7 +145,7 @@ fn a_single_replica_group_commits_alone_and_reads_without_waiting() {
     world.create_all(KEY, TopicSettings::default());
     assert_eq!(world.produce(1, batch(&["a"])), ok(0));
     let passed = world.enter_gate(1).try_recv().unwrap().unwrap();
-    assert!(!passed.waited, "answered at once");
+    assert!(!passed.waited, "the read passes immediately");
 }
 
 #[test]
@@ -157,7 +161,7 @@ fn a_single_replica_leads_as_soon_as_it_has_replayed_its_log() {
     world.crash(1, UnsyncedPolicy::Keep);
     world.restart(1);
     let ticks = world.tick_until("a leader again", |world| world.confirmed_leader(KEY).is_some());
-    assert!(ticks <= 1, "{ticks} ticks, as if another could lead");
+    assert!(ticks <= 1, "{ticks} ticks; a single replica must not wait for an election timeout");
     assert_eq!(world.produce(1, batch(&["after"])), ok(5));
 }
 
@@ -212,7 +216,7 @@ fn messages_for_a_group_that_does_not_exist_yet_wait_for_it() {
     world.settle();
     assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)), "no tick was needed");
     world.ticks(200);
-    assert!(world.counters(3).early_messages_dropped.get() > 0, "node 3 never created it");
+    assert!(world.counters(3).early_messages_dropped.get() > 0, "node 3 never created the replica");
 }
 
 #[test]
@@ -239,13 +243,13 @@ fn a_panic_stops_only_the_affected_replica() {
     assert_eq!(world.counters(2).replicas_stopped.get(), 1);
     let rejected = world.enter_gate(2).try_recv().unwrap().unwrap_err();
     assert_eq!(rejected.kind, GateErrorKind::Stopped);
-    assert_eq!(world.produce(1, batch(&["b"])), ok(1), "the other two carry on");
+    assert_eq!(world.produce(1, batch(&["b"])), ok(1), "the other two replicas keep working");
     let other = world.confirmed_leader(key(3)).unwrap().0;
     let mut response = world.host(other).append(key(3), batch(&["c"]), Acks::All, NO_DEADLINE);
-    assert_eq!(world.wait(&mut response), ok(0), "other groups of the host carry on");
+    assert_eq!(world.wait(&mut response), ok(0), "the host's other groups keep working");
     world.host(2).close_replica(KEY).unwrap();
     world.open_replica(NodeId(2), KEY, TopicSettings::default());
-    world.tick_until("opened anew it catches up", |world| world.view(2).high_watermark == Offset(2));
+    world.tick_until("the reopened replica caught up", |world| world.view(2).high_watermark == Offset(2));
 }
 
 #[test]
@@ -275,7 +279,7 @@ fn parked_waiters_wake_when_the_high_watermark_advances() {
     world.produce(1, batch(&["a"])).unwrap();
     assert_eq!(waiter.take(), vec![KEY]);
     world.ticks(10);
-    assert!(waiter.take().is_empty(), "heartbeats wake nobody");
+    assert!(waiter.take().is_empty(), "heartbeats must not wake the waiter");
     world.host(3).unpark(KEY, &waiter);
     world.produce(1, batch(&["b"])).unwrap();
     assert!(waiter.take().is_empty());

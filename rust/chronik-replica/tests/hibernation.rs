@@ -14,7 +14,7 @@ fn all_hibernate(world: &World) -> bool {
 fn hibernating_world() -> World {
     let mut world = World::with_leader();
     world.produce(1, batch(&["a"])).unwrap();
-    world.tick_until("the group sleeps", all_hibernate);
+    world.tick_until("the group hibernates", all_hibernate);
     world
 }
 
@@ -33,16 +33,20 @@ fn an_idle_group_hibernates_and_sends_no_messages() {
     let campaigns = world.sum_counter(|counters| &counters.campaigns);
     world.ticks(500);
     assert_eq!(world.delivered, 0);
-    assert_eq!(world.sum_counter(|counters| &counters.campaigns), campaigns, "nobody misses the leader");
-    assert_eq!(world.view(1).in_sync.len(), 3, "nobody left the in-sync set");
+    assert_eq!(
+        world.sum_counter(|counters| &counters.campaigns),
+        campaigns,
+        "no follower campaigns while hibernating"
+    );
+    assert_eq!(world.view(1).in_sync.len(), 3, "no follower left the ISR");
 }
 
 #[test]
 fn a_group_that_no_client_has_used_hibernates_after_a_heartbeat() {
     let mut world = World::with_leader();
-    let unused = world.tick_until("the new group sleeps", all_hibernate);
+    let unused = world.tick_until("the new group hibernates", all_hibernate);
     world.produce(1, batch(&["a"])).unwrap();
-    let used = world.tick_until("the used group sleeps", all_hibernate);
+    let used = world.tick_until("the used group hibernates", all_hibernate);
     let config = world.host(1).config().clone();
     assert!(unused <= 3 * config.heartbeat_ticks, "{unused} ticks");
     assert!(used >= config.hibernate_after_ticks, "{used} ticks");
@@ -54,7 +58,7 @@ fn an_isolated_new_leader_does_not_hibernate() {
     for node in 1..=3 {
         world.isolate(node);
     }
-    world.tick_until("nobody leads", |world| (1..=3).all(|node| world.view(node).leader.is_none()));
+    world.tick_until("no node knows a leader", |world| (1..=3).all(|node| world.view(node).leader.is_none()));
     assert_eq!(world.sum_counter(|counters| &counters.group_sleeps), 0);
 }
 
@@ -83,14 +87,14 @@ fn a_follower_that_can_send_but_not_receive_stays_out_of_the_isr() {
     world.crash(3, UnsyncedPolicy::Keep);
     world.restart(3);
     let in_sync = |world: &World| world.view(1).in_sync.len();
-    world.tick_until("it left the set", |world| in_sync(world) == 2);
+    world.tick_until("node 3 left the ISR", |world| in_sync(world) == 2);
     for _ in 0..500 {
         world.tick();
         assert_eq!(in_sync(&world), 2);
     }
     world.heal_network();
-    world.tick_until("it is back", |world| in_sync(world) == 3);
-    world.tick_until("the group sleeps", all_hibernate);
+    world.tick_until("node 3 rejoined the ISR", |world| in_sync(world) == 3);
+    world.tick_until("the group hibernates", all_hibernate);
 }
 
 #[test]
@@ -104,7 +108,7 @@ fn a_new_leader_excludes_nodes_known_to_be_down_from_the_isr() {
     world.produce(2, batch(&["a"])).unwrap();
     world.restart(3);
     world.notify_peer_up(3);
-    world.tick_until("it is back", |world| world.view(2).in_sync.len() == 3);
+    world.tick_until("node 3 rejoined the ISR", |world| world.view(2).in_sync.len() == 3);
     assert_eq!(world.values(3), ["a"]);
 }
 
@@ -115,7 +119,7 @@ fn a_proposal_wakes_the_group() {
     assert_eq!(world.produce(1, batch(&["b"])), ok(1));
     assert!(!all_hibernate(&world));
     assert_eq!(world.view(3).high_watermark, Offset(2));
-    world.tick_until("it sleeps again", all_hibernate);
+    world.tick_until("the group hibernates again", all_hibernate);
 }
 
 #[test]
@@ -124,9 +128,9 @@ fn a_read_at_any_replica_runs_read_index_and_wakes_the_group() {
         let mut world = hibernating_world();
         world.ticks(500);
         world.pass_gate(node).unwrap();
-        assert!(world.counters(1).read_index_calls.get() > 0, "the leader was asked");
+        assert!(world.counters(1).read_index_calls.get() > 0, "the leader ran a ReadIndex round");
         assert!(!all_hibernate(&world));
-        world.tick_until("it sleeps again", all_hibernate);
+        world.tick_until("the group hibernates again", all_hibernate);
     }
 }
 
@@ -135,18 +139,18 @@ fn a_hibernating_group_replaces_a_dead_leader_after_a_peer_event_or_a_read() {
     let mut world = hibernating_world();
     world.crash(1, UnsyncedPolicy::Drop);
     world.ticks(100);
-    assert!(all_hibernate(&world), "nobody knows yet");
+    assert!(all_hibernate(&world), "the followers have not noticed the crash yet");
     for node in [2, 3] {
         world.host(node).set_settings(KEY, with_short_max_lag());
     }
     world.notify_peer_down(1, false);
     world.tick_until("another leader", |world| world.confirmed_leader(KEY).is_some());
-    world.tick_until("two of three sleep", all_hibernate);
+    world.tick_until("the two remaining replicas hibernate", all_hibernate);
 
     // Without heartbeats between the nodes a reader finds out.
     let mut world = hibernating_world();
     world.crash(1, UnsyncedPolicy::Drop);
-    assert!(world.pass_gate(2).is_ok(), "the lost round woke the replica, which elected");
+    assert!(world.pass_gate(2).is_ok(), "the read wakes the replica, which starts an election");
 }
 
 /// Others take a partition that keeps its leader for one that has a majority.
@@ -157,7 +161,7 @@ fn a_hibernating_leader_that_loses_its_majority_steps_down() {
     world.isolate(3);
     world.crash(2, UnsyncedPolicy::Keep);
     world.notify_peer_down(2, false);
-    world.tick_until("nobody leads", |world| world.confirmed_leader(KEY).is_none());
+    world.tick_until("the leader stepped down", |world| world.confirmed_leader(KEY).is_none());
 }
 
 #[test]
@@ -165,7 +169,7 @@ fn a_briefly_unresponsive_follower_stays_in_the_isr_and_allows_hibernation() {
     let mut world = hibernating_world();
     world.host(1).on_peer_down(NodeId(3), false);
     world.host(1).on_peer_up(NodeId(3));
-    world.tick_until("all sleep", all_hibernate);
+    world.tick_until("the group hibernates", all_hibernate);
     assert_eq!(world.view(1).in_sync.len(), 3);
 }
 
@@ -178,7 +182,7 @@ fn a_follower_on_an_unresponsive_node_leaves_the_isr_immediately() {
     assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)]);
     world.restart(3);
     world.notify_peer_up(3);
-    world.tick_until("it is back", |world| world.view(1).in_sync.len() == 3);
+    world.tick_until("node 3 rejoined the ISR", |world| world.view(1).in_sync.len() == 3);
 }
 
 /// Nobody may have noticed that it was away.
@@ -194,7 +198,7 @@ fn a_hibernating_group_replaces_a_leader_that_returns_with_a_wiped_disk() {
         let has_other_leader =
             |world: &World| world.confirmed_leader(KEY).is_some_and(|leader| leader != NodeId(1));
         world.tick_until("one of the others leads", has_other_leader);
-        world.tick_until("it has the record again", |world| world.view(1).high_watermark == Offset(1));
+        world.tick_until("node 1 has the record again", |world| world.view(1).high_watermark == Offset(1));
     }
 }
 
@@ -206,7 +210,7 @@ fn an_active_group_fails_over_before_the_hibernating_groups() {
     for partition in 1..=groups {
         world.create_all(key(partition), TopicSettings::default());
     }
-    world.tick_until("all sleep", all_hibernate);
+    world.tick_until("all groups hibernate", all_hibernate);
     world.create_all(KEY, TopicSettings::default());
     world.produce(1, batch(&["a"])).unwrap();
     assert!(!world.host(2).replica(KEY).unwrap().is_hibernating());
@@ -220,9 +224,9 @@ fn an_active_group_fails_over_before_the_hibernating_groups() {
     world.tick_until("the group in use has a leader", |world| world.confirmed_leader(KEY).is_some());
     let leaderless =
         |world: &World| (1..=groups).any(|partition| world.confirmed_leader(key(partition)).is_none());
-    assert!(leaderless(&world), "all elected at once");
-    world.tick_until("all have one", |world| !leaderless(world));
-    world.tick_until("all sleep", all_hibernate);
+    assert!(leaderless(&world), "all groups held their elections at the same time");
+    world.tick_until("all groups have a leader", |world| !leaderless(world));
+    world.tick_until("all groups hibernate", all_hibernate);
 }
 
 #[test]
@@ -232,12 +236,12 @@ fn a_group_hibernates_while_a_follower_is_down_and_catches_it_up_later() {
     world.crash(3, UnsyncedPolicy::Drop);
     world.notify_peer_down(3, false);
     world.produce(1, batch(&["a"])).unwrap();
-    world.tick_until("two of three sleep", all_hibernate);
-    assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)], "the in-sync set noticed before");
+    world.tick_until("the two remaining replicas hibernate", all_hibernate);
+    assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)], "the ISR shrank before the group hibernated");
     world.restart(3);
     world.notify_peer_up(3);
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(1));
-    world.tick_until("all sleep", all_hibernate);
+    world.tick_until("the group hibernates", all_hibernate);
     assert_eq!(world.view(1).in_sync.len(), 3);
 }
 
@@ -254,7 +258,7 @@ fn a_member_that_is_behind_keeps_the_group_awake() {
     world.held.clear();
     world.hold = None;
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(1));
-    world.tick_until("all sleep", all_hibernate);
+    world.tick_until("the group hibernates", all_hibernate);
 }
 
 #[test]
@@ -263,16 +267,16 @@ fn a_lost_hibernate_message_or_a_follower_restart_keeps_the_leader() {
     world.hold = Some(Box::new(|envelope| {
         envelope.to == NodeId(2) && matches!(envelope.message, ReplicaMessage::Hibernate { .. })
     }));
-    world.tick_until("node 1 sleeps", |world| world.counters(1).group_sleeps.get() == 1);
+    world.tick_until("node 1 hibernates", |world| world.counters(1).group_sleeps.get() == 1);
     world.held.clear();
     world.hold = None;
     world.ticks(200);
-    world.tick_until("all sleep", all_hibernate);
+    world.tick_until("the group hibernates", all_hibernate);
     assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)), "the leader stayed");
     world.crash(2, UnsyncedPolicy::Drop);
     world.restart(2);
     world.tick_until("node 2 is back", |world| world.view(2).leader == Some(NodeId(1)));
-    world.tick_until("all sleep", all_hibernate);
+    world.tick_until("the group hibernates", all_hibernate);
     assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
 }
 
@@ -296,7 +300,7 @@ fn hours_of_hibernation_do_not_expire_deadlines_or_shrink_the_isr() {
     assert!(gate.try_recv().unwrap().is_ok(), "the deadline counts from now");
     world.tick();
     assert_eq!(world.counters(1).barriers_refused.get(), 0);
-    assert_eq!(world.view(1).in_sync.len(), 3, "silence in sleep is no lag");
+    assert_eq!(world.view(1).in_sync.len(), 3, "time spent in hibernation does not count as lag");
     world.ticks(3);
     assert_eq!(world.view(1).in_sync.len(), 3);
     assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));

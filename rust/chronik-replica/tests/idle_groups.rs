@@ -87,6 +87,6 @@ fn a_write_is_not_synced_together_with_the_votes_of_all_idle_groups() {
     world.settle();
     assert!(
         (0..GROUPS).all(|partition| world.confirmed_leader(key(partition)).is_some()),
-        "some were never synced"
+        "the votes of some groups were never synced"
     );
 }

@@ -29,7 +29,7 @@ fn produce_records(world: &mut World, count: usize) {
 }
 
 fn wait_for_target(world: &mut World) {
-    world.tick_until("the group consists of who is wanted", World::has_reached_target);
+    world.tick_until("the group reached its target membership", World::has_reached_target);
 }
 
 fn assert_no_replica_stopped(world: &World) {
@@ -43,7 +43,7 @@ fn check_member_replacement() {
     world.set_target(&[(4, 1), (1, 0), (2, 0)]);
     wait_for_target(&mut world);
     assert_eq!(world.voters(1), [1, 2, 4]);
-    world.tick_until("node 4 has it all", |world| world.view(4).high_watermark == Offset(20));
+    world.tick_until("node 4 caught up", |world| world.view(4).high_watermark == Offset(20));
     assert_eq!(world.values(4), world.values(1));
     world.pass_gate(4).unwrap();
     assert_eq!(world.counters(1).member_changes.get(), 3, "added, promoted, removed");
@@ -107,10 +107,12 @@ fn all_members_are_replaced_while_writes_continue() {
         world.drop_replica(node);
     }
     for node in 4..=6 {
-        world.tick_until("all hold all", |world| world.view(node).high_watermark.0 >= acknowledged);
+        world.tick_until("the new member has all acknowledged records", |world| {
+            world.view(node).high_watermark.0 >= acknowledged
+        });
         assert_eq!(world.values(node), world.values(leader));
     }
-    assert!(acknowledged > 300, "{acknowledged}: writing goes on meanwhile");
+    assert!(acknowledged > 300, "only {acknowledged} records were acknowledged during the reassignment");
     assert_no_replica_stopped(&world);
 }
 
@@ -122,7 +124,7 @@ fn a_removed_replica_rejects_reads() {
     wait_for_target(&mut world);
     world.ticks(5);
     assert_eq!(world.voters(1), [1, 2]);
-    assert_eq!(world.counters(3).members_left.get(), 1, "it heard of its removal");
+    assert_eq!(world.counters(3).members_left.get(), 1, "node 3 learned of its removal");
     assert!(matches!(world.pass_gate(3), Err(GateError { kind: GateErrorKind::Removed, .. })));
     world.drop_replica(3);
     assert!(matches!(world.pass_gate(3), Err(GateError { kind: GateErrorKind::Removed, .. })));
@@ -139,9 +141,9 @@ fn a_replica_unaware_of_its_removal_does_not_disrupt_the_group() {
     world.ticks(200);
     world.heal_network();
     world.ticks(300);
-    assert!(world.counters(3).campaigns.get() > 0, "it never asked");
+    assert!(world.counters(3).campaigns.get() > 0, "node 3 never campaigned");
     assert!(world.sum_counter(|counters| &counters.votes_refused_left) > 0);
-    assert_eq!(world.host(1).replica(KEY).unwrap().term(), term, "nobody was disturbed");
+    assert_eq!(world.host(1).replica(KEY).unwrap().term(), term, "the term must not change");
     assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
 }
 
@@ -163,7 +165,7 @@ fn a_new_member_catches_up_from_a_snapshot_taken_before_it_joined() {
     world.create_member(4, 1);
     world.set_target(&[(1, 0), (2, 0), (4, 1)]);
     wait_for_target(&mut world);
-    world.tick_until("node 4 has it all", |world| world.view(4).high_watermark == Offset(40));
+    world.tick_until("node 4 caught up", |world| world.view(4).high_watermark == Offset(40));
     assert!(world.counters(4).snapshots_installed.get() > 0);
     assert_eq!(world.voters(4), [1, 2, 4]);
     // It starts again from what it has, and leads.
@@ -200,7 +202,7 @@ fn a_crash_at_any_step_delays_the_change_and_loses_nothing() {
             let leader = world.confirmed_leader(KEY).unwrap().0;
             assert_eq!(world.voters(leader), [1, 4, 5], "victim {victim} at {crash_tick}");
             for node in [1, 4, 5] {
-                let description = format!("all hold all: {node}, victim {victim} at {crash_tick}");
+                let description = format!("catch-up of node {node}, victim {victim} at {crash_tick}");
                 world.tick_until(&description, |world| world.view(node).high_watermark == Offset(9));
                 assert_eq!(world.values(node), world.values(leader));
             }
@@ -267,7 +269,7 @@ fn a_reverted_target_restores_the_original_members() {
         assert_eq!(world.voters(leader), [1, 2, 3]);
         produce_records(&mut world, 1);
     }
-    world.tick_until("node 3 has it all", |world| world.view(3).high_watermark == Offset(9));
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(9));
     assert_no_replica_stopped(&world);
 }
 
@@ -307,7 +309,7 @@ fn readmitting_a_wiped_node_restores_fault_tolerance() {
     let mut world = world_with_three_members(3);
     produce_records(&mut world, 20);
     world.restart_wiped(3, VoterStatus::Learner);
-    world.tick_until("it follows without a vote", |world| world.view(3).high_watermark == Offset(20));
+    world.tick_until("node 3 caught up as a learner", |world| world.view(3).high_watermark == Offset(20));
     world.create_member(3, 1);
     world.set_target(&[(1, 0), (2, 0), (3, 1)]);
     wait_for_target(&mut world);
@@ -317,7 +319,7 @@ fn readmitting_a_wiped_node_restores_fault_tolerance() {
         world.confirmed_leader(KEY).is_some_and(|node| node.0 != 1)
     });
     produce_records(&mut world, 1);
-    world.tick_until("node 3 has it all", |world| world.view(3).high_watermark == Offset(22));
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(22));
     assert_eq!(world.values(3).len(), 22);
     assert_no_replica_stopped(&world);
 }
@@ -331,7 +333,7 @@ fn an_unadmitted_replica_becomes_the_new_member_in_place() {
     world.restart_wiped(3, VoterStatus::Learner);
     let spec = ReplicaSpec { successor: Some(77), ..world.spec(KEY, TopicSettings::default()) };
     world.host(3).create_replica(spec).unwrap();
-    world.tick_until("it follows without a vote", |world| world.view(3).high_watermark == Offset(20));
+    world.tick_until("node 3 caught up as a learner", |world| world.view(3).high_watermark == Offset(20));
     assert_eq!(world.host(3).replica(KEY).unwrap().member().generation, 0);
     world.set_target(&[(1, 0), (2, 0), (3, 77)]);
     wait_for_target(&mut world);
@@ -343,7 +345,9 @@ fn an_unadmitted_replica_becomes_the_new_member_in_place() {
         world.restart(3);
         let spec = ReplicaSpec { successor: Some(77), ..world.spec(KEY, TopicSettings::default()) };
         world.host(3).create_replica(spec).unwrap();
-        world.tick_until("it is back", |world| world.view(3).high_watermark == Offset(21));
+        world.tick_until("node 3 caught up after the restart", |world| {
+            world.view(3).high_watermark == Offset(21)
+        });
     }
     world.crash(1, UnsyncedPolicy::Drop);
     world.tick_until("a leader without node 1", |world| {
@@ -375,7 +379,7 @@ fn late_acks_of_an_earlier_generation_do_not_affect_the_new_member() {
         world.deliver(envelope);
     }
     wait_for_target(&mut world);
-    world.tick_until("node 3 has it all", |world| world.view(3).high_watermark == Offset(5));
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(5));
     assert_eq!(world.values(3), world.values(1));
     assert_no_replica_stopped(&world);
 }
@@ -484,7 +488,10 @@ mod mutants {
         world.ticks(10);
         let membership = world.host(1).replica(KEY).unwrap().membership();
         assert_eq!(membership.joining.len() + membership.voters.len(), 4, "{membership:?}");
-        assert!(world.produce(1, batch(&["two of three"])).is_ok(), "the joining member counts");
+        assert!(
+            world.produce(1, batch(&["two of three"])).is_ok(),
+            "the joining member must not count toward the quorum"
+        );
     }
 
     /// Of two members that are left one is no quorum, whatever the removed third one says.
@@ -496,7 +503,10 @@ mod mutants {
         world.crash(2, UnsyncedPolicy::Drop);
         let mut response = world.append(1, batch(&["one is not enough"]));
         world.ticks(100);
-        assert!(!matches!(response.try_recv(), Ok(Ok(_))), "the removed member counts");
+        assert!(
+            !matches!(response.try_recv(), Ok(Ok(_))),
+            "the removed member must not count toward the quorum"
+        );
     }
 
     /// A leader on its own changes nothing: nobody has agreed.
@@ -507,7 +517,7 @@ mod mutants {
         world.no_ticks.extend(world.ids());
         world.set_target(&[(1, 0), (2, 0), (3, 0), (4, 1)]);
         let membership = world.host(1).replica(KEY).unwrap().membership();
-        assert!(membership.joining.is_empty(), "the leader believes in what nobody agreed on");
+        assert!(membership.joining.is_empty(), "the leader applied an uncommitted membership change");
     }
 
     #[test]

@@ -24,7 +24,7 @@ fn an_idle_replica_costs_about_eight_kilobytes() {
     for partition in 0..PARTITIONS {
         world.create_all(key(partition), TopicSettings::default());
     }
-    world.tick_until("all groups sleep", |world| {
+    world.tick_until("all groups hibernate", |world| {
         world.nodes.values().all(|node| !node.host.as_ref().unwrap().needs_ticks())
     });
     let per_replica = (resident_bytes() - before) / (3 * i64::from(PARTITIONS));

@@ -19,7 +19,10 @@ fn a_sync_that_panics_or_never_runs_is_a_failed_sync() {
     let panic_on_threads: fn(SyncJob) -> SyncReport = |job| {
         let id = job.id();
         let threads = job.into_logs().into_iter().map(|log| std::thread::spawn(|| log.run()));
-        SyncReport::new(id, threads.map(|thread| thread.join().expect("no panic comes out")).collect())
+        SyncReport::new(
+            id,
+            threads.map(|thread| thread.join().expect("the sync catches the panic")).collect(),
+        )
     };
     let keys = (0..9).map(|partition| PartitionKey { partition: PartitionIndex(partition), ..KEY });
     for run in [abandon, panic, panic_on_threads] {
@@ -35,7 +38,10 @@ fn a_sync_that_panics_or_never_runs_is_a_failed_sync() {
         let job = host.turn(1_000).sync.expect("the first term must be synced");
         host.on_synced(run(job));
         for key in keys.clone() {
-            assert!(host.view(key).unwrap().stopped, "the promises of {key:?} must not wait for ever");
+            assert!(
+                host.view(key).unwrap().stopped,
+                "replica {key:?} must stop instead of waiting for its sync"
+            );
         }
     }
 }
@@ -109,7 +115,7 @@ impl DiskFile for PanickingFile {
         self.file.truncate(length)
     }
     fn sync(&self) -> Result<(), DiskError> {
-        assert!(!self.panics.load(Ordering::Relaxed), "planted panic");
+        assert!(!self.panics.load(Ordering::Relaxed), "injected panic");
         self.file.sync()
     }
 }

@@ -107,7 +107,11 @@ fn deposed_leader_with_a_delayed_response() -> (RawGroup, Message) {
     }));
     let delayed = responses.pop().unwrap();
     group.step(responses.pop().unwrap());
-    assert_eq!(group.drain(1).1, vec![ReadState { index: 2, request_ctx: b"A".to_vec() }], "rightly");
+    assert_eq!(
+        group.drain(1).1,
+        vec![ReadState { index: 2, request_ctx: b"A".to_vec() }],
+        "the first read is confirmed correctly"
+    );
 
     while ![2, 3].iter().any(|id| group.0[*id - 1].raft.state == StateRole::Leader) {
         group.node(2).tick();
@@ -118,7 +122,7 @@ fn deposed_leader_with_a_delayed_response() -> (RawGroup, Message) {
     group.node(leader).propose(vec![], b"v2".to_vec()).unwrap();
     group.settle(&[2, 3]);
     assert_eq!(group.node(leader).raft.raft_log.committed, 4, "v2 is acknowledged");
-    assert_eq!(group.node(1).raft.state, StateRole::Leader, "node 1 does not know");
+    assert_eq!(group.node(1).raft.state, StateRole::Leader, "node 1 does not know that it is deposed");
     (group, delayed)
 }
 
@@ -175,7 +179,7 @@ fn raft_silently_drops_read_index_requests() {
     let term = group.node(1).raft.term;
     group.node(1).raft.become_follower(term + 1, 0);
     group.settle(&[1, 2, 3]);
-    assert_eq!(group.node(1).raft.pending_read_count(), 0, "thrown away, and nobody was told");
+    assert_eq!(group.node(1).raft.pending_read_count(), 0, "the read was dropped without a notification");
 }
 
 #[test]
@@ -198,5 +202,8 @@ fn a_batched_append_can_carry_the_wrong_previous_index() {
     let sent = group.drain(1).0;
     let append = sent.iter().find(|message| message.to == 3 && !message.entries.is_empty()).unwrap();
     assert_eq!(append.entries[0].index, 2);
-    assert_eq!(append.index, 4, "it should be 1: the entries were merged into an append of another position");
+    assert_eq!(
+        append.index, 4,
+        "the correct value is 1, but raft-rs merged the entries into an append with another index"
+    );
 }

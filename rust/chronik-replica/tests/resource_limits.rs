@@ -50,10 +50,10 @@ fn retention_frees_a_full_disk() {
     assert_eq!(
         world.produce(1, batch(&[&kilobyte_value()])),
         Err(AppendError::Storage),
-        "the rest is reserved"
+        "the remaining space is reserved"
     );
     run_retention(&mut world);
-    assert!(world.view(1).log_start > Offset(20), "the move of the log start needs no room");
+    assert!(world.view(1).log_start > Offset(20), "moving the log start may use the reserve");
     assert_eq!(world.produce(1, batch(&[&kilobyte_value()])).unwrap().base_offset, Offset(40));
     assert_eq!(world.view(3).log_start, world.view(1).log_start);
 }
@@ -84,7 +84,7 @@ fn retention_waits_for_the_end_of_a_transfer() {
     world.settle();
     run_retention(&mut world);
     assert_eq!(world.view(1).log_start, Offset(0), "nothing is proposed during a transfer");
-    world.tick_until("the transfer is given up and the log start moves", |world| {
+    world.tick_until("the transfer times out and the log start moves", |world| {
         world.confirmed_leader(KEY) == Some(NodeId(1)) && world.view(1).log_start > Offset(20)
     });
 }
@@ -136,7 +136,11 @@ fn appends_to_a_lagging_follower_respect_the_size_and_window_limits() {
     let stats = stats.borrow();
     assert!(stats.largest <= message_bytes_max, "an append of {} bytes", stats.largest);
     assert!(stats.max_since_response <= limits::APPEND_MESSAGES_IN_FLIGHT_MAX * message_bytes_max);
-    assert!(stats.max_since_response < 40 << 20, "{} bytes before an answer", stats.max_since_response);
+    assert!(
+        stats.max_since_response < 40 << 20,
+        "{} bytes were sent without a response",
+        stats.max_since_response
+    );
     assert!(stats.max_since_response > 2 * message_bytes_max, "the window is used");
 }
 
@@ -154,14 +158,14 @@ fn a_duplicate_batch_also_waits_for_min_insync_replicas() {
     assert_eq!(world.wait(&mut first), Err(AppendError::NotEnoughReplicasAfterAppend));
     let mut retry = world.append(1, idempotent_batch(9, 0, 0, "a"));
     world.settle();
-    assert!(is_pending(&mut retry), "two of three hold it, as before");
+    assert!(is_pending(&mut retry), "still only two of three replicas have the batch");
     let deadline_ms = world.now_ms + 100;
     let mut short_deadline =
         world.host(1).append(KEY, idempotent_batch(9, 0, 0, "a"), Acks::All, deadline_ms);
     assert_eq!(world.wait(&mut short_deadline), Err(AppendError::NotEnoughReplicasAfterAppend));
     let mut leader_ack = world.host(1).append(KEY, idempotent_batch(9, 0, 0, "a"), Acks::Leader, NO_DEADLINE);
     world.settle();
-    assert!(leader_ack.try_recv().unwrap().unwrap().duplicate, "acks=1 asks the leader only");
+    assert!(leader_ack.try_recv().unwrap().unwrap().duplicate, "acks=1 waits only for the leader");
     world.release();
     let retry = world.wait(&mut retry).unwrap();
     assert_eq!((retry.base_offset, retry.duplicate), (Offset(0), true));
@@ -186,7 +190,7 @@ fn a_late_sync_of_a_removed_replica_does_not_affect_its_replacement() {
     assert!(!world.view(1).stopped);
     world.crash(1, UnsyncedPolicy::Keep);
     world.restart(1);
-    world.tick_until("it leads again", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("node 1 leads again", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
     assert_eq!(world.values(1), ["new"]);
 }
 
@@ -197,6 +201,6 @@ fn logs_do_not_stay_dirty_on_a_host_that_never_syncs() {
     for node in 1..=3 {
         let log = world.host(node).replica(KEY).unwrap().log();
         assert!(log.segments().len() > 5);
-        assert!(!log.is_dirty(), "files wait for a sync that never comes, and stay open");
+        assert!(!log.is_dirty(), "dirty files would stay open, waiting for a sync that never runs");
     }
 }

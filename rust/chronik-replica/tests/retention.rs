@@ -54,7 +54,7 @@ fn no_turn_waits_for_a_sync_or_a_removal_when_segments_are_closed_or_dropped() {
 #[test]
 fn segments_are_deleted_while_a_long_task_is_in_progress() {
     let mut world = world_with_closed_segments(SyncMode::Deferred);
-    let _long = world.host(1).take_log_task(LogTaskKind::Long).expect("segments want index files");
+    let _long = world.host(1).take_log_task(LogTaskKind::Long).expect("the closed segments need index files");
     world.host(1).move_log_start(KEY, Offset(29)).unwrap();
     run_short_tasks(&mut world);
     assert_eq!(count_files(&mut world, ".log"), 1);

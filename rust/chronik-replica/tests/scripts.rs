@@ -65,7 +65,7 @@ fn read_gate_scripts_produce_different_traces_without_the_gate() {
             paths.iter().find(|path| name_of(path) == name).unwrap_or_else(|| panic!("no script {name}"));
         let run_with = |gate| Script::read(path).run(RunOptions { gate });
         let difference = run_with(GateMode::On).first_difference(name, &run_with(GateMode::Off));
-        assert!(difference.is_some(), "{name} does not notice that the gate is off");
+        assert!(difference.is_some(), "{name} has the same trace with the read gate off");
     }
 }
 

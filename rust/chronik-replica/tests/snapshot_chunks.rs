@@ -120,7 +120,9 @@ fn an_installed_snapshot_is_not_fetched_again_when_its_acknowledgement_is_lost()
         envelope.from == NodeId(3) && envelope.message.as_durable_response().is_some()
     }));
     world.heal_network();
-    world.tick_until("node 3 installed it", |world| world.counters(3).snapshots_installed.get() == 1);
+    world.tick_until("node 3 installed the snapshot", |world| {
+        world.counters(3).snapshots_installed.get() == 1
+    });
     let chunks = world.counters(1).snapshot_chunks_sent.get();
     (world.hold, world.held) = (None, Vec::new());
     assert_catches_up(&mut world);
@@ -132,7 +134,9 @@ fn level_1_reports_a_snapshot_that_is_too_large_and_level_2_sends_it() {
     let mut world = world_with_a_follower_behind();
     (1..=3).for_each(|node| world.host(node).set_level(Level::V1));
     world.heal_network();
-    world.tick_until("it is reported", |world| world.counters(1).snapshots_too_large.get() >= 2);
+    world.tick_until("the oversized snapshot is reported", |world| {
+        world.counters(1).snapshots_too_large.get() >= 2
+    });
     assert_eq!(world.counters(1).snapshots_sent.get(), 0);
     // The follower has not heard of the new level yet.
     world.host(1).set_level(Level::V2);

@@ -35,7 +35,11 @@ fn a_follower_acknowledges_only_after_its_sync() {
     let mut response = world.append(1, batch(&["a"]));
     world.settle();
     assert!(is_pending(&mut response));
-    assert_eq!(world.view(1).high_watermark, Offset(0), "two members wrote it and promised nothing");
+    assert_eq!(
+        world.view(1).high_watermark,
+        Offset(0),
+        "the followers wrote the entry but have not acknowledged it"
+    );
     world.node(2).hold_syncs = false;
     world.settle();
     assert_eq!(response.try_recv().unwrap(), ok(0));
@@ -50,7 +54,7 @@ fn a_leader_sends_before_its_own_sync_and_acks_after_it() {
     world.settle();
     assert_eq!(world.view(2).log_start, Offset(0));
     let at_follower = world.host(2).replica(KEY).unwrap().log().log_end();
-    assert_eq!(at_follower, Offset(2), "the followers have it already");
+    assert_eq!(at_follower, Offset(2), "the follower already has both batches");
     assert!(is_pending(&mut leader) && is_pending(&mut all));
     world.node(1).hold_syncs = false;
     world.settle();
@@ -90,11 +94,15 @@ fn a_vote_is_durable_before_it_is_sent() {
     world.ticks(120);
     assert!(
         [2, 3].iter().all(|node| world.view(*node).role == Role::Follower),
-        "nobody wins while no vote is durable"
+        "no candidate wins while no vote is durable"
     );
     world.node(2).hold_syncs = false;
     world.ticks(120);
-    assert_eq!(world.view(2).role, Role::Follower, "its own vote is durable, the one it needs is not");
+    assert_eq!(
+        world.view(2).role,
+        Role::Follower,
+        "the vote of node 2 is durable, but that of node 3 is not"
+    );
     // A member that won with an early vote may have stepped down again, so the role alone proves nothing.
     assert_eq!([2, 3].map(|node| world.counters(node).elections_won.get()), [0, 0]);
     world.node(3).hold_syncs = false;
@@ -146,8 +154,8 @@ fn a_replica_votes_once_per_term_even_across_a_crash() {
     assert_eq!(request_vote_from_node_3(&mut world, 1, 99), 1);
     world.crash(3, UnsyncedPolicy::Drop);
     world.restart(3);
-    assert_eq!(request_vote_from_node_3(&mut world, 2, 99), 0, "it gave its vote away");
-    assert_eq!(request_vote_from_node_3(&mut world, 2, 100), 1, "in another term it has another one");
+    assert_eq!(request_vote_from_node_3(&mut world, 2, 99), 0, "node 3 has already voted in this term");
+    assert_eq!(request_vote_from_node_3(&mut world, 2, 100), 1, "node 3 may vote again in a later term");
 }
 
 #[test]
@@ -159,9 +167,13 @@ fn a_vote_recovered_from_the_page_cache_is_synced_before_it_is_sent() {
     assert_eq!(request_vote_from_node_3(&mut world, 1, 99), 0);
     world.kill(3);
     world.restart(3);
-    assert_eq!(request_vote_from_node_3(&mut world, 1, 99), 0, "a power cut could still take it back");
+    assert_eq!(request_vote_from_node_3(&mut world, 1, 99), 0, "a power failure could still lose the vote");
     world.node(3).hold_syncs = false;
-    assert_eq!(request_vote_from_node_3(&mut world, 1, 99), 2, "with the one that waited");
+    assert_eq!(
+        request_vote_from_node_3(&mut world, 1, 99),
+        2,
+        "this response and the one that waited for the sync"
+    );
 }
 
 #[test]
@@ -209,10 +221,12 @@ fn a_torn_tail_is_truncated_but_corruption_of_synced_data_is_an_error() {
     world.crash(3, UnsyncedPolicy::Keep);
     world.restart(3);
     assert_eq!(world.counters(3).torn_tails_cut.get(), 1);
-    world.tick_until("it has what it lost again", |world| world.view(3).high_watermark == Offset(2));
+    world.tick_until("node 3 has the truncated entry again", |world| {
+        world.view(3).high_watermark == Offset(2)
+    });
 
     world.crash(3, UnsyncedPolicy::Keep);
-    assert!(disk.flip_bit(&dir, &segment, 100, 1), "in an entry that was synced");
+    assert!(disk.flip_bit(&dir, &segment, 100, 1), "the bit must be inside a synced entry");
     let spec = world.spec(KEY, TopicSettings::default());
     world.node(3).partitions.clear();
     world.restart(3);
@@ -278,13 +292,16 @@ fn run_with_random_crashes(seed: u64, sync: SyncMode) {
     world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
     let leader = world.confirmed_leader(KEY).unwrap().0;
     let last = world.produce(leader, batch(&["end"])).unwrap().base_offset;
-    world.tick_until("all are equal", |world| {
+    world.tick_until("all nodes applied the last record", |world| {
         (1..=3).all(|node| world.view(node).high_watermark == Offset(last.0 + 1))
     });
     let values = world.values(1);
     assert!(acked.len() > 50, "seed {seed}: only {} acknowledged", acked.len());
     for (offset, value) in acked {
-        assert_eq!(values[offset as usize], value, "seed {seed}: acknowledged at {offset} and lost");
+        assert_eq!(
+            values[offset as usize], value,
+            "seed {seed}: the record acknowledged at offset {offset} was lost"
+        );
     }
     for node in [2, 3] {
         assert!(world.values(node) == values, "seed {seed}: replicas differ");
@@ -665,7 +682,7 @@ fn corrupt_a_segment(disk: &chronik_log::MemDisk) {
 fn a_partition_with_a_corrupt_log_is_stopped_without_affecting_others() {
     let (mut world, error) = world_with_an_unopened_replica(corrupt_a_segment);
     assert!(matches!(error, ReplicaError::Log { source: LogError::Corrupt { .. }, .. }), "{error}");
-    assert!(!error.is_transient(), "damage does not pass");
+    assert!(!error.is_transient(), "corruption is not transient");
     world.produce(1, batch(&["b"])).unwrap();
     world.ticks(20);
     let host = world.host(3);
@@ -675,7 +692,11 @@ fn a_partition_with_a_corrupt_log_is_stopped_without_affecting_others() {
     let mut gate = host.enter_gate(KEY, NO_DEADLINE);
     assert_eq!(gate.try_recv().unwrap().unwrap_err().kind, GateErrorKind::Stopped);
     assert_eq!(world.append(3, batch(&["c"])).try_recv().unwrap(), Err(AppendError::Storage));
-    assert_eq!(world.counters(3).early_messages_kept.get(), 0, "nobody will ever read them");
+    assert_eq!(
+        world.counters(3).early_messages_kept.get(),
+        0,
+        "messages for a corrupt replica must not be buffered"
+    );
     assert_eq!(world.values(1), ["a", "b"]);
     world.open_replica(NodeId(3), key(1), TopicSettings::default());
     assert!(world.host(3).view(key(1)).is_ok(), "the node serves its other partitions");
@@ -685,7 +706,11 @@ fn a_partition_with_a_corrupt_log_is_stopped_without_affecting_others() {
 fn data_of_an_unopened_replica_is_kept_until_the_partition_is_removed() {
     let (mut world, _) = world_with_an_unopened_replica(corrupt_a_segment);
     world.node(3).disk.create_dir("nobody's").unwrap();
-    assert_eq!(world.host(3).unused_directories().unwrap(), ["nobody's"], "the other is no orphan");
+    assert_eq!(
+        world.host(3).unused_directories().unwrap(),
+        ["nobody's"],
+        "the unopened replica's directory is still in use"
+    );
     world.node(3).disk.remove_dir("nobody's").unwrap();
     assert!(remove_with_data(world.host(3)));
     assert!(world.node(3).disk.list_dirs().unwrap().is_empty());
@@ -721,7 +746,11 @@ fn index_files_written_at_shutdown_avoid_a_log_scan_at_restart() {
         world.restart(2);
         assert_eq!(world.counters(2).segments_unread.get() == 0, reads_all);
         let begins_at = world.view(2).high_watermark;
-        assert_eq!(begins_at, if reads_all { Offset(0) } else { Offset(100) }, "the state was stored, too");
+        assert_eq!(
+            begins_at,
+            if reads_all { Offset(0) } else { Offset(100) },
+            "a clean shutdown also stores the applied state"
+        );
         world.tick_until("all applied", |world| world.view(2).high_watermark == Offset(100));
         assert_eq!(world.values(2).len(), 100);
     }
@@ -742,7 +771,7 @@ fn indexing_at_shutdown_can_stop_between_the_segments_of_one_log() {
     assert_eq!(
         world.counters(2).segments_indexed.get(),
         indexed + 1,
-        "one for the log, one for its first segment"
+        "the two permitted checks are one for the log and one for its first segment"
     );
 }
 
@@ -779,7 +808,10 @@ fn disabling_fsync_in_the_log_config_does_not_strand_pending_acks() {
     }
     let mut later = world.append(1, batch(&["b"]));
     world.settle();
-    assert!(is_pending(&mut response) && is_pending(&mut later), "the host syncs, whatever the settings say");
+    assert!(
+        is_pending(&mut response) && is_pending(&mut later),
+        "the host syncs regardless of the log configuration"
+    );
     world.node(2).hold_syncs = false;
     world.settle();
     assert_eq!(response.try_recv().unwrap(), ok(0));
@@ -813,15 +845,15 @@ fn a_leader_that_cannot_read_its_log_stops_and_the_follower_still_catches_up() {
             world.confirmed_leader(KEY).is_some_and(|leader| leader != NodeId(1))
         });
         let reason = world.host(1).replica(KEY).unwrap().stop_reason().unwrap().to_owned();
-        assert!(reason.starts_with("log read failed"), "raft must not see it: {reason}");
-        world.tick_until("node 3 has all", |world| world.view(3).high_watermark == Offset(10));
+        assert!(reason.starts_with("log read failed"), "the error must not reach raft-rs: {reason}");
+        world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(10));
     }
 }
 
 #[test]
 fn a_leader_out_of_file_descriptors_retries_the_log_read() {
     let mut world = world_with_a_failed_catch_up_read(DiskFault::Open);
-    world.tick_until("node 3 has all", |world| world.view(3).high_watermark == Offset(10));
+    world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(10));
     assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
 }
 
@@ -883,12 +915,12 @@ fn the_logs_of_a_host_share_one_budget_for_recent_entries() {
             chronik_log::Index(3),
             1,
         );
-        assert_eq!(read.unwrap().len(), 1, "the segments hold everything");
+        assert_eq!(read.unwrap().len(), 1, "evicted entries are still readable from the segments");
     }
-    world.tick_until("all sleep", |world| {
+    world.tick_until("all groups hibernate", |world| {
         world.nodes.values().all(|node| !node.host.as_ref().unwrap().needs_ticks())
     });
-    assert_eq!(cached_bytes(&mut world), 0, "idle partitions let go");
+    assert_eq!(cached_bytes(&mut world), 0, "hibernating partitions release their cached entries");
 }
 
 #[test]
@@ -921,6 +953,7 @@ fn a_leader_stops_if_a_cold_read_for_a_follower_fails() {
     }
     world.heal_network();
     world.tick_until("node 1 stopped", |world| world.view(1).stopped);
-    world
-        .tick_until("another leads", |world| world.confirmed_leader(KEY).is_some_and(|leader| leader.0 != 1));
+    world.tick_until("another leader", |world| {
+        world.confirmed_leader(KEY).is_some_and(|leader| leader.0 != 1)
+    });
 }

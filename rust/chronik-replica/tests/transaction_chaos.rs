@@ -145,7 +145,7 @@ impl Producer {
                 workload.transactions[self.transaction].records.push((offset, value));
                 self.next_sequence += 1;
             }
-            Some(Err(error)) => panic!("seed {seed}: producer {} is refused: {error}", self.id),
+            Some(Err(error)) => panic!("seed {seed}: producer {} was rejected: {error}", self.id),
         }
     }
 
@@ -209,7 +209,7 @@ impl Producer {
             }
             Some(Ok(Err(
                 error @ (AppendError::InvalidProducerEpoch { .. } | AppendError::CoordinatorFenced { .. }),
-            ))) => panic!("seed {seed}: a marker of {} is refused: {error}", self.id),
+            ))) => panic!("seed {seed}: a marker of producer {} was rejected: {error}", self.id),
             Some(Ok(Err(_)) | Err(TryRecvError::Closed)) => *response = None,
             Some(Err(TryRecvError::Empty)) if world.random(30) == 0 => {
                 // Another coordinator takes over and writes the marker again. The first one's may still be under way.
@@ -362,10 +362,12 @@ fn heal_and_check(world: &mut World, workload: &mut Workload, producers: &mut [P
     world.ticks(50);
     let must_see = workload.committed();
     for node in 1..=3 {
-        world.pass_gate(node).unwrap_or_else(|error| panic!("seed {seed}: node {node} is not well: {error}"));
+        world
+            .pass_gate(node)
+            .unwrap_or_else(|error| panic!("seed {seed}: node {node} did not recover: {error}"));
         let view = world.view(node);
         assert!(!view.stopped, "seed {seed}");
-        assert_eq!(view.last_stable_offset, view.high_watermark, "seed {seed}: something stays open");
+        assert_eq!(view.last_stable_offset, view.high_watermark, "seed {seed}: a transaction is still open");
         workload.check(world, node, &must_see, seed);
         let known = world.host(node).producers(KEY).unwrap();
         assert!(known.iter().all(|producer| producer.open_since.is_none()), "seed {seed}");
@@ -387,7 +389,10 @@ fn transactions_stay_atomic_under_random_faults() {
             ended += seed_ended;
         }
     }
-    assert!(passes > 5_000 && ended > 2_000, "the runs did too little: {passes} passes, {ended} ends");
+    assert!(
+        passes > 5_000 && ended > 2_000,
+        "too few operations completed: {passes} passes, {ended} transactions"
+    );
 }
 
 #[cfg(feature = "mutants")]

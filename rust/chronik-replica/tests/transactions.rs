@@ -41,7 +41,7 @@ fn last_stable_offsets(world: &World) -> Vec<i64> {
 fn transfer_leadership_to(world: &mut World, node: i32) {
     let leader = world.confirmed_leader(KEY).unwrap().0;
     world.host(leader).transfer_leader(KEY, NodeId(node)).unwrap();
-    world.tick_until("the heir leads", |world| world.confirmed_leader(KEY) == Some(NodeId(node)));
+    world.tick_until("the transfer target leads", |world| world.confirmed_leader(KEY) == Some(NodeId(node)));
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn open_records_are_hidden_and_a_commit_is_visible_at_every_replica() {
     world.produce(1, batch(&["behind"])).unwrap();
     assert_eq!(read_committed_on_all_nodes(&mut world), [["plain"], ["plain"], ["plain"]]);
     assert_eq!(last_stable_offsets(&world), [1, 1, 1]);
-    assert_eq!(world.view(2).high_watermark, Offset(4), "readers of everything see it");
+    assert_eq!(world.view(2).high_watermark, Offset(4), "read_uncommitted consumers see all records");
     assert_eq!(world.end_transaction(1, end_marker(7, 0, true)), ok(4), "the marker takes an offset");
     assert_eq!(read_committed_on_all_nodes(&mut world), vec![["plain", "a", "b", "behind"]; 3]);
     assert_eq!(last_stable_offsets(&world), [5, 5, 5]);
@@ -79,11 +79,7 @@ fn the_oldest_open_transaction_holds_back_the_last_stable_offset() {
     world.produce(1, transactional_batch(1, 0, 0, "one")).unwrap();
     world.produce(1, transactional_batch(2, 0, 0, "two")).unwrap();
     world.end_transaction(1, end_marker(2, 0, true)).unwrap();
-    assert_eq!(
-        last_stable_offsets(&world),
-        [0, 0, 0],
-        "what was decided behind an open transaction waits with it"
-    );
+    assert_eq!(last_stable_offsets(&world), [0, 0, 0], "an earlier open transaction hides the committed one");
     world.end_transaction(1, end_marker(1, 0, false)).unwrap();
     assert_eq!(last_stable_offsets(&world), [4, 4, 4]);
     assert_eq!(read_committed_on_all_nodes(&mut world), [["two"], ["two"], ["two"]]);
@@ -128,7 +124,7 @@ fn a_deposed_leader_does_not_acknowledge_a_marker_as_a_duplicate() {
     // Here nothing is open, and the marker looks like a repetition.
     let mut marker = world.host(1).append_marker(KEY, end_marker(7, 0, true), NO_DEADLINE);
     world.ticks(20);
-    assert!(is_pending(&mut marker), "nobody confirms it");
+    assert!(is_pending(&mut marker), "no quorum confirms the old leader");
     world.no_ticks.clear();
     world.heal_network();
     let error = world.wait(&mut marker).unwrap_err();
@@ -152,7 +148,11 @@ fn stale_producer_and_coordinator_epochs_are_fenced() {
     let plain = world.produce(1, idempotent_batch(7, 2, 1, "no"));
     assert!(matches!(plain, Err(AppendError::InvalidTransactionState { producer: 7, .. })));
     let early = world.produce(1, transactional_batch(7, 3, 0, "no"));
-    assert_eq!(early, Err(AppendError::Unverified { producer: 7 }), "a leader may know of the end later");
+    assert_eq!(
+        early,
+        Err(AppendError::Unverified { producer: 7 }),
+        "retriable, because the marker of the open transaction may still arrive"
+    );
     // A marker for a producer that never wrote here fences all the same.
     world.end_transaction(1, end_marker(8, 3, true)).unwrap();
     let fenced = world.produce(1, transactional_batch(8, 2, 0, "no"));
@@ -211,12 +211,19 @@ fn check_open_transactions_in_snapshot() {
     world
         .tick_until("node 3 caught up", |world| world.view(3).high_watermark == world.view(1).high_watermark);
     assert_eq!(world.counters(3).snapshots_installed.get(), installed + 1);
-    assert_eq!(last_stable_offsets(&world), vec![opened + 10; 3], "undecided from the log start on");
+    assert_eq!(
+        last_stable_offsets(&world),
+        vec![opened + 10; 3],
+        "the open transaction holds the last stable offset at the log start"
+    );
     transfer_leadership_to(&mut world, 3);
     world.produce(3, transactional_batch(2, 0, 1, "going on")).unwrap();
     assert!(read_committed_on_all_nodes(&mut world).iter().all(Vec::is_empty));
     world.end_transaction(3, end_marker(2, 0, false)).unwrap();
-    assert!(read_committed_on_all_nodes(&mut world).iter().all(Vec::is_empty), "aborted, and all of it");
+    assert!(
+        read_committed_on_all_nodes(&mut world).iter().all(Vec::is_empty),
+        "all records of the transaction are aborted"
+    );
 }
 
 #[test]
@@ -262,9 +269,17 @@ fn aborted_transactions_below_the_log_start_are_forgotten() {
     world.host(1).move_log_start(KEY, Offset(4)).unwrap();
     world.settle();
     assert_eq!(listed(&mut world), 0);
-    assert_eq!(last_stable_offsets(&world), [4, 4, 4], "undecided from the log start on");
+    assert_eq!(
+        last_stable_offsets(&world),
+        [4, 4, 4],
+        "the open transaction holds the last stable offset at the log start"
+    );
     world.end_transaction(1, end_marker(2, 0, true)).unwrap();
-    assert_eq!(read_committed_on_all_nodes(&mut world)[2], ["plain", "plainer"], "a batch is read whole");
+    assert_eq!(
+        read_committed_on_all_nodes(&mut world)[2],
+        ["plain", "plainer"],
+        "the batch that contains the log start is returned in full"
+    );
 }
 
 #[test]
@@ -280,8 +295,12 @@ fn opening_a_transaction_requires_a_valid_verification_guard() {
     let guard = world.host(1).begin_verification(KEY, 7, 0);
     assert!(guard.is_some());
     assert_eq!(append(&mut world, 0, guard), ok(0));
-    assert_eq!(world.host(1).begin_verification(KEY, 7, 0), None, "its transaction is open");
-    assert!(world.host(1).begin_verification(KEY, 7, 1).is_some(), "that of another epoch is not");
+    assert_eq!(
+        world.host(1).begin_verification(KEY, 7, 0),
+        None,
+        "an open transaction needs no verification"
+    );
+    assert!(world.host(1).begin_verification(KEY, 7, 1).is_some(), "a new epoch needs verification");
     assert_eq!(append(&mut world, 1, None), ok(1));
     world.end_transaction(1, end_marker(7, 0, true)).unwrap();
 
@@ -290,11 +309,19 @@ fn opening_a_transaction_requires_a_valid_verification_guard() {
     assert_eq!(append(&mut world, 2, guard), unverified, "its transaction may have ended meanwhile");
     let guard = world.host(1).begin_verification(KEY, 7, 0);
     transfer_leadership_to(&mut world, 2);
-    assert_eq!(world.host(1).begin_verification(KEY, 7, 0), None, "only a leader gives guards");
+    assert_eq!(world.host(1).begin_verification(KEY, 7, 0), None, "only a leader issues guards");
     transfer_leadership_to(&mut world, 1);
-    assert_eq!(append(&mut world, 2, guard), unverified, "markers may have come to another leader");
+    assert_eq!(
+        append(&mut world, 2, guard),
+        unverified,
+        "another leader may have appended a marker meanwhile"
+    );
     let repeated = append(&mut world, 1, None).unwrap();
-    assert_eq!((repeated.base_offset, repeated.duplicate), (Offset(1), true), "a repetition opens nothing");
+    assert_eq!(
+        (repeated.base_offset, repeated.duplicate),
+        (Offset(1), true),
+        "a duplicate batch needs no guard"
+    );
 }
 
 #[test]
@@ -311,7 +338,10 @@ fn open_transactions_are_bounded() {
         }
     }
     assert_eq!(world.produce(1, transactional_batch(count, 0, 0, "")), Err(AppendError::Overloaded(KEY)));
-    assert!(world.produce(1, transactional_batch(3, 0, 1, "")).is_ok(), "those that are open go on");
+    assert!(
+        world.produce(1, transactional_batch(3, 0, 1, "")).is_ok(),
+        "transactions that are already open can continue"
+    );
     world.end_transaction(1, end_marker(0, 0, true)).unwrap();
     assert!(world.produce(1, transactional_batch(count, 0, 0, "")).is_ok());
 }

@@ -36,7 +36,7 @@ fn world_where_only_node_1_has_the_record(voter_status: VoterStatus) -> World {
 #[test]
 fn a_wiped_voter_elects_a_leader_that_lacks_an_acknowledged_record() {
     let mut world = world_where_only_node_1_has_the_record(VoterStatus::Voter);
-    world.tick_until("an election that must not be", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("the unsafe election", |world| world.confirmed_leader(KEY).is_some());
     assert!(world.values(2).is_empty(), "an acknowledged record is lost");
 }
 
@@ -46,8 +46,8 @@ fn a_wiped_learner_does_not_vote_so_the_acknowledged_record_survives() {
     world.notify_peer_down(1, true);
     world.ticks(200);
     assert_eq!(world.confirmed_leader(KEY), None);
-    assert!(world.counters(2).campaigns.get() > 0, "nobody asked for a vote");
-    assert!(world.counters(3).votes_refused_unknown_directory.get() > 0, "nobody was refused");
+    assert!(world.counters(2).campaigns.get() > 0, "node 2 never campaigned");
+    assert!(world.counters(3).votes_refused_unknown_directory.get() > 0, "node 3 rejected no vote request");
     assert_eq!(world.counters(3).campaigns.get(), 0);
 
     world.restart(1);
@@ -56,7 +56,10 @@ fn a_wiped_learner_does_not_vote_so_the_acknowledged_record_survives() {
     world.tick_until("the wiped node caught up", |world| world.view(3).high_watermark == Offset(2));
     world.pass_gate(3).unwrap();
     assert_eq!(world.values(3), ["kept", "more"]);
-    assert!(world.counters(1).learner_answers.get() > 0, "its answers were not marked");
+    assert!(
+        world.counters(1).learner_answers.get() > 0,
+        "the responses of node 3 were not marked as a learner's"
+    );
     let followers = world.view(1).followers;
     let wiped = followers.iter().find(|follower| follower.node == NodeId(3)).unwrap();
     assert_eq!((wiped.lag_entries, wiped.active, wiped.in_sync), (0, true, false), "{wiped:?}");
@@ -105,8 +108,8 @@ fn an_acknowledgement_of_a_wiped_voter_contradicts_its_old_vote() {
 #[test]
 fn an_acknowledgement_of_a_learner_commits_nothing() {
     let (mut world, acknowledged) = deliver_a_vote_after_the_voter_is_wiped(VoterStatus::Learner);
-    assert!(!acknowledged, "one member that counts holds it");
-    world.tick_until("node 2 leads them all", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
+    assert!(!acknowledged, "only one voter has the record");
+    world.tick_until("node 2 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
     assert_eq!(world.produce(2, batch(&["after"])), ok(0));
     assert_eq!(world.values(2), ["after"]);
 }
@@ -135,7 +138,10 @@ fn stale_read_passes_with_a_wiped_node(voter_status: VoterStatus) -> bool {
 
 #[test]
 fn a_heartbeat_response_of_a_wiped_learner_confirms_no_read() {
-    assert!(stale_read_passes_with_a_wiped_node(VoterStatus::Voter), "the danger is not there");
+    assert!(
+        stale_read_passes_with_a_wiped_node(VoterStatus::Voter),
+        "the scenario does not trigger the stale read"
+    );
     assert!(!stale_read_passes_with_a_wiped_node(VoterStatus::Learner), "a stale read was let through");
 }
 
@@ -156,10 +162,11 @@ fn the_leader_lowers_the_progress_of_a_wiped_follower_and_resends_the_log() {
     world.ticks(200);
     assert!(
         (1..=3).all(|node| is_hibernating(&mut world, node)),
-        "a learner that holds everything lets the group sleep"
+        "a learner that has caught up lets the group hibernate"
     );
     assert_eq!(world.produce(1, batch(&["awake"])), ok(20));
-    world.tick_until("woken", |world| world.view(3).high_watermark == Offset(21));
+    world
+        .tick_until("node 3 woke and applied the record", |world| world.view(3).high_watermark == Offset(21));
 }
 
 #[test]
@@ -202,9 +209,12 @@ fn a_learner_is_not_a_transfer_target_and_counts_toward_no_quorum() {
     world.crash(2, UnsyncedPolicy::Drop);
     let mut response = world.append(1, batch(&["b"]));
     world.ticks(50);
-    assert!(!matches!(response.try_recv(), Ok(Ok(_))), "one voter of three is no quorum");
-    assert!(!world.host(1).replica(KEY).unwrap().is_leader(), "nor does the learner keep it leading");
-    assert_eq!(world.view(3).leader, None, "and the learner stops believing in it");
+    assert!(!matches!(response.try_recv(), Ok(Ok(_))), "one voter of three is not a quorum");
+    assert!(
+        !world.host(1).replica(KEY).unwrap().is_leader(),
+        "the leader steps down despite the learner's responses"
+    );
+    assert_eq!(world.view(3).leader, None, "the learner forgets the leader that stepped down");
     world.restart(2);
     world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
     let leader = world.confirmed_leader(KEY).unwrap().0;
@@ -223,7 +233,7 @@ fn a_learner_counts_toward_the_quorum_once_its_status_becomes_voter() {
     world.create_all(KEY, TopicSettings::default());
     assert_eq!(world.counters(1).campaigns.get(), 0, "node 1 is designated and must wait");
     world.host(1).set_voter_status(VoterStatus::Voter);
-    world.tick_until("node 1 leads at once", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
     world.crash(2, UnsyncedPolicy::Drop);
     let mut response = world.append(1, batch(&["a"]));
     world.settle();
@@ -246,7 +256,10 @@ fn without_sync_a_member_that_lost_its_tail_gets_it_again() {
     }
     world.crash(3, UnsyncedPolicy::Drop);
     world.restart(3);
-    assert!(world.host(3).replica(KEY).unwrap().log().last_index() < Index(10), "nothing was lost");
+    assert!(
+        world.host(3).replica(KEY).unwrap().log().last_index() < Index(10),
+        "the crash should have lost unsynced entries"
+    );
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(10));
     assert_eq!(world.counters(1).progress_lowered.get(), 1);
     assert_eq!(world.values(3), world.values(1));
@@ -271,5 +284,5 @@ fn with_sync_a_voter_that_lost_acknowledged_entries_is_suspended() {
     world.crash(2, UnsyncedPolicy::Drop);
     let mut response = world.append(1, batch(&["alone"]));
     world.ticks(10);
-    assert!(is_pending(&mut response), "its acknowledgement counts");
+    assert!(is_pending(&mut response), "the acknowledgement of the suspended voter must not count");
 }

@@ -54,6 +54,6 @@ mod tests {
         }
         let latin: Vec<u8> = text.chars().map(|character| character as u8).collect();
         assert_eq!(decode_config_file(latin).unwrap_err(), "line 2 is not UTF-8; save the file as UTF-8");
-        assert!(decode_config_file(vec![0xFF, 0xFE, 0, 0xD8]).is_err(), "half a pair");
+        assert!(decode_config_file(vec![0xFF, 0xFE, 0, 0xD8]).is_err(), "unpaired surrogate");
     }
 }

@@ -8,7 +8,7 @@
 #![warn(
     clippy::print_stdout,
     clippy::print_stderr,
-    reason = "they panic when nobody reads any more; see `output`"
+    reason = "these macros panic on a closed pipe; use `output`"
 )]
 
 mod cli;

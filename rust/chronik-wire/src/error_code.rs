@@ -27,13 +27,13 @@ macro_rules! codes {
 }
 
 codes! {
-    UNKNOWN_SERVER_ERROR = -1, "The server met an unexpected error";
+    UNKNOWN_SERVER_ERROR = -1, "An unexpected error occurred on the server";
     NONE = 0, "No error";
     OFFSET_OUT_OF_RANGE = 1, "The offset is outside the range the partition holds";
     CORRUPT_MESSAGE = 2, "The message fails its checksum or is otherwise corrupt";
     UNKNOWN_TOPIC_OR_PARTITION = 3, "The broker does not host this topic or partition";
     INVALID_FETCH_SIZE = 4, "The fetch size is invalid";
-    LEADER_NOT_AVAILABLE = 5, "There is no leader, an election is under way";
+    LEADER_NOT_AVAILABLE = 5, "There is no leader because an election is in progress";
     NOT_LEADER_OR_FOLLOWER = 6, "The broker is neither leader nor follower of the partition";
     REQUEST_TIMED_OUT = 7, "The request timed out";
     BROKER_NOT_AVAILABLE = 8, "The broker is not available";
@@ -41,7 +41,7 @@ codes! {
     MESSAGE_TOO_LARGE = 10, "The message is larger than the broker accepts";
     STALE_CONTROLLER_EPOCH = 11, "The controller moved to another broker";
     OFFSET_METADATA_TOO_LARGE = 12, "The metadata of an offset commit is too large";
-    NETWORK_EXCEPTION = 13, "The server disconnected before it answered";
+    NETWORK_EXCEPTION = 13, "The server disconnected before it sent a response";
     COORDINATOR_LOAD_IN_PROGRESS = 14, "The coordinator is loading";
     COORDINATOR_NOT_AVAILABLE = 15, "The coordinator is not available";
     NOT_COORDINATOR = 16, "This broker is not the coordinator";
@@ -50,12 +50,12 @@ codes! {
     NOT_ENOUGH_REPLICAS = 19, "There are fewer in-sync replicas than required";
     NOT_ENOUGH_REPLICAS_AFTER_APPEND = 20, "The records were written, but to fewer replicas than required";
     INVALID_REQUIRED_ACKS = 21, "The value of acks is invalid";
-    ILLEGAL_GENERATION = 22, "The group has another generation";
+    ILLEGAL_GENERATION = 22, "The generation id is not the group's current generation";
     INCONSISTENT_GROUP_PROTOCOL = 23, "The member's protocols do not match the group's";
     INVALID_GROUP_ID = 24, "The group id is invalid";
     UNKNOWN_MEMBER_ID = 25, "The coordinator does not know this member";
     INVALID_SESSION_TIMEOUT = 26, "The session timeout is outside the allowed range";
-    REBALANCE_IN_PROGRESS = 27, "The group is rebalancing, join again";
+    REBALANCE_IN_PROGRESS = 27, "The group is rebalancing, so the member must rejoin";
     INVALID_COMMIT_OFFSET_SIZE = 28, "The offset commit is too large";
     TOPIC_AUTHORIZATION_FAILED = 29, "Not authorized to access the topic";
     GROUP_AUTHORIZATION_FAILED = 30, "Not authorized to access the group";
@@ -70,16 +70,16 @@ codes! {
     INVALID_REPLICA_ASSIGNMENT = 39, "The replica assignment is invalid";
     INVALID_CONFIG = 40, "The configuration is invalid";
     NOT_CONTROLLER = 41, "This broker is not the controller";
-    INVALID_REQUEST = 42, "The request is malformed or does not fit its protocol";
+    INVALID_REQUEST = 42, "The request is malformed or violates the protocol";
     UNSUPPORTED_FOR_MESSAGE_FORMAT = 43, "The message format does not support the request";
     POLICY_VIOLATION = 44, "The request violates a policy";
     OUT_OF_ORDER_SEQUENCE_NUMBER = 45, "The producer's sequence number is out of order";
     DUPLICATE_SEQUENCE_NUMBER = 46, "The producer's sequence number was seen before";
-    INVALID_PRODUCER_EPOCH = 47, "The producer's epoch is old";
-    INVALID_TXN_STATE = 48, "The transaction is in no state for this operation";
+    INVALID_PRODUCER_EPOCH = 47, "The producer's epoch is stale";
+    INVALID_TXN_STATE = 48, "The operation is invalid in the transaction's current state";
     INVALID_PRODUCER_ID_MAPPING = 49, "The producer id does not belong to the transactional id";
     INVALID_TRANSACTION_TIMEOUT = 50, "The transaction timeout is larger than allowed";
-    CONCURRENT_TRANSACTIONS = 51, "Another operation of this transaction is under way";
+    CONCURRENT_TRANSACTIONS = 51, "Another operation of this transaction is in progress";
     TRANSACTION_COORDINATOR_FENCED = 52, "The transaction coordinator is no longer current";
     TRANSACTIONAL_ID_AUTHORIZATION_FAILED = 53, "Not authorized for the transactional id";
     SECURITY_DISABLED = 54, "Security features are disabled";
@@ -88,7 +88,7 @@ codes! {
     LOG_DIR_NOT_FOUND = 57, "There is no such log directory";
     SASL_AUTHENTICATION_FAILED = 58, "SASL authentication failed";
     UNKNOWN_PRODUCER_ID = 59, "The producer id is unknown";
-    REASSIGNMENT_IN_PROGRESS = 60, "A partition reassignment is under way";
+    REASSIGNMENT_IN_PROGRESS = 60, "A partition reassignment is in progress";
     DELEGATION_TOKEN_AUTH_DISABLED = 61, "Delegation tokens are disabled";
     DELEGATION_TOKEN_NOT_FOUND = 62, "There is no such delegation token";
     DELEGATION_TOKEN_OWNER_MISMATCH = 63, "The principal may not act on the delegation token";
@@ -113,14 +113,14 @@ codes! {
     FENCED_INSTANCE_ID = 82, "Another member uses this static instance id";
     ELIGIBLE_LEADERS_NOT_AVAILABLE = 83, "No eligible leader is available";
     ELECTION_NOT_NEEDED = 84, "The partition needs no election";
-    NO_REASSIGNMENT_IN_PROGRESS = 85, "No reassignment is under way";
+    NO_REASSIGNMENT_IN_PROGRESS = 85, "No reassignment is in progress";
     GROUP_SUBSCRIBED_TO_TOPIC = 86, "The group is subscribed to the topic";
     INVALID_RECORD = 87, "A record failed validation";
-    UNSTABLE_OFFSET_COMMIT = 88, "There are offsets of an open transaction";
+    UNSTABLE_OFFSET_COMMIT = 88, "An open transaction has pending offset commits";
     THROTTLING_QUOTA_EXCEEDED = 89, "The throttling quota is exceeded";
     PRODUCER_FENCED = 90, "A newer producer uses the transactional id";
     RESOURCE_NOT_FOUND = 91, "There is no such resource";
-    DUPLICATE_RESOURCE = 92, "The resource exists";
+    DUPLICATE_RESOURCE = 92, "The request refers to the same resource more than once";
     UNACCEPTABLE_CREDENTIAL = 93, "The credential does not meet the requirements";
     INCONSISTENT_VOTER_SET = 94, "The voters do not match";
     INVALID_UPDATE_VERSION = 95, "The update's version is invalid";
@@ -135,13 +135,13 @@ codes! {
     INCONSISTENT_CLUSTER_ID = 104, "The cluster id does not match";
     TRANSACTIONAL_ID_NOT_FOUND = 105, "There is no such transactional id";
     FETCH_SESSION_TOPIC_ID_ERROR = 106, "The fetch session uses topic ids inconsistently";
-    INELIGIBLE_REPLICA = 107, "A replica may not join the in-sync set";
+    INELIGIBLE_REPLICA = 107, "A replica may not join the ISR";
     NEW_LEADER_ELECTED = 108, "The change elected another leader";
     OFFSET_MOVED_TO_TIERED_STORAGE = 109, "The offset moved to tiered storage";
     FENCED_MEMBER_EPOCH = 110, "The member's epoch is fenced";
     UNRELEASED_INSTANCE_ID = 111, "The instance id is still in use";
     UNSUPPORTED_ASSIGNOR = 112, "The assignor is not supported";
-    STALE_MEMBER_EPOCH = 113, "The member's epoch is old";
+    STALE_MEMBER_EPOCH = 113, "The member's epoch is stale";
     MISMATCHED_ENDPOINT_TYPE = 114, "The request went to an endpoint of the wrong type";
     UNSUPPORTED_ENDPOINT_TYPE = 115, "The endpoint type is unknown";
     UNKNOWN_CONTROLLER_ID = 116, "The controller id is unknown";
@@ -149,7 +149,7 @@ codes! {
     TELEMETRY_TOO_LARGE = 118, "The telemetry is too large";
     INVALID_REGISTRATION = 119, "The registration is invalid";
     TRANSACTION_ABORTABLE = 120, "The transaction failed and must be aborted";
-    INVALID_RECORD_STATE = 121, "The record is in no state for this acknowledgement";
+    INVALID_RECORD_STATE = 121, "The acknowledgement is invalid in the record's current state";
     SHARE_SESSION_NOT_FOUND = 122, "There is no such share session";
     INVALID_SHARE_SESSION_EPOCH = 123, "The epoch of the share session is wrong";
     FENCED_STATE_EPOCH = 124, "The share state's epoch is fenced";
@@ -160,7 +160,7 @@ codes! {
     REBOOTSTRAP_REQUIRED = 129, "The client must bootstrap again";
     STREAMS_INVALID_TOPOLOGY = 130, "The topology is invalid";
     STREAMS_INVALID_TOPOLOGY_EPOCH = 131, "The topology epoch is invalid";
-    STREAMS_TOPOLOGY_FENCED = 132, "The topology epoch is old";
+    STREAMS_TOPOLOGY_FENCED = 132, "The topology epoch is stale";
     SHARE_SESSION_LIMIT_REACHED = 133, "The limit of share sessions is reached";
 }
 

@@ -122,11 +122,11 @@ macro_rules! impl_per_resource_error_response {
                 _version: i16,
                 error_code: $crate::error_code::ErrorCode,
             ) -> Self::Response {
-                let resource = |asked: AlterConfigsResource| AlterConfigsResourceResponse {
+                let resource = |requested: AlterConfigsResource| AlterConfigsResourceResponse {
                     error_code,
                     error_message: None,
-                    resource_type: asked.resource_type,
-                    resource_name: asked.resource_name,
+                    resource_type: requested.resource_type,
+                    resource_name: requested.resource_name,
                 };
                 $response {
                     responses: self.resources.into_iter().map(resource).collect(),

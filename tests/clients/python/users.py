@@ -38,7 +38,7 @@ def run_attempts(folder: str, topics: str, attempt: Callable[[str, dict[str, Any
         process.start()
         process.join()
         if process.exitcode != 0:
-            raise RuntimeError(f"the attempt at {topic} ended with status {process.exitcode}")
+            raise RuntimeError(f"the attempt for {topic} exited with status {process.exitcode}")
 
 
 def report_failure_and_exit(error: str) -> NoReturn:

@@ -42,7 +42,7 @@ def main() -> int:
         )
         results.append(result)
         if result.problems:
-            print(f"seed {result.seed}: kept {result.folder / HISTORY_FILE} and the logs beside it")
+            print(f"seed {result.seed}: kept {result.folder / HISTORY_FILE} and the logs next to it")
             print(f"seed {result.seed}: timeline {result.folder / TIMELINE_FILE}")
         else:
             if options.timeline:
@@ -62,12 +62,14 @@ def parse_arguments() -> argparse.Namespace:
         prog="python -m tests.tools.chaos", description="Chaos on three chronik-server processes."
     )
     parser.add_argument("--runs", type=int, default=5)
-    parser.add_argument("--seconds", type=float, default=120.0, help="of faults, per run")
-    parser.add_argument("--gigabytes", type=float, default=0.0, help="on the disks before the first fault")
-    parser.add_argument("--partitions", type=int, default=0, help="with records in them before the first fault")
-    parser.add_argument("--seed", type=int, default=random.randrange(SEED_MAX), help="of the first run; then one more")
+    parser.add_argument("--seconds", type=float, default=120.0, help="how long each run injects faults")
+    parser.add_argument("--gigabytes", type=float, default=0.0, help="data to write before the first fault")
+    parser.add_argument("--partitions", type=int, default=0, help="partitions to fill before the first fault")
     parser.add_argument(
-        "--dir", type=Path, default=None, help="where the servers keep their files (a temporary folder)"
+        "--seed", type=int, default=random.randrange(SEED_MAX), help="the first run's seed; each later run adds 1"
+    )
+    parser.add_argument(
+        "--dir", type=Path, default=None, help="where the servers keep their files (default: a temporary folder)"
     )
     parser.add_argument("--timeline", action="store_true", help="keep a timeline of every run, not only of failed ones")
     parser.add_argument("--kafka", action="store_true", help="time the failovers of Apache Kafka instead")
@@ -93,7 +95,7 @@ def check_limits(results: list[RunResult], seconds: float) -> list[str]:
     if operations < OPERATIONS_PER_SECOND_MIN * seconds:
         failures.append(f"{operations} operations; at least {OPERATIONS_PER_SECOND_MIN * seconds:.0f} must be checked")
     if p99 > FAILOVER_P99_SECONDS_MAX:
-        failures.append(f"failover p99 is {p99:.2f} s; at most {FAILOVER_P99_SECONDS_MAX} s is promised")
+        failures.append(f"failover p99 is {p99:.2f} s; the limit is {FAILOVER_P99_SECONDS_MAX} s")
     return failures
 
 

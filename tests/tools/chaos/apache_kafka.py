@@ -56,8 +56,6 @@ def run_kafka(folder: Path, seed: int, seconds: float, preload: PreloadedData | 
         times = format_failovers(measure_failovers(folder / HISTORY_FILE, faults.leader_kills_ns))
         print(f"Apache Kafka, seed {seed}: {faults.counts.total()} faults; {times}")
         if preload:
-            print(
-                "\n".join(preload.find_problems(servers.bootstrap_servers, seed)) or "no record of the stock is missing"
-            )
+            print("\n".join(preload.find_problems(servers.bootstrap_servers, seed)) or "no preloaded record is missing")
     finally:
         servers.close()

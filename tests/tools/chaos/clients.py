@@ -56,7 +56,7 @@ class KafkaPythonClients:
         for thread in self._threads:
             thread.join(CLOSE_SECONDS + DELIVERY_MS / 1000)
             if thread.is_alive():
-                self.failures.append(f"{thread.name} did not end")
+                self.failures.append(f"{thread.name} did not stop")
 
     def _run_client(self, name: str, work: Callable[[], None]) -> None:
         try:

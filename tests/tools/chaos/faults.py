@@ -230,9 +230,7 @@ class Faults:
         try:
             self._history.wait_for_writes(1, timeout=self._recovery_seconds)
         except ClusterTimeoutError as error:
-            raise AssertionError(
-                f"nothing was acknowledged {self._recovery_seconds} s after the leader's death"
-            ) from error
+            raise AssertionError(f"no write succeeded {self._recovery_seconds} s after the kill") from error
 
 
 FAULT_WEIGHTS: dict[Callable[[Faults], None], int] = {

@@ -123,6 +123,6 @@ class Network:
         assert self._process.stdout is not None
         line = self._process.stdout.readline()
         if not line:
-            raise RuntimeError("the process of the proxies has ended")
+            raise RuntimeError("the proxy process has exited")
         response = json.loads(line)
         return response if isinstance(response, dict) else {}

@@ -69,7 +69,7 @@ class PreloadedData:
             producer.poll(0)
         producer.flush()
         if failed:
-            raise AssertionError(f"{len(failed)} records were refused before any fault: {failed[0]}")
+            raise AssertionError(f"{len(failed)} records were rejected before any fault: {failed[0]}")
 
     def find_problems(self, bootstrap_servers: str, seed: int) -> list[str]:
         """What is not as it was written."""
@@ -88,7 +88,7 @@ class PreloadedData:
                         end_offsets[key.topic, key.partition] = end
             return len(end_offsets) == len(self._acknowledged)
 
-        wait_for(fetch_end_offsets, END_OFFSETS_SECONDS, "the ends of all partitions")
+        wait_for(fetch_end_offsets, END_OFFSETS_SECONDS, "the end offsets of all partitions")
         problems = [
             f"{topic}/{partition} ends at {end_offsets[topic, partition]}, and {count} records were acknowledged"
             for (topic, partition), count in self._acknowledged.items()
@@ -108,7 +108,7 @@ class PreloadedData:
                 message = consumer.poll(READ_SECONDS)
                 if message is None or message.error() or message.offset() != offset:
                     found = "nothing" if message is None else message.error() or f"offset {message.offset()}"
-                    return [f"{topic}/{partition}: {found} came where offset {offset} was to be read"]
+                    return [f"{topic}/{partition}: expected offset {offset}, got {found}"]
             return []
         finally:
             consumer.close()

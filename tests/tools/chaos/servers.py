@@ -130,7 +130,9 @@ class Servers:
         with self._lock:
             statuses = {id: process.poll() for id, process in self._running.items()}
         return [
-            f"node {id} ended by itself with status {status}" for id, status in statuses.items() if status is not None
+            f"node {id} exited unexpectedly with status {status}"
+            for id, status in statuses.items()
+            if status is not None
         ]
 
     def log(self, id: int) -> str:

@@ -39,7 +39,7 @@ def main() -> int:
         accept_table(table_text)
     problems = [*client_problems(clients), *suite_problems(suites)]
     if not only and table_text != EXPECTED.read_text():
-        problems.append(f"{TABLE} is not what {EXPECTED} says; `--accept` puts the new table there and into {PAGE}")
+        problems.append(f"{TABLE} differs from {EXPECTED}; `--accept` puts the new table there and into {PAGE}")
     for problem in problems:
         print(f"compat: {problem}")
     return 1 if problems else 0

@@ -17,18 +17,18 @@ class Feature:
 
 
 FEATURES = (
-    Feature("produce, consume", ("Writes",)),
-    Feature("follower read", ("Racks", "Pinned")),
-    Feature("consumer group", ("Groups",)),
-    Feature("share group", ("Shares",)),
+    Feature("produce, consume", ("ProduceConsume",)),
+    Feature("follower read", ("RackFollowerReads", "PinnedFollowerReads")),
+    Feature("consumer group", ("ConsumerGroups",)),
+    Feature("share group", ("ShareGroups",)),
     Feature("transaction", ("Transactions",)),
-    Feature("exactly-once copy", ("Copies",)),
-    Feature("admin", ("Administers",)),
-    Feature("SASL", ("LogsIn",)),
-    Feature("certificate", ("Certified",)),
+    Feature("exactly-once copy", ("ExactlyOnceCopy",)),
+    Feature("admin", ("TopicAdmin",)),
+    Feature("SASL", ("SaslAuth",)),
+    Feature("certificate", ("CertificateAuth",)),
 )
 # How a client comes to the follower.
-PASSED_LABELS = {"Racks": "by rack", "Pinned": "by address"}
+PASSED_LABELS = {"RackFollowerReads": "by rack", "PinnedFollowerReads": "by address"}
 
 
 @dataclass

@@ -21,7 +21,7 @@ def server(folder: Path, port: int | None = None, **settings: object) -> Iterato
     """A running server with these broker settings (`_` for `.`); its port. Its log stays in the folder."""
     kafka_port, raft_port = (port or free_ports(1)[0]), free_ports(1)[0]
     if not is_free(kafka_port):
-        raise RuntimeError(f"port {kafka_port}, which the suite insists on, is taken")
+        raise RuntimeError(f"port {kafka_port}, which the suite requires, is in use")
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
     command = [str(SERVER_BINARY), "--node-id", "0"]

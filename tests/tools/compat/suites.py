@@ -54,7 +54,7 @@ class ExternalService:
 
 class SpawnedService:
     def __init__(self, *args, **kwargs):
-        raise RuntimeError("this suite runs against a broker that is there")
+        raise RuntimeError("this suite must run against an external broker")
 """
 RUST_OUTCOMES = {"ok": PASSED, "FAILED": FAILED, "ignored": SKIPPED}
 
@@ -91,7 +91,7 @@ def run_pytest(sources: Path, selection: list[str], environment: dict[str, str],
     outcomes = parse_junit_report(report)
     failed = {test for test, outcome in outcomes.items() if outcome == FAILED}
     if 0 < len(failed) <= KAFKA_PYTHON_RERUNS_MAX:
-        print(f"compat: kafka-python: runs once more what failed: {', '.join(sorted(failed))}")
+        print(f"compat: kafka-python: rerunning failed tests: {', '.join(sorted(failed))}")
         run([*command, "--last-failed"], sources, environment, f"{name}-repeated.log")
         outcomes |= {test: outcome for test, outcome in parse_junit_report(report).items() if test in failed}
     return outcomes

@@ -22,19 +22,21 @@ from .subject import chronik_broker
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m tests.tools.parity", description="chronik beside Apache Kafka.")
+    parser = argparse.ArgumentParser(
+        prog="python -m tests.tools.parity", description="Compare chronik with Apache Kafka."
+    )
     areas = (*AREAS, identities.NAME)
     parser.add_argument("--only", nargs="*", choices=areas, default=areas, metavar="AREA", help=", ".join(areas))
-    parser.add_argument("--record", action="store_true", help="write Kafka's answers into the recording")
+    parser.add_argument("--record", action="store_true", help="save Kafka's results as the recording")
     parser.add_argument("--recorded", action="store_true", help="compare with the recording, without a JVM")
-    parser.add_argument("--kafka", metavar="HOST:PORT", help="ask this Kafka instead of starting one")
+    parser.add_argument("--kafka", metavar="HOST:PORT", help="use this Kafka broker instead of starting one")
     options = parser.parse_args()
     if not (options.recorded or options.kafka) and (tool := missing_tool()):
         print(f"parity: skipped, because {tool} is not installed; install a JDK 17 or newer and Maven")
         return 0
     intentional, problems, count = IntentionalDifferences.read(), [], 0
     if identities.NAME in options.only and not (options.recorded or options.kafka):
-        problems += identities.problems(record=options.record)
+        problems += identities.compare_with_recording(record=options.record)
     for area, kafka, chronik in run_areas(options):
         found = list(differences(area, kafka, chronik))
         count += len(found)
@@ -43,7 +45,7 @@ def main() -> int:
         problems += intentional.problems(area, found)
     for problem in problems:
         print(f"parity: {problem}")
-    print(f"parity: {count} differences, {len(problems)} not as listed")
+    print(f"parity: {count} differences, {len(problems)} unexpected results")
     return 1 if problems else 0
 
 

@@ -118,7 +118,7 @@ class Broker:
         self, configs: Mapping[str, str] | None = None, partitions: int = 1, name: str | None = None
     ) -> str:
         """A new topic whose partitions are all led."""
-        name = name or self.name()
+        name = name or self.unique_name()
         result = self.try_create_topic(name, configs, num_partitions=partitions)
         assert result.error_code == 0, f"{error_name(result)}: {result.error_message}"
         partition_entries = [{"partition_index": number, "timestamp": -1} for number in range(partitions)]

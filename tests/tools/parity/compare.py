@@ -65,7 +65,7 @@ class IntentionalDifferences:
             for pattern in area_patterns
             if not any(fnmatchcase(difference.name, pattern) for difference in found)
         ]
-        return unlisted + [f"{pattern}\n    agrees by now; take it out of on_purpose.toml" for pattern in stale]
+        return unlisted + [f"{pattern}\n    no longer differs; remove it from on_purpose.toml" for pattern in stale]
 
 
 def read_intentional_differences() -> list[dict[str, Any]]:

@@ -102,7 +102,7 @@ class ApacheKafka:
             process = self._process = subprocess.Popen(command, stdout=log, stderr=log)
         wait_for(lambda: process.poll() is not None or self.listeners.are_listening(), START_SECONDS, "Apache Kafka")
         if process.poll() is not None:
-            raise RuntimeError(f"Apache Kafka ended at its start; {FOLDER / 'kafka.log'} says why")
+            raise RuntimeError(f"Apache Kafka exited during startup; see {FOLDER / 'kafka.log'}")
         return process.pid
 
     def end(self, signal: int = SIGKILL) -> None:

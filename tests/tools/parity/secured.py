@@ -78,7 +78,9 @@ class SaslConnection(Broker):
 
     def on_connect(self) -> None:
         statuses = authenticate(self, self._mechanism, *self._tokens)
-        assert all(status.startswith(("NONE", "for ")) for status in statuses), f"{self.user} is not let in: {statuses}"
+        assert all(status.startswith(("NONE", "for ")) for status in statuses), (
+            f"{self.user} failed to authenticate: {statuses}"
+        )
 
 
 def credential(name: str, password: str = PASSWORD, mechanism: str = SHA_256, iterations: int = 4096) -> dict[str, Any]:
@@ -115,7 +117,7 @@ def grant(broker: Broker, name: str, *acls: dict[str, Any]) -> None:
 
 def create_user(broker: Broker, *acls: dict[str, Any], prefix: str = "user") -> SaslConnection:
     """The connection of a new user who has these rights and no others."""
-    name = broker.name(prefix)
+    name = broker.unique_name(prefix)
     _upsert(broker, credential(name))
     grant(broker, name, *acls)
     return SaslConnection(listener_address(broker), name, SHA_256, *scram_tokens(name, PASSWORD))

@@ -23,7 +23,7 @@ class ShareReader:
         self._broker, self.group = broker, broker.unique_name()
         alter(broker, GROUP, self.group, ("share.auto.offset.reset", SET, "earliest"))
         broker.wait_for_metadata()
-        self.topic = broker.topic()
+        self.topic = broker.create_topic()
         produce(broker, self.topic, valid_batch(10))
         self._topic_id = broker.topic_id(self.topic)
         self._member = Member(broker, self.group, in_share_group=True)

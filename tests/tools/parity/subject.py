@@ -53,7 +53,7 @@ def _server_process(settings: Mapping[str, str]) -> Iterator[str]:
                     lambda: process.poll() is not None or listeners.are_listening(), READY_SECONDS, "chronik-server"
                 )
                 if process.poll() is not None:
-                    raise RuntimeError(f"chronik-server ended at its start: {log.read_text()}")
+                    raise RuntimeError(f"chronik-server exited during startup: {log.read_text()}")
                 yield f"{HOST}:{port}"
             finally:
                 process.kill()

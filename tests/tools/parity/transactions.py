@@ -25,7 +25,7 @@ class TransactionalProducer:
 
     def __init__(self, broker: Broker, name: str | None = None, **fields: Any) -> None:
         self.broker = broker
-        self.name = name or broker.name()
+        self.name = name or broker.unique_name()
         identity = init_producer_id(broker, self.name, **fields)
         self.id, self.epoch = identity.producer_id, identity.producer_epoch
         self._sequences: dict[str, int] = {}

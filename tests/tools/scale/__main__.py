@@ -37,8 +37,8 @@ def main() -> int:
         "starts": lambda broker: measure_startup(broker, gigabytes),
         "deletion": lambda broker: measure_deletion(broker, gigabytes / 2),
         "old-reads": lambda broker: measure_cold_reads(broker, gigabytes / 4),
-        "segments": lambda broker: segments(broker, options.segments),
-        "partitions": lambda broker: partitions(broker, options.partitions),
+        "segments": lambda broker: measure_segments(broker, options.segments),
+        "partitions": lambda broker: measure_partitions(broker, options.partitions),
     }
     cluster_measurements: dict[str, Callable[[Nodes], Figures]] = {
         "returning": lambda nodes: measure_catch_up(nodes, gigabytes * 3 / 8),
@@ -99,7 +99,7 @@ def run_on_cluster(
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
-        prog="python -m tests.tools.scale", description="A server with much data, beside Kafka."
+        prog="python -m tests.tools.scale", description="Compares chronik and Apache Kafka on large data sets."
     )
     names = (*BROKER_MEASUREMENTS, *CLUSTER_MEASUREMENTS, "tls")
     parser.add_argument("--only", nargs="*", choices=names, default=names, metavar="NAME", help=", ".join(names))

@@ -28,12 +28,14 @@ def measure_catch_up(nodes: Nodes, gigabytes: float) -> Iterator[tuple[str, str]
     leader = nodes.addresses[partition.leader]
     follower = next(id for id in NODES if id != partition.leader)
     nodes.kill(follower)
-    wait_for(lambda: follower not in partitions_at(leader)[0].in_sync, RETURN_SECONDS, f"node {follower} to be missed")
+    wait_for(
+        lambda: follower not in partitions_at(leader)[0].in_sync, RETURN_SECONDS, f"node {follower} to leave the ISR"
+    )
     write_records(leader, "large", int(gigabytes * 1e9 / len(VALUE)))
     began = time.monotonic()
     nodes.start(follower)
     wait_for(lambda: follower in partitions_at(leader)[0].in_sync, RETURN_SECONDS, f"node {follower} to be in sync")
-    yield f"a node comes back {gigabytes:g} GB behind: until it is in sync", f"{time.monotonic() - began:.0f} s"
+    yield f"catch-up of a node that is {gigabytes:g} GB behind", f"{time.monotonic() - began:.0f} s"
 
 
 def measure_overload(nodes: Nodes, gigabytes: float) -> Iterator[tuple[str, str]]:
@@ -58,7 +60,7 @@ def measure_overload(nodes: Nodes, gigabytes: float) -> Iterator[tuple[str, str]
                 producer.poll(0.05)
     producer.flush()
     leader_changes = sum(partition.leader_epoch for partition in partitions_at(address)) - before
-    label = f"{IN_FLIGHT} requests of {REQUEST_BYTES // 1000} KB at a time: refused, and leaders that moved"
+    label = f"{IN_FLIGHT} requests of {REQUEST_BYTES // 1000} KB in flight: rejected requests, and leader changes"
     yield label, f"{len(failed)} of {count}, and {leader_changes}"
 
 

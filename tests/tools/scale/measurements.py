@@ -64,7 +64,7 @@ def measure_deletion(broker: Broker, gigabytes: float) -> Iterator[tuple[str, st
     broker.start()
     create_topic(broker.address, "small")
     admin = AdminClient({"bootstrap.servers": broker.address})
-    kinds = {"old": "on the disk alone", "wide": f"there in {WIDE_PARTITIONS} partitions", "new": "in memory too"}
+    kinds = {"old": "not cached", "wide": f"not cached, {WIDE_PARTITIONS} partitions", "new": "cached"}
     for topic, description in kinds.items():
         partition_count = WIDE_PARTITIONS if topic == "wide" else 1
         create_topic(broker.address, topic, partition_count)
@@ -72,7 +72,7 @@ def measure_deletion(broker: Broker, gigabytes: float) -> Iterator[tuple[str, st
         if topic != "new":
             evict_from_page_cache(broker.data)
         latency = highest_latency_during(broker, lambda topic=topic: admin.delete_topics([topic])[topic].result())
-        yield f"longest wait of a producer while {gigabytes:g} GB are deleted that are {description}", latency
+        yield f"highest produce latency while {gigabytes:g} GB are deleted ({description})", latency
     memory = bytearray(b"x") * int(gigabytes * 1e9)
     yield "the same while another program frees as much memory", highest_latency_during(broker, memory.clear)
 
@@ -123,9 +123,12 @@ def measure_cold_reads(broker: Broker, gigabytes: float) -> Iterator[tuple[str, 
     label = f"p50 and p99 of a producer while {READERS} consumers read old data from {disk}; without them"
     yield label, f"{format_p50_p99(loaded)}; {format_p50_p99(baseline)}"
     ratios = [quantile(slowed, 0.99) / quantile(alone, 0.99) for slowed, alone in zip(loaded, baseline, strict=True)]
-    yield "that p99 beside the quiet one", f"{median(ratios):.1f} times ({min(ratios):.1f} to {max(ratios):.1f})"
+    yield (
+        "that p99 relative to the p99 without them",
+        f"{median(ratios):.1f} times ({min(ratios):.1f} to {max(ratios):.1f})",
+    )
     seconds = READING_ROUNDS * (WARM_UP_SECONDS + READING_SECONDS)
-    yield "what those consumers read meanwhile", f"{read / seconds / 1e6:.0f} MB/s"
+    yield "throughput of those consumers", f"{read / seconds / 1e6:.0f} MB/s"
 
 
 def measure_segments(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
@@ -138,7 +141,7 @@ def measure_segments(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
         write_records(broker.address, "segments", part)
         cost = (cpu_seconds(pid) - before) / (part * len(VALUE) / 1e9)
         if first in (0, count - part):
-            yield f"cost of 1 GB with {first + part:,} segments", f"{cost:.1f} CPU-s"
+            yield f"CPU time per GB with {first + part:,} segments", f"{cost:.1f} CPU-s"
 
 
 def measure_partitions(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
@@ -160,8 +163,8 @@ def measure_partitions(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
             )
             producer.poll(0)
     producer.flush()
-    yield f"{count:,} partitions written to", "all" if not failed else f"{len(failed)} refused: {failed[0]}"
-    yield "memory of each", f"{(resident_bytes(pid) - baseline_bytes) / count / 1024:.0f} KiB"
+    yield f"{count:,} partitions written to", "all" if not failed else f"{len(failed)} rejected: {failed[0]}"
+    yield "memory per partition", f"{(resident_bytes(pid) - baseline_bytes) / count / 1024:.0f} KiB"
     broker.end(SIGTERM)
     evict_from_page_cache(broker.data)
     began = time.monotonic()
@@ -170,7 +173,7 @@ def measure_partitions(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
     for topic, partition in ((topics[0], 0), (topics[-1], PARTITIONS_PER_TOPIC - 1)):
         wait_until_served(broker, topic, partition)
         seconds.append(f"{time.monotonic() - began:.1f} s")
-    yield "start with them, until the first is served; the last", "; ".join(seconds)
+    yield "restart until the first partition is served; until the last", "; ".join(seconds)
 
 
 def create_topic(

@@ -65,7 +65,7 @@ def measure_overhead(broker: Broker) -> Iterator[tuple[str, str]]:
         # Builds of OpenSSL prefer different curves, and P-384 more than doubles the cost.
         context.set_ecdh_curve("X25519")
         rate = _handshake_rate(pid, broker.listeners.ports[name], context)
-        yield f"full handshakes in a second of the broker's processor time, {key}", f"{rate:,.0f}"
+        yield f"full handshakes per second of broker CPU time, {key}", f"{rate:,.0f}"
 
 
 def _throughput(broker: Broker, pid: int) -> Iterator[tuple[str, str]]:
@@ -92,7 +92,7 @@ def _throughput(broker: Broker, pid: int) -> Iterator[tuple[str, str]]:
         yield f"{operation}: with TLS and plain", f"{' and '.join(rates)} MB/s"
         for party in ("broker", "client"):
             cpu = (f"{sum(getattr(cost, party) for cost in side) / ROUNDS / GIGABYTES:.2f}" for side in sides)
-            yield f"{operation}: the {party}'s processor time for 1 GB, with TLS and plain", f"{' and '.join(cpu)} s"
+            yield f"{operation}: the {party}'s CPU time per GB, with TLS and plain", f"{' and '.join(cpu)} s"
 
 
 def _stopwatch(pid: int) -> Callable[[], Cost]:
@@ -130,7 +130,7 @@ def _read(pid: int, client: dict[str, Any], topic: str) -> Cost:
             message = consumer.poll(TIMEOUT_SECONDS)
             if message is None or message.error():
                 raise RuntimeError(
-                    f"{topic} was not read to its end: {'no answer' if message is None else message.error()}"
+                    f"{topic} was not read to its end: {'timed out' if message is None else message.error()}"
                 )
 
         consumer.list_topics(topic, timeout=TIMEOUT_SECONDS)

@@ -126,7 +126,9 @@ class Admin:
             wait_for(nodes_agree, TIMEOUT_SECONDS, "equal metadata on all nodes")
         except chronik.ClusterTimeoutError as timeout:
             differing = {part: [view[part] for view in views] for part in (views[0] if views else ())}
-            differing = {part: values for part, values in differing.items() if any(one != values[0] for one in values)}
+            differing = {
+                part: values for part, values in differing.items() if any(value != values[0] for value in values)
+            }
             raise AssertionError(f"the nodes differ in {differing}") from timeout
         view, names = views[0], set(self._retention)
         assert {name: view["settings"][TOPIC, name].get("retention.ms") for name in names} == self._retention

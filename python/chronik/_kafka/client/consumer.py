@@ -134,7 +134,8 @@ class Consumer:
             if not self._has_reported_fallback:
                 self._has_reported_fallback = True
                 self._notify(
-                    f"{self._topic}/{partition_id} has no running replica at {self._replica_selector}; leaders serve such partitions"
+                    f"{self._topic}/{partition_id} has no running replica at {self._replica_selector}; "
+                    "leaders serve such partitions"
                 )
         return self._leader(partition_id)
 

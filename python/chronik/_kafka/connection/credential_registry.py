@@ -19,7 +19,7 @@ class Credentials(NamedTuple):
 
     def __repr__(self) -> str:
         # Failed tests print their variables, and reports are published.
-        return f"Login({self.user!r})"
+        return f"Credentials({self.user!r})"
 
 
 _by_address: dict[str, Credentials] = {}

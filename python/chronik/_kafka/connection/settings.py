@@ -87,7 +87,8 @@ class Settings:
             token = read_file(unquote(url.path)).decode("utf-8-sig", "replace").strip()
         if not re.fullmatch("[!-~]+", token):
             raise SettingsError(
-                f"{OAUTHBEARER} needs a token; get one from the identity provider, and set sasl.oauthbearer.token to it "
+                f"{OAUTHBEARER} needs a token; get one from the identity provider, "
+                "and set sasl.oauthbearer.token to it "
                 "or sasl.oauthbearer.token.endpoint.url to file:PATH"
             )
         return token

@@ -167,12 +167,12 @@ mod tests {
         let mut buckets = Buckets::default();
         let quota = quota("a", 100.0);
         assert_eq!(buckets.charge(&quota, 1_000, 0), 0);
-        assert_eq!(buckets.charge(&quota, 50, 0), 500, "half a second's worth is owed");
+        assert_eq!(buckets.charge(&quota, 50, 0), 500, "a deficit of 50 bytes takes 500 ms to refill");
         assert_eq!(buckets.charge(&quota, 0, 300), 200);
-        assert_eq!(buckets.charge(&quota, 100, 1_500), 0, "a second's worth came in");
-        assert_eq!(buckets.charge(&quota, 1_000, 1_000_000), 0, "it never holds more than a window");
+        assert_eq!(buckets.charge(&quota, 100, 1_500), 0, "the bucket has refilled to 100 bytes");
+        assert_eq!(buckets.charge(&quota, 1_000, 1_000_000), 0, "the bucket has refilled to its capacity");
         assert_eq!(buckets.charge(&quota, 1, 1_000_000), 10);
-        assert_eq!(buckets.charge(&quota, 0, 0), 10, "a clock that goes back gives nothing");
+        assert_eq!(buckets.charge(&quota, 0, 0), 10, "a clock that moves backwards adds no tokens");
         assert_eq!(buckets.charge(&quota, usize::MAX, 0), limits::QUOTA_THROTTLE_MS_MAX);
     }
 

@@ -297,7 +297,7 @@ mod tests {
         assert_eq!(node1.missing_nodes(), [node(3)]);
         assert_eq!(deliver_status(&mut node1, &node3, 10), BootstrapAction::BroadcastMembers);
         assert_eq!(node1.disk_status().unwrap().1.len(), 3);
-        assert!(!node1.is_initial_member(), "its first election would fail");
+        assert!(!node1.is_initial_member(), "the initiator must wait until a majority has stored the list");
         assert_eq!(deliver_status(&mut node2, &node1, 0), BootstrapAction::BroadcastAndVote);
         assert_eq!(deliver_status(&mut node1, &node2, 0), BootstrapAction::StartVoting);
         assert!(node1.is_initial_member() && node2.is_initial_member() && !node3.is_initial_member());
@@ -321,12 +321,12 @@ mod tests {
         for other in [&node1, &node3] {
             assert_eq!(deliver_status(&mut node2, other, 10), BootstrapAction::Wait);
         }
-        assert!(node2.missing_nodes().len() == 2, "nobody counts answers but the designated node");
+        assert!(node2.missing_nodes().len() == 2, "only the designated node counts replies");
         for other in [&node2, &node3] {
             assert_eq!(
                 deliver_status(&mut node1, other, 9),
                 BootstrapAction::Wait,
-                "an answer to an earlier incarnation"
+                "a reply to an earlier incarnation is ignored"
             );
         }
         assert_eq!(node1.missing_nodes().len(), 2);

@@ -310,10 +310,10 @@ mod tests {
         view.on_announcement(NodeId(2), 1, 1, &[change(Some(2), 1)]);
         assert_eq!(view.expire_peers(400, 300), vec![]);
         view.record_contact(NodeId(2), 200);
-        assert_eq!(view.expire_peers(500, 300), vec![], "whatever it said shows that it is there");
+        assert_eq!(view.expire_peers(500, 300), vec![], "any message restarts the timeout");
         assert_eq!(view.expire_peers(501, 300), vec![NodeId(2)]);
         view.record_contact(NodeId(2), 501);
-        assert_eq!(view.leader(key), None, "only a heartbeat says what it is now");
+        assert_eq!(view.leader(key), None, "only a heartbeat marks an expired peer as alive");
         assert_eq!(view.live_nodes(), vec![NodeId(1)]);
         assert!(view.on_heartbeat(NodeId(2), 1, 1, 600).came_up);
         assert_eq!(view.leader(key), Some((NodeId(2), LeaderEpoch(1))));
@@ -328,14 +328,14 @@ mod tests {
         assert_eq!(
             view.leader(key),
             Some((NodeId(2), LeaderEpoch(1))),
-            "words may come before the first heartbeat"
+            "an announcement may arrive before the first heartbeat"
         );
         view.on_heartbeat(NodeId(2), 8, 0, 10);
         assert_eq!(view.leader(key), None);
         assert_eq!(
             view.leadership(key).map(|known| known.epoch),
             Some(LeaderEpoch(1)),
-            "epochs never go back"
+            "the leader epoch never decreases"
         );
         view.on_announcement(NodeId(2), 1, 1, &[change(Some(2), 2)]);
         assert_eq!(view.leader(key), Some((NodeId(2), LeaderEpoch(2))));
@@ -349,6 +349,6 @@ mod tests {
         assert!(view.on_heartbeat(NodeId(2), 1, 2, 0).stale, "version 1 never arrived");
         view.on_announcement(NodeId(2), 0, 2, &[change(Some(2), 1)]);
         assert!(!view.on_heartbeat(NodeId(2), 1, 2, 0).stale);
-        assert!(view.on_heartbeat(NodeId(2), 9, 2, 0).stale, "a restarted peer starts from nothing");
+        assert!(view.on_heartbeat(NodeId(2), 9, 2, 0).stale, "a restart resets the received version");
     }
 }

@@ -283,7 +283,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         }
         self.last_request_id += 1;
         let request_id = RequestId(self.last_request_id);
-        assert!(self.waiting.insert(request_id, reply).is_none(), "{request_id:?} was given twice");
+        assert!(self.waiting.insert(request_id, reply).is_none(), "{request_id:?} was assigned twice");
         let output = self.state_machine.handle(request_id, request, inputs);
         self.report_rejection();
         self.process_output(output)
@@ -312,7 +312,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
     fn process_output(&mut self, output: Output<K::Reply>) -> NextStep {
         let has_appends = !output.batches.is_empty();
         for batch in output.batches {
-            assert!(!batch.records.is_empty(), "a coordinator appends a batch without records");
+            assert!(!batch.records.is_empty(), "the coordinator produced an empty batch");
             let Ok(bytes) = encode_batch(&batch, self.shard.runtime.wall_ms()) else {
                 tracing::error!(
                     topic = K::TOPIC.name(),
@@ -370,7 +370,10 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
 
     fn send_replies(&mut self, replies: Vec<(RequestId, K::Reply)>) {
         for (request_id, reply) in replies {
-            assert!(request_id.0 <= self.last_request_id, "{request_id:?} is answered and was never asked");
+            assert!(
+                request_id.0 <= self.last_request_id,
+                "reply to {request_id:?}, which was never assigned"
+            );
             if let Some(waiting) = self.waiting.remove(&request_id) {
                 // Whoever asked may have gone.
                 let _ = waiting.send(reply);
@@ -387,7 +390,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
     fn on_confirmation(&mut self, outcome: ConfirmationResult) -> NextStep {
         let oldest = self.pending.pop_front();
         let PendingOutput { replies, marker_requests, .. } =
-            oldest.expect("an outcome is that of the oldest proof");
+            oldest.expect("a confirmation belongs to the oldest pending output");
         match outcome {
             ConfirmationResult::Confirmed => {
                 self.request_markers(marker_requests);

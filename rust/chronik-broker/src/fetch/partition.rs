@@ -215,7 +215,11 @@ pub(crate) fn serve(
         return final_result(error_with_leader_hint(spec, ErrorCode::OFFSET_OUT_OF_RANGE, Some(&view)));
     }
     let end = visible_end(spec, &view);
-    assert!(end <= view.high_watermark, "what is decided ends at {end}, above {}", view.high_watermark);
+    assert!(
+        end <= view.high_watermark,
+        "visible end offset {end} exceeds the high watermark {}",
+        view.high_watermark
+    );
     let mut data = watermark_data(spec, &view);
     if from < end {
         match host.read(spec.target.key, from, end, limit.max_bytes, limit.at_least_one) {

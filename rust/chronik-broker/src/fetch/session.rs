@@ -308,9 +308,9 @@ mod tests {
         let mut cache = FetchSessionCache::new(7);
         let id = open_session(&mut cache);
         let wrong = cache.begin(&request(id, 2, &[]), 12, false);
-        assert_eq!(wrong.expect_err("refused"), ErrorCode::INVALID_FETCH_SESSION_EPOCH);
+        assert_eq!(wrong.expect_err("rejected"), ErrorCode::INVALID_FETCH_SESSION_EPOCH);
         let unknown = cache.begin(&request(id.wrapping_add(1) & i32::MAX, 1, &[]), 12, false);
-        assert_eq!(unknown.expect_err("refused"), ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
+        assert_eq!(unknown.expect_err("rejected"), ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
     }
 
     #[test]
@@ -336,7 +336,7 @@ mod tests {
             partitions: vec![0, 1],
             ..ForgottenTopic::default()
         }];
-        let plan = cache.begin(&forget, 12, false).expect("answered");
+        let plan = cache.begin(&forget, 12, false).expect("accepted");
         assert_eq!((plan.session, plan.partitions.len()), (SessionKind::Sessionless, 0));
         assert!(cache.sessions.is_empty());
     }

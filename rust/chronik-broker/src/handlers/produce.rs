@@ -156,7 +156,7 @@ async fn start_appends(
         let records = records.get_mut(index).and_then(Option::take);
         start_append(context, image, target, records, options)
     });
-    let reject_absent = |reject_absent| match reject_absent {
+    let reject_absent = |error| match error {
         PartitionLookupError::Unknown(code) => PendingBatch::Rejected(code.into()),
         PartitionLookupError::Unconfirmed => PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
     };
@@ -390,7 +390,7 @@ mod tests {
             assert_eq!(stored, batch);
             stored.as_ptr() == frame.as_ptr()
         };
-        assert!(!shares_frame(499), "copied");
-        assert!(shares_frame(500), "most of the request is this batch: nothing is copied");
+        assert!(!shares_frame(499), "a batch below half of the request must be copied");
+        assert!(shares_frame(500), "a batch of at least half of the request must not be copied");
     }
 }

@@ -327,6 +327,6 @@ mod tests {
         }
         assert_eq!(rules.add(rule(ApiKey::Fetch)).expect_err("invalid"), InterceptionError::TooManyRules);
         send(&rules, 1, ApiKey::Fetch, &[]);
-        rules.add(rule(ApiKey::Fetch)).expect("spent rules free their slots");
+        rules.add(rule(ApiKey::Fetch)).expect("exhausted rules free their slots");
     }
 }

@@ -45,7 +45,7 @@ impl PendingCalls {
         if pending.len() >= limits::PENDING_CALLS_MAX {
             return None;
         }
-        assert!(pending.insert(call_id, sender).is_none(), "two calls have the number {call_id}");
+        assert!(pending.insert(call_id, sender).is_none(), "duplicate call id {call_id}");
         Some((call_id, receiver))
     }
 

@@ -241,7 +241,7 @@ mod tests {
     fn seen_requests_detect_duplicates_in_bounded_memory() {
         let mut seen = SeenRequests::default();
         assert!(seen.insert(NodeId(1), 7) && seen.insert(NodeId(2), 7));
-        assert!(!seen.insert(NodeId(1), 7), "the same call of the same node");
+        assert!(!seen.insert(NodeId(1), 7), "the same call id from the same node is a duplicate");
         for call_id in 0..2 * limits::FORWARDS_REMEMBERED_MAX as u64 {
             seen.insert(NodeId(3), call_id);
         }

@@ -46,7 +46,7 @@ impl ProducerIdAllocator {
                     let previous = self.block.replace(block.clone());
                     assert!(
                         !block.is_empty() && previous.end <= block.start,
-                        "{block:?} was reserved after {previous:?}"
+                        "producer id block {block:?} is empty or not above the previous block {previous:?}"
                     );
                 }
                 other => return Err(ControllerError::from_reply(&other)),

@@ -51,6 +51,6 @@ impl Drop for ConnectionShareSessions {
 
 impl std::fmt::Debug for ConnectionShareSessions {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("SessionTies")
+        f.write_str("ConnectionShareSessions")
     }
 }

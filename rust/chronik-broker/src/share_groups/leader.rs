@@ -200,7 +200,7 @@ fn assert_acquired(acquired: &[AcquiredRange], read: &[LogBatchRange]) {
             .iter()
             .all(|range| first.first <= range.first && range.first <= range.last && range.last <= last.last)
     });
-    assert!(in_order && is_within_read, "acquired {acquired:?} of {read:?}");
+    assert!(in_order && is_within_read, "acquired ranges {acquired:?} are out of order or outside {read:?}");
 }
 
 struct ShareLeader {

@@ -211,12 +211,15 @@ mod tests {
         let mut sessions = ShareSessions::default();
         let plan = sessions.fetch(&share_member("a"), &request(0, &[0, 1, 2]), 10).expect("opens");
         assert_eq!((indexes(&plan), plan.opened_session), (vec![0, 1, 2], Some(1)));
-        let plan = sessions.fetch(&share_member("a"), &request(1, &[]), 10).expect("the next");
+        let plan = sessions.fetch(&share_member("a"), &request(1, &[]), 10).expect("expected epoch");
         assert_eq!((indexes(&plan), plan.opened_session), (vec![1, 2, 0], None));
         let forgotten = ForgottenTopic { topic_id: TopicId(7), partitions: vec![0] };
         let next = ShareFetchRequest { forgotten_topics_data: vec![forgotten], ..request(2, &[3]) };
-        assert_eq!(indexes(&sessions.fetch(&share_member("a"), &next, 10).expect("the next")), [3, 1, 2]);
-        sessions.acknowledge(&share_member("a"), 3).expect("the next");
+        assert_eq!(
+            indexes(&sessions.fetch(&share_member("a"), &next, 10).expect("expected epoch")),
+            [3, 1, 2]
+        );
+        sessions.acknowledge(&share_member("a"), 3).expect("expected epoch");
         assert!(sessions.fetch(&share_member("a"), &request(-1, &[]), 10).expect("closes").closes_session);
     }
 
@@ -239,7 +242,7 @@ mod tests {
             sessions.fetch(&share_member("a"), &with_acknowledgement, 10),
             Err(ErrorCode::INVALID_REQUEST)
         );
-        sessions.fetch(&share_member("a"), &request(1, &[]), 10).expect("it goes on");
+        sessions.fetch(&share_member("a"), &request(1, &[]), 10).expect("the session is still usable");
     }
 
     #[test]
@@ -249,7 +252,8 @@ mod tests {
         let plan = sessions.fetch(&share_member("b"), &request(0, &[0]), 2).expect("opens");
         let full = Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
         assert_eq!(sessions.fetch(&share_member("c"), &request(0, &[0]), 2), full);
-        let again = sessions.fetch(&share_member("b"), &request(0, &[0]), 2).expect("in place of its own");
+        let again =
+            sessions.fetch(&share_member("b"), &request(0, &[0]), 2).expect("replaces the member's session");
         // The connection of the first one ends: the member's new session stays.
         assert_eq!(sessions.close(&share_member("b"), plan.opened_session), None);
         assert_eq!(sessions.close(&share_member("b"), again.opened_session), Some(false));
@@ -259,7 +263,7 @@ mod tests {
             sessions.fetch(&share_member("a"), &request(0, &many), 2),
             Err(ErrorCode::INVALID_REQUEST)
         );
-        sessions.fetch(&share_member("a"), &request(0, &many[1..]), 2).expect("as many as may be");
+        sessions.fetch(&share_member("a"), &request(0, &many[1..]), 2).expect("exactly at the limit");
     }
 
     #[test]

@@ -128,7 +128,7 @@ fn legacy_alter_configs_replaces_the_whole_configuration() {
     assert_eq!(
         describe_config(&mut cluster, 2, TOPIC, "t", "segment.ms").1,
         DEFAULT,
-        "what is not named is gone"
+        "omitted keys are reset"
     );
     let flush = describe_config(&mut cluster, 1, BROKER, "1", "log.flush.interval.messages");
     assert_eq!(flush, (value("4711"), DYNAMIC_BROKER));

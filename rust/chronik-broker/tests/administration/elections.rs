@@ -39,7 +39,7 @@ fn elect(
 
 fn preferred_replica(cluster: &TestCluster, key: PartitionKey) -> NodeId {
     let image = cluster.node(NodeId(1)).broker.node().image();
-    image.assignment(key).expect("there").replicas[0]
+    image.assignment(key).expect("the partition exists").replicas[0]
 }
 
 /// Takes the leadership away from the preferred replica; gives the partition's key and who should lead.
@@ -47,8 +47,13 @@ fn displace_preferred_leader(cluster: &mut TestCluster, topic: &str) -> (Partiti
     let key = cluster.key(topic, 0);
     let preferred = preferred_replica(cluster, key);
     assert_eq!(cluster.leader(key), Some(preferred));
-    let other = *cluster.nodes.keys().find(|node| **node != preferred).expect("another");
-    cluster.node(preferred).host.borrow_mut().transfer_leader(key, other).expect("it leads");
+    let other = *cluster.nodes.keys().find(|node| **node != preferred).expect("another node");
+    cluster
+        .node(preferred)
+        .host
+        .borrow_mut()
+        .transfer_leader(key, other)
+        .expect("the preferred replica leads");
     cluster.wait_for("another leader", |cluster| cluster.leader(key) == Some(other));
     (key, preferred)
 }
@@ -60,9 +65,9 @@ fn preferred_election_restores_the_preferred_leader_through_any_node() {
         cluster.create_topic("t", 1, &[]);
         let (key, preferred) = displace_preferred_leader(&mut cluster, "t");
         let outcome = elect(&mut cluster, NodeId(node), PREFERRED, Some(&[("t", 0)]));
-        assert_eq!(outcome, [("t".to_owned(), 0, ErrorCode::NONE)], "asked {node}");
+        assert_eq!(outcome, [("t".to_owned(), 0, ErrorCode::NONE)], "node {node}");
         let known = cluster.node(NodeId(node)).broker.node().view(|view| view.leader(key));
-        assert_eq!(known.map(|(leader, _)| leader), Some(preferred), "asked {node}");
+        assert_eq!(known.map(|(leader, _)| leader), Some(preferred), "node {node}");
         let again = elect(&mut cluster, NodeId(node), PREFERRED, Some(&[("t", 0)]));
         assert_eq!(again, [("t".to_owned(), 0, ErrorCode::ELECTION_NOT_NEEDED)]);
     }
@@ -73,8 +78,9 @@ fn node_with_full_disk_resigns_leaderships_and_is_ineligible_until_space_is_free
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 3, &[]);
     let full = cluster.leader(PartitionKey::META).expect("a controller");
-    let partition =
-        (0..3).find(|index| preferred_replica(&cluster, cluster.key("t", *index)) == full).expect("one each");
+    let partition = (0..3)
+        .find(|index| preferred_replica(&cluster, cluster.key("t", *index)) == full)
+        .expect("each node is preferred for one partition");
     let keys = [PartitionKey::META, cluster.key("t", partition)];
     cluster.advance_ms(1_000);
     let disk = cluster.node(full).disk.clone();
@@ -116,7 +122,7 @@ fn impossible_elections_get_kafka_error_codes() {
     let (key, preferred) = displace_preferred_leader(&mut cluster, "t");
     let leader = cluster.leader(key).expect("a leader");
     cluster.kill(preferred);
-    cluster.wait_for("its death to be known", |cluster| {
+    cluster.wait_for("the leader to detect the failure", |cluster| {
         !cluster.node(leader).broker.node().view(|view| view.is_alive(preferred))
     });
     let outcome = elect(&mut cluster, leader, PREFERRED, Some(&[("t", 0)]));

@@ -43,7 +43,7 @@ fn finalized_features_match_the_advertised_apis_and_cannot_be_changed() {
         .collect();
     assert_eq!(finalized, expected);
     assert_eq!(versions.supported_features.len(), expected.len());
-    assert!(versions.finalized_features_epoch >= 0, "or clients would not believe the list");
+    assert!(versions.finalized_features_epoch >= 0, "clients ignore features with a negative epoch");
 
     let invalid = ErrorCode::INVALID_UPDATE_VERSION;
     for (feature, level, code) in [

@@ -44,7 +44,7 @@ fn describe_log_dirs_lists_every_replica_with_its_size() {
     for version in 1..=5 {
         let after = sizes(&mut cluster, version, Some(vec![requested.clone()]));
         let t0 = ("t".to_owned(), 0);
-        assert_eq!(after.len(), 1, "only what was asked about and is here");
+        assert_eq!(after.len(), 1, "only requested partitions that this node hosts");
         assert!(after[&t0] >= before[&t0] + 1_000, "{before:?} {after:?}");
     }
 }

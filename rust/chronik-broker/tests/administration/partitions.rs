@@ -36,7 +36,7 @@ fn new_partitions_have_leaders_known_to_every_node_and_accept_records() {
         let newest = cluster.key("t", count - 1);
         for (node, state) in &cluster.nodes {
             let leader = state.broker.node().view(|view| view.leader(newest));
-            assert!(leader.is_some(), "node {node} knows the leader when the answer comes");
+            assert!(leader.is_some(), "node {node} knows the leader when the response arrives");
         }
     }
     let newest = cluster.key("t", 4);
@@ -58,7 +58,7 @@ fn manual_replica_assignment_is_used() {
     cluster.create_topic("t", 1, &[]);
     assert_eq!(create_partitions(&mut cluster, 1, 3, ("t", 2, Some(&[&[3, 1, 2]])), false), ErrorCode::NONE);
     let key = cluster.key("t", 1);
-    assert_eq!(cluster.leader(key), Some(NodeId(3)), "the first one leads");
+    assert_eq!(cluster.leader(key), Some(NodeId(3)), "the first replica leads");
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn validate_only_reports_the_result_and_changes_nothing() {
     assert_eq!(create_partitions(&mut cluster, 2, 3, ("t", 3, None), true), ErrorCode::NONE);
     assert_eq!(create_partitions(&mut cluster, 2, 3, ("t", 2, None), true), ErrorCode::INVALID_PARTITIONS);
     let image = cluster.node(NodeId(2)).broker.node().image();
-    assert_eq!(image.topic("t").expect("there").partitions.len(), 2);
+    assert_eq!(image.topic("t").expect("the topic exists").partitions.len(), 2);
 }
 
 #[test]

@@ -39,7 +39,7 @@ fn every_node_returns_the_leaders_view_of_the_quorum() {
 fn isolated_voter_is_reported_as_lagging() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let leader = cluster.leader(PartitionKey::META).expect("a leader");
-    let isolated = *cluster.nodes.keys().find(|node| **node != leader).expect("another");
+    let isolated = *cluster.nodes.keys().find(|node| **node != leader).expect("another node");
     cluster.isolate(isolated);
     let broker = cluster.node(leader).broker.clone();
     let deadline_ms = cluster.now_ms() + 5_000;
@@ -77,6 +77,6 @@ fn unregister_rejects_a_broker_with_replicas_and_an_unknown_broker() {
         let response = cluster.call(NodeId(1), 0, &UnregisterBrokerRequest { broker_id: node });
         response.error_code
     };
-    assert_eq!(unregister(3), ErrorCode::INVALID_REQUEST, "it holds a replica");
+    assert_eq!(unregister(3), ErrorCode::INVALID_REQUEST, "node 3 hosts a replica");
     assert_eq!(unregister(7), ErrorCode::BROKER_ID_NOT_REGISTERED);
 }

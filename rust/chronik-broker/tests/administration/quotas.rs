@@ -93,11 +93,11 @@ fn quotas_set_at_one_node_are_described_at_every_node() {
             Ok(entities.into_iter().map(|(entity, sum)| (entity.to_owned(), sum)).collect())
         };
         let (a, both) = (("client-id=a", 1.0), ("user=u,client-id=a", 4.0));
-        assert_eq!(describe(&[], false).expect("shown").len(), 4);
+        assert_eq!(describe(&[], false).expect("a valid filter").len(), 4);
         assert_eq!(describe(&[("client-id", 0, Some("a"))], true), text(vec![a]));
-        assert_eq!(describe(&[("client-id", 0, Some("a"))], false).expect("shown").len(), 2);
+        assert_eq!(describe(&[("client-id", 0, Some("a"))], false).expect("a valid filter").len(), 2);
         assert_eq!(describe(&[("client-id", 1, None)], true), text(vec![("client-id=<default>", 2.0)]));
-        assert_eq!(describe(&[("client-id", 2, None)], true).expect("shown").len(), 2);
+        assert_eq!(describe(&[("client-id", 2, None)], true).expect("a valid filter").len(), 2);
         assert_eq!(describe(&[("user", 2, None), ("client-id", 2, None)], true), text(vec![both]));
         assert_eq!(describe(&[("cow", 2, None)], true), Err(ErrorCode::UNSUPPORTED_VERSION));
         let invalid: [&[(&str, i8, Option<&str>)]; 6] = [
@@ -115,19 +115,23 @@ fn quotas_set_at_one_node_are_described_at_every_node() {
     let remove = || vec![entry(&[("client-id", Some("a"))], &[("producer_byte_rate", None)])];
     assert_eq!(alter_quotas(&mut cluster, 1, remove(), true), [none]);
     assert_eq!(
-        describe_quotas(&mut cluster, 1, &[], false).expect("shown").len(),
+        describe_quotas(&mut cluster, 1, &[], false).expect("a valid filter").len(),
         4,
-        "that was only a check"
+        "validate_only removes nothing"
     );
     assert_eq!(alter_quotas(&mut cluster, 1, remove(), false), [none]);
-    assert_eq!(describe_quotas(&mut cluster, 3, &[], false).expect("shown").len(), 3);
+    assert_eq!(describe_quotas(&mut cluster, 3, &[], false).expect("a valid filter").len(), 3);
 }
 
 /// The time to wait that a produce of some bytes is answered with.
 fn throttled_produce(cluster: &mut TestCluster, node: NodeId, bytes: usize) -> i32 {
     let request = produce_request("t", 0, single_record(&"x".repeat(bytes)), -1, 1_000);
     let response = cluster.call(node, 9, &request);
-    assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE, "it is stored");
+    assert_eq!(
+        response.responses[0].partition_responses[0].error_code,
+        ErrorCode::NONE,
+        "the record is appended"
+    );
     response.throttle_time_ms
 }
 
@@ -144,19 +148,22 @@ fn cluster_with_quotas(quotas: &[EntryData]) -> (TestCluster, NodeId) {
 fn producer_over_quota_gets_a_throttle_time_and_its_connection_is_delayed() {
     let rate = entry(&[("client-id", Some(CLIENT))], &[("producer_byte_rate", Some(1_000.0))]);
     let (mut cluster, leader) = cluster_with_quotas(&[rate]);
-    assert_eq!(throttled_produce(&mut cluster, leader, 9_000), 0, "ten seconds' worth may come at once");
+    assert_eq!(throttled_produce(&mut cluster, leader, 9_000), 0, "a burst of ten seconds' quota is allowed");
     let wait_ms = throttled_produce(&mut cluster, leader, 5_000);
     assert!((4_000..5_000).contains(&wait_ms), "{wait_ms}");
     // A connection of its own, to see that it is the connection that waits.
     let connection = connection(false);
     let produce = produce_request("t", 0, single_record(&"x".repeat(1_000)), -1, 1_000);
     let first = cluster.start_request_on(&connection, leader, 9, &produce);
-    let throttle_ms = cluster.run(first).expect("open").expect("an answer").throttle_time_ms;
-    assert!(throttle_ms > wait_ms, "the debt grows: {throttle_ms}");
+    let throttle_ms = cluster.run(first).expect("open").expect("a response").throttle_time_ms;
+    assert!(throttle_ms > wait_ms, "the throttle time grows: {throttle_ms}");
     let sent_at_ms = cluster.now_ms();
     let second = cluster.start_request_on(&connection, leader, 9, &produce);
-    cluster.run(second).expect("open").expect("an answer");
-    assert!(cluster.now_ms() - sent_at_ms >= throttle_ms as u64, "nothing is read before the time is over");
+    cluster.run(second).expect("open").expect("a response");
+    assert!(
+        cluster.now_ms() - sent_at_ms >= throttle_ms as u64,
+        "the next request waits for the throttle time"
+    );
 }
 
 #[test]
@@ -164,7 +171,11 @@ fn consumer_over_quota_is_throttled_and_a_fetch_is_capped_at_one_quota_window() 
     let rate = entry(&[("client-id", None)], &[("consumer_byte_rate", Some(100.0))]);
     let (mut cluster, leader) = cluster_with_quotas(&[rate]);
     for _ in 0..4 {
-        assert_eq!(throttled_produce(&mut cluster, leader, 700), 0, "producing is another matter");
+        assert_eq!(
+            throttled_produce(&mut cluster, leader, 700),
+            0,
+            "a fetch quota does not throttle produces"
+        );
     }
     let fetch = |cluster: &mut TestCluster| -> (usize, i32) {
         let request: FetchRequest = fetch_request("t", 0, 0);
@@ -175,7 +186,7 @@ fn consumer_over_quota_is_throttled_and_a_fetch_is_capped_at_one_quota_window() 
     assert!((700..=1_000).contains(&bytes), "{bytes}: no more than a window");
     assert_eq!(wait_ms, 0);
     let (again, wait_ms) = fetch(&mut cluster);
-    assert_eq!(again, bytes, "the records come all the same");
+    assert_eq!(again, bytes, "a throttled fetch still returns records");
     assert!(wait_ms > 0);
 }
 
@@ -200,14 +211,14 @@ fn partition_mutations_over_quota_are_rejected_or_throttled() {
     assert_eq!(
         create_topic(&mut cluster, 7, "a", 11),
         (ErrorCode::NONE, 0),
-        "a window's worth may come at once"
+        "a burst of one window's quota is allowed"
     );
     assert_eq!(
         create_topic(&mut cluster, 7, "a", 100).0,
         ErrorCode::TOPIC_ALREADY_EXISTS,
-        "that costs nothing"
+        "a failed creation uses no quota"
     );
-    assert_eq!(create_topic(&mut cluster, 7, "b", 2), (ErrorCode::NONE, 0), "the account is even still");
+    assert_eq!(create_topic(&mut cluster, 7, "b", 2), (ErrorCode::NONE, 0), "the quota is not yet exceeded");
     let (code, wait_ms) = create_topic(&mut cluster, 7, "c", 1);
     assert!(code == exceeded && (1_000..=2_000).contains(&wait_ms), "{code} {wait_ms}");
     let grow = |version: i16, cluster: &mut TestCluster| {
@@ -244,14 +255,14 @@ fn most_specific_quota_applies_and_usage_is_tracked_per_client() {
         produce_quota(&[("client-id", Some(CLIENT))], 10.0),
         produce_quota(&[("user", None), ("client-id", None)], 1_000.0),
     ]);
-    assert_eq!(throttled_produce(&mut cluster, leader, 8_000), 0, "a quota with a user comes first");
+    assert_eq!(throttled_produce(&mut cluster, leader, 8_000), 0, "a quota with a user takes precedence");
     assert!(throttled_produce(&mut cluster, leader, 8_000) > 0);
     let request = produce_request("t", 0, single_record(&"x".repeat(8_000)), -1, 1_000);
     let chunks = request_frame(9, 7, Some("other"), &request).expect("encodes");
     let frame = Bytes::from(chunks.concat()).slice(4..);
     let broker = cluster.node(leader).broker.clone();
     let result = cluster.run(async move { broker.handle(&connection(false), frame).await });
-    let chunks = result.expect("open").expect("an answer");
+    let chunks = result.expect("open").expect("a response");
     let (_, response) = decode_response::<ProduceRequest>(Bytes::from(chunks.concat()), 9).expect("decodes");
-    assert_eq!(response.throttle_time_ms, 0, "another client starts even");
+    assert_eq!(response.throttle_time_ms, 0, "another client has used no quota");
 }

@@ -43,9 +43,13 @@ fn delete_records_advances_the_log_start_offset_at_every_replica() {
     let (mut cluster, leader, follower) = cluster(5);
     assert_eq!(delete_records(&mut cluster, leader, "t", 0, 3), (ErrorCode::NONE, 3));
     assert_eq!(cluster.list_offset(leader, "t", -2), (ErrorCode::NONE, 3));
-    assert_eq!(cluster.list_offset(follower, "t", -2), (ErrorCode::NONE, 3), "a follower's read is no older");
+    assert_eq!(cluster.list_offset(follower, "t", -2), (ErrorCode::NONE, 3), "the follower is not stale");
     assert_eq!(cluster.fetch(follower, "t", 2, 0).error_code, ErrorCode::OFFSET_OUT_OF_RANGE);
-    assert_eq!(delete_records(&mut cluster, leader, "t", 0, 1), (ErrorCode::NONE, 3), "it never moves back");
+    assert_eq!(
+        delete_records(&mut cluster, leader, "t", 0, 1),
+        (ErrorCode::NONE, 3),
+        "the log start never moves back"
+    );
     assert_eq!(
         delete_records(&mut cluster, leader, "t", 0, -1),
         (ErrorCode::NONE, 5),
@@ -96,7 +100,7 @@ fn invalid_requests_get_kafka_error_codes() {
 fn pinned_address_forwards_delete_records_to_the_leader() {
     let (mut cluster, _, follower) = cluster(3);
     let pending = cluster.start_request(follower, true, 2, &request("t", 0, 2));
-    let response = cluster.run(pending).expect("the connection stays open").expect("an answer");
+    let response = cluster.run(pending).expect("the connection stays open").expect("a response");
     let result = &response.topics[0].partitions[0];
     assert_eq!((result.error_code, result.low_watermark), (ErrorCode::NONE, 2));
 }

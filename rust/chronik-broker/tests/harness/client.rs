@@ -36,7 +36,7 @@ impl TestCluster {
         let broker = self.node(NodeId(1)).broker.clone();
         let deadline_ms = self.now_ms() + 5_000;
         let ready = self.run(async move {
-            let reply = broker.call_controller(action, deadline_ms).await.expect("the controller answers");
+            let reply = broker.call_controller(action, deadline_ms).await.expect("the controller responds");
             let ReplyBody::TopicsCreated(created) = &reply.body else { panic!("{reply:?}") };
             assert!(created.iter().all(|(_, result)| result.is_ok()), "{created:?}");
             broker.await_topics(reply.offset, &[id], deadline_ms).await

@@ -137,7 +137,7 @@ impl TestCluster {
     pub fn wait_for(&mut self, what: &str, mut condition: impl FnMut(&TestCluster) -> bool) {
         let deadline_ms = self.now_ms() + WAIT_TIMEOUT_MS;
         while !condition(self) {
-            assert!(self.now_ms() < deadline_ms, "waited in vain for {what}");
+            assert!(self.now_ms() < deadline_ms, "timed out waiting for {what}");
             self.step();
         }
     }
@@ -150,7 +150,7 @@ impl TestCluster {
             if let Poll::Ready(value) = future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
                 return value;
             }
-            assert!(self.now_ms() < deadline_ms, "a request was never answered");
+            assert!(self.now_ms() < deadline_ms, "timed out waiting for a future to complete");
             self.step();
         }
     }
@@ -213,7 +213,7 @@ impl TestCluster {
     /// Asks and waits for the answer.
     pub fn call<R: Request>(&mut self, node: NodeId, version: i16, request: &R) -> R::Response {
         let pending = self.start_request(node, false, version, request);
-        self.run(pending).expect("the connection stays open").expect("there is an answer")
+        self.run(pending).expect("the connection stays open").expect("a response")
     }
 
     /// The node that leads a partition, as node 1 knows it.
@@ -319,7 +319,7 @@ impl TestCluster {
     pub fn start_error(&self, node: NodeId) -> ReplicaError {
         let disk = self.down[&node].clone();
         let started = try_start_node(node, &self.initial_members, &self.time, &self.options, 1, disk);
-        started.err().expect("the node does not start")
+        started.err().expect("the node fails to start")
     }
 
     /// Restarts a node, running or not, with this release or as a stand-in for release 0.1.
@@ -356,7 +356,7 @@ impl TestCluster {
     pub fn add_node(&mut self, node: NodeId) {
         self.down.insert(node, MemDisk::new());
         self.restart(node);
-        self.wait_for("the new node to be registered and to know of it", |cluster| {
+        self.wait_for("the new node to apply its own registration", |cluster| {
             cluster.node(node).broker.node().image().brokers.contains_key(&node)
         });
     }

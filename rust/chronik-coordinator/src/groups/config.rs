@@ -297,8 +297,8 @@ mod tests {
             ("group.consumer.migration.policy", "upgrade"),
         ]);
         assert_eq!(config.classic.members_max, 2);
-        assert_eq!(config.consumer_heartbeat_interval_ms("g"), 5_000, "the lower bound still holds");
-        assert_eq!(config.consumer_session_timeout_ms("g"), 60_000, "so does the upper one");
+        assert_eq!(config.consumer_heartbeat_interval_ms("g"), 5_000, "clamped to the minimum");
+        assert_eq!(config.consumer_session_timeout_ms("g"), 60_000, "clamped to the maximum");
         assert_eq!(config.consumer.assignors, ["range"]);
         assert!(config.consumer.migration.allows_upgrade() && !config.consumer.migration.allows_downgrade());
     }

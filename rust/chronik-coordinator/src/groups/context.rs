@@ -48,7 +48,9 @@ impl Context<'_> {
     /// Appends an offset as part of a transaction, and applies it to our own copy of the hard state.
     pub(crate) fn write_in_transaction(&mut self, transaction: OpenTransaction, record: GroupRecord) {
         self.append(&record, Some(transaction));
-        self.state.apply_record(record, Some(transaction)).expect("only offsets come here");
+        self.state
+            .apply_record(record, Some(transaction))
+            .expect("only offset records are written in a transaction");
     }
 
     fn append(&mut self, record: &GroupRecord, transaction: Option<OpenTransaction>) {

@@ -106,7 +106,10 @@ impl Coordinator for Groups {
             share::restart_timers(ctx);
             streams::restart_timers(ctx);
         });
-        assert!(started.batches.is_empty() && started.replies.is_empty(), "becoming active writes nothing");
+        assert!(
+            started.batches.is_empty() && started.replies.is_empty(),
+            "activation must not produce records or replies"
+        );
         groups
     }
 

@@ -125,6 +125,6 @@ mod tests {
         assert!(!others.intersects(&right));
         assert_eq!(others.union(&right), left);
         assert_eq!(Partitions::from_record(&left.to_record()), left);
-        assert!(Partitions::from_lists([(a, &[][..])]).is_empty(), "a topic without partitions is none");
+        assert!(Partitions::from_lists([(a, &[][..])]).is_empty(), "a topic without partitions is omitted");
     }
 }

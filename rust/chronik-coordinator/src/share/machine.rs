@@ -79,7 +79,7 @@ impl ShareCoordinator {
         let mut output = Output::default();
         for record in records {
             let encoded = record.encode();
-            self.state.apply_record(record).expect("an update is made of a state that there is");
+            self.state.apply_record(record).expect("updates are written only for existing state");
             output.batches.push(CoordinatorBatch { records: vec![encoded], transaction: None });
         }
         output

@@ -57,13 +57,13 @@ impl TestCoordinator {
         );
         for batch in output.batches {
             for record in batch.records {
-                self.log.apply(&record, Offset(0), 0, None).expect("a record of ours");
-                self.records.push(ShareRecord::decode(&record).expect("a record of ours"));
+                self.log.apply(&record, Offset(0), 0, None).expect("the record applies");
+                self.records.push(ShareRecord::decode(&record).expect("the record decodes"));
             }
         }
         assert_eq!(&self.log, self.machine.state());
         assert_eq!(ShareStates::restore(&self.log.snapshot()), Ok(self.log.clone()));
-        let [(replied_id, reply)] = &output.replies[..] else { panic!("one answer") };
+        let [(replied_id, reply)] = &output.replies[..] else { panic!("expected exactly one reply") };
         assert_eq!(*replied_id, request_id);
         reply.clone()
     }
@@ -101,16 +101,16 @@ impl TestCoordinator {
 #[test]
 fn a_state_is_initialized_read_written_and_read_again() {
     let mut coordinator = TestCoordinator::new(500);
-    assert_eq!(coordinator.read(1), Err(ErrorCode::INVALID_REQUEST), "never begun");
+    assert_eq!(coordinator.read(1), Err(ErrorCode::INVALID_REQUEST), "not initialized");
     assert_eq!(coordinator.write(0, 1, 0, vec![]), Err(ErrorCode::INVALID_REQUEST));
     assert_eq!(coordinator.summary().start, Offset(-1));
     assert_eq!(coordinator.initialize(0, -1), Ok(ShareResponse::Done));
-    let persisted = coordinator.read(3).expect("begun");
+    let persisted = coordinator.read(3).expect("the state is initialized");
     assert_eq!(persisted, SharePartitionState { state_epoch: 0, start: Offset(-1), batches: vec![] });
-    coordinator.write(0, 3, 10, vec![]).expect("the leader's");
-    coordinator.write(0, 3, 10, vec![acknowledged(12, 14)]).expect("the leader's");
-    coordinator.write(0, 3, 13, vec![acknowledged(16, 16)]).expect("the leader's");
-    let persisted = coordinator.read(3).expect("begun");
+    coordinator.write(0, 3, 10, vec![]).expect("the epochs are current");
+    coordinator.write(0, 3, 10, vec![acknowledged(12, 14)]).expect("the epochs are current");
+    coordinator.write(0, 3, 13, vec![acknowledged(16, 16)]).expect("the epochs are current");
+    let persisted = coordinator.read(3).expect("the state is initialized");
     let batches = vec![acknowledged(13, 14), acknowledged(16, 16)];
     assert_eq!(persisted, SharePartitionState { state_epoch: 0, start: Offset(13), batches });
     let leader_epoch = LeaderEpoch(3);
@@ -121,35 +121,35 @@ fn a_state_is_initialized_read_written_and_read_again() {
 #[test]
 fn read_fences_earlier_leaders() {
     let mut coordinator = TestCoordinator::new(500);
-    coordinator.initialize(0, 0).expect("new");
-    coordinator.read(3).expect("begun");
+    coordinator.initialize(0, 0).expect("initialization succeeds");
+    coordinator.read(3).expect("the state is initialized");
     coordinator.read(5).expect("a newer leader");
     assert_eq!(coordinator.read(4), Err(ErrorCode::FENCED_LEADER_EPOCH));
     assert_eq!(coordinator.write(0, 3, 5, vec![]), Err(ErrorCode::FENCED_LEADER_EPOCH));
     assert_eq!(coordinator.summary().start, Offset(0));
-    coordinator.write(0, 5, 5, vec![]).expect("the leader's");
+    coordinator.write(0, 5, 5, vec![]).expect("the epochs are current");
     // Whoever is no leader reads without fencing anybody.
-    coordinator.read(-1).expect("begun");
-    coordinator.write(0, 5, 6, vec![]).expect("the leader's");
+    coordinator.read(-1).expect("the state is initialized");
+    coordinator.write(0, 5, 6, vec![]).expect("the epochs are current");
 }
 
 #[test]
 fn reinitialization_fences_writes_with_the_old_state_epoch() {
     let mut coordinator = TestCoordinator::new(500);
-    coordinator.initialize(4, 0).expect("new");
-    coordinator.read(3).expect("begun");
-    coordinator.write(4, 3, 5, vec![acknowledged(7, 8)]).expect("the leader's");
+    coordinator.initialize(4, 0).expect("initialization succeeds");
+    coordinator.read(3).expect("the state is initialized");
+    coordinator.write(4, 3, 5, vec![acknowledged(7, 8)]).expect("the epochs are current");
     assert_eq!(coordinator.initialize(3, 0), Err(ErrorCode::FENCED_STATE_EPOCH));
     // Begun by whoever came second: nothing is lost.
     let before = coordinator.records.len();
     for state_epoch in [4, -1, 5, 3] {
-        coordinator.initialize(state_epoch, -1).expect("it is there");
+        coordinator.initialize(state_epoch, -1).expect("the state exists");
     }
-    coordinator.initialize(4, 5).expect("it is there");
+    coordinator.initialize(4, 5).expect("the state exists");
     assert_eq!((coordinator.records.len(), coordinator.summary().start), (before, Offset(5)));
-    coordinator.initialize(5, 2).expect("anew");
+    coordinator.initialize(5, 2).expect("reinitialization succeeds");
     assert_eq!(coordinator.write(4, 3, 9, vec![]), Err(ErrorCode::FENCED_STATE_EPOCH));
-    let persisted = coordinator.read(3).expect("begun");
+    let persisted = coordinator.read(3).expect("the state is initialized");
     assert_eq!(persisted, SharePartitionState { state_epoch: 5, start: Offset(2), batches: vec![] });
     assert_eq!(coordinator.read(2), Err(ErrorCode::FENCED_LEADER_EPOCH), "leaders stay fenced");
 }
@@ -157,26 +157,28 @@ fn reinitialization_fences_writes_with_the_old_state_epoch() {
 #[test]
 fn duplicate_and_late_writes_change_nothing() {
     let mut coordinator = TestCoordinator::new(500);
-    coordinator.initialize(0, 0).expect("new");
-    coordinator.read(1).expect("begun");
-    coordinator.write(0, 1, 0, vec![acknowledged(2, 3)]).expect("the leader's");
-    coordinator.write(0, 1, 5, vec![]).expect("the leader's");
+    coordinator.initialize(0, 0).expect("initialization succeeds");
+    coordinator.read(1).expect("the state is initialized");
+    coordinator.write(0, 1, 0, vec![acknowledged(2, 3)]).expect("the epochs are current");
+    coordinator.write(0, 1, 5, vec![]).expect("the epochs are current");
     let before = coordinator.records.len();
-    coordinator.write(0, 1, 0, vec![acknowledged(2, 3)]).expect("the same again");
+    coordinator.write(0, 1, 0, vec![acknowledged(2, 3)]).expect("a duplicate write is accepted");
     let state = DeliveryState::Available;
     coordinator
         .write(0, 1, 0, vec![StateBatch { state, delivery_count: 1, ..acknowledged(2, 3) }])
-        .expect("late");
+        .expect("a late write is accepted");
     assert_eq!((coordinator.records.len(), coordinator.summary().start), (before, Offset(5)));
 }
 
 #[test]
 fn snapshot_is_written_after_the_configured_number_of_updates() {
     let mut coordinator = TestCoordinator::new(3);
-    coordinator.initialize(0, 0).expect("new");
-    coordinator.read(1).expect("begun");
+    coordinator.initialize(0, 0).expect("initialization succeeds");
+    coordinator.read(1).expect("the state is initialized");
     for offset in 0..10 {
-        coordinator.write(0, 1, 0, vec![acknowledged(2 * offset, 2 * offset)]).expect("the leader's");
+        coordinator
+            .write(0, 1, 0, vec![acknowledged(2 * offset, 2 * offset)])
+            .expect("the epochs are current");
     }
     let is_snapshot: Vec<bool> =
         coordinator.records.iter().map(|record| matches!(record, ShareRecord::Snapshot(..))).collect();
@@ -190,7 +192,7 @@ fn snapshot_is_written_after_the_configured_number_of_updates() {
 fn delete_removes_the_state_and_later_writes_fail() {
     let mut coordinator = TestCoordinator::new(500);
     assert_eq!(coordinator.send(ShareCall::Delete), Ok(ShareResponse::Done), "nothing to delete");
-    coordinator.initialize(0, 0).expect("new");
+    coordinator.initialize(0, 0).expect("initialization succeeds");
     assert_eq!(coordinator.send(ShareCall::Delete), Ok(ShareResponse::Done));
     assert!(coordinator.log.is_empty());
     assert_eq!(coordinator.write(0, 1, 0, vec![]), Err(ErrorCode::INVALID_REQUEST));
@@ -201,7 +203,7 @@ fn invalid_requests_are_rejected() {
     let mut coordinator = TestCoordinator::new(500);
     assert_eq!(coordinator.initialize(0, -2), Err(ErrorCode::INVALID_REQUEST));
     assert_eq!(coordinator.initialize(-2, 0), Err(ErrorCode::INVALID_REQUEST));
-    coordinator.initialize(0, 0).expect("new");
+    coordinator.initialize(0, 0).expect("initialization succeeds");
     for batches in [vec![acknowledged(5, 4)], vec![acknowledged(-1, 4)]] {
         assert_eq!(coordinator.write(0, 1, 0, batches), Err(ErrorCode::INVALID_REQUEST));
     }
@@ -234,12 +236,12 @@ fn at_the_size_limit_only_writes_that_grow_the_state_are_rejected() {
         start: Offset(0),
         batches,
     };
-    coordinator.initialize(1, 0).expect("there is room");
-    coordinator.send(write(vec![acknowledged(2, 2), acknowledged(4, 4)])).expect("there is room");
+    coordinator.initialize(1, 0).expect("below the size limit");
+    coordinator.send(write(vec![acknowledged(2, 2), acknowledged(4, 4)])).expect("below the size limit");
     coordinator.machine.configure(ShareConfig { state_bytes_max: 1, ..config(3) });
     assert_eq!(coordinator.send(write(vec![acknowledged(6, 6)])), Err(ErrorCode::INVALID_REQUEST));
     assert!(coordinator.machine.take_rejection().is_some());
-    coordinator.send(write(vec![acknowledged(3, 3)])).expect("it joins two batches");
+    coordinator.send(write(vec![acknowledged(3, 3)])).expect("the write merges two batches");
     coordinator.send(ShareCall::Delete).expect("a deletion");
     assert_eq!(coordinator.initialize(1, 0), Err(ErrorCode::INVALID_REQUEST));
 }

@@ -89,7 +89,7 @@ impl TransactionCoordinator {
         waiter: Option<RequestId>,
         inputs: Inputs,
     ) -> TransactionOutput {
-        assert!(prepared.status.is_prepared(), "only a decision has markers");
+        assert!(prepared.status.is_prepared(), "only a prepared transaction has markers");
         if prepared.partitions.is_empty() {
             return self.complete(id, &prepared, waiter, inputs);
         }
@@ -347,8 +347,8 @@ mod tests {
                 TransactionCoordinator::activate(state, TransactionsConfig::default(), inputs);
             assert_eq!(coordinator.next_deadline_ms(), Some(5));
             assert_eq!(coordinator.on_time(inputs).batches.len(), 1);
-            assert!(coordinator.take_markers().is_empty(), "there is nothing to mark");
-            let completed = coordinator.state().get("pay").expect("it is kept").status;
+            assert!(coordinator.take_markers().is_empty(), "no partition needs a marker");
+            let completed = coordinator.state().get("pay").expect("the transactional ID is retained").status;
             let expected =
                 if commit { TransactionStatus::CompleteCommit } else { TransactionStatus::CompleteAbort };
             assert_eq!(completed, expected);

@@ -147,7 +147,7 @@ mod tests {
     }
 
     fn apply(state: &mut TransactionsState, record: &CoordinatorRecord) {
-        state.apply(record, Offset(0), 0, None).expect("a record of ours");
+        state.apply(record, Offset(0), 0, None).expect("the record applies");
     }
 
     #[test]

@@ -24,14 +24,14 @@ fn end_txn_responds_only_after_all_markers_are_written() {
         let mut broker = TestBroker::new();
         let producer = begin_transaction(&mut broker);
         let request_id = broker.send(end_request(ID, producer, commit, version));
-        let markers = broker.marker_requests.pop().expect("an order");
+        let markers = broker.marker_requests.pop().expect("a marker request");
         assert_eq!((markers.commit, markers.partitions.len()), (commit, 3));
         for partition in &markers.partitions {
-            assert!(!broker.replies.contains_key(&request_id), "a marker is missing");
+            assert!(!broker.replies.contains_key(&request_id), "no reply while a marker is missing");
             assert!(broker.status().is_some_and(TransactionStatus::is_prepared));
             broker.report_markers(&markers, std::slice::from_ref(partition));
         }
-        let reply = broker.replies.remove(&request_id).expect("the answer");
+        let reply = broker.replies.remove(&request_id).expect("a reply");
         assert_eq!(error_code(reply), ErrorCode::NONE);
         let completed =
             if commit { TransactionStatus::CompleteCommit } else { TransactionStatus::CompleteAbort };
@@ -56,7 +56,7 @@ fn marker_reports_for_other_transactions_are_ignored() {
     let mut broker = TestBroker::new();
     let producer = begin_transaction(&mut broker);
     broker.send(end_request(ID, producer, true, END_TXN_V5));
-    let markers = broker.marker_requests.pop().expect("an order");
+    let markers = broker.marker_requests.pop().expect("a marker request");
     let mut other = markers.clone();
     other.producer_epoch -= 1;
     broker.report_markers(&other, &markers.partitions);
@@ -71,7 +71,7 @@ fn marker_reports_for_other_transactions_are_ignored() {
     assert_eq!(broker.status(), Some(TransactionStatus::CompleteCommit));
     let records = broker.records;
     broker.report_markers(&markers, &markers.partitions);
-    assert_eq!(broker.records, records, "a report that comes twice changes nothing");
+    assert_eq!(broker.records, records, "a duplicate report changes nothing");
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn abort_without_partitions_completes_immediately() {
     assert_eq!(error_code(broker.call(add_request(ID, producer, &[("t", 0)], 3))), ErrorCode::NONE);
     broker.end(producer, true, END_TXN_V4);
     let request_id = broker.send(end_request(ID, producer, false, END_TXN_V5));
-    let next = producer_from(broker.replies.remove(&request_id).expect("an answer at once"));
+    let next = producer_from(broker.replies.remove(&request_id).expect("an immediate reply"));
     assert_eq!(next, Ok((producer.0, 1)));
     assert!(broker.marker_requests.is_empty());
     assert_eq!(broker.status(), Some(TransactionStatus::CompleteAbort));
@@ -95,7 +95,7 @@ fn end_txn_times_out_with_concurrent_transactions() {
     broker.advance(broker.config.end_wait_ms_max - 1);
     assert!(!broker.replies.contains_key(&request_id));
     broker.advance(1);
-    let reply = broker.replies.remove(&request_id).expect("an answer in time");
+    let reply = broker.replies.remove(&request_id).expect("a reply at the timeout");
     assert_eq!(error_code(reply), ErrorCode::CONCURRENT_TRANSACTIONS);
     assert_eq!(broker.machine.next_deadline_ms(), None, "nothing else is due");
     broker.write_markers();

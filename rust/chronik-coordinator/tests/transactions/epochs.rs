@@ -39,7 +39,7 @@ fn fresh_producer_id_is_requested_only_when_needed() {
         unreachable!()
     };
     let request = TransactionRequest::InitProducerId { request, version, fresh_producer_id: Some(99) };
-    assert_eq!(producer_from(broker.call(request)), Ok((first.0, 1)), "the offered id is not taken");
+    assert_eq!(producer_from(broker.call(request)), Ok((first.0, 1)), "the offered id is not used");
 }
 
 #[test]
@@ -49,7 +49,11 @@ fn epoch_bump_can_be_retried_even_after_failover() {
     let second = producer_from(broker.call(init_request(ID, Some(first))));
     assert_eq!(second, Ok((first.0, 1)));
     for _ in 0..3 {
-        assert_eq!(producer_from(broker.call(init_request(ID, Some(first)))), second, "the answer was lost");
+        assert_eq!(
+            producer_from(broker.call(init_request(ID, Some(first)))),
+            second,
+            "a retry gets the same epoch"
+        );
         broker.fail_over();
     }
     // Once another producer has begun, the first is fenced.
@@ -92,12 +96,12 @@ fn a_new_producer_aborts_the_open_transaction_first() {
     assert_eq!(producer_from(broker.call(init_request(ID, None))), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
     assert_eq!(broker.status(), Some(TransactionStatus::PrepareAbort));
     assert_eq!(producer_from(broker.call(init_request(ID, None))), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
-    let markers = broker.marker_requests.pop().expect("one order");
-    assert!(broker.marker_requests.is_empty(), "asking again orders nothing");
+    let markers = broker.marker_requests.pop().expect("a marker request");
+    assert!(broker.marker_requests.is_empty(), "a retry requests no further markers");
     assert_eq!((markers.producer_id, markers.producer_epoch, markers.commit), (first.0, 1, false));
     broker.report_markers(&markers, &markers.partitions);
     assert_eq!(broker.status(), Some(TransactionStatus::CompleteAbort));
-    assert_eq!(broker.init(), (first.0, 2), "raised once to fence and once to give");
+    assert_eq!(broker.init(), (first.0, 2), "one bump for the abort and one for the new producer");
 }
 
 #[test]
@@ -108,7 +112,11 @@ fn end_txn_bumps_epoch_since_version_5() {
         broker.add(producer);
         let next = producer_from(broker.end(producer, commit, END_TXN_V5)).expect("ended");
         assert_eq!(next, (producer.0, producer.1 + 1));
-        assert_eq!(broker.add(producer), ErrorCode::PRODUCER_FENCED, "what comes late is fenced");
+        assert_eq!(
+            broker.add(producer),
+            ErrorCode::PRODUCER_FENCED,
+            "a late request with the old epoch is fenced"
+        );
         producer = next;
     }
 }
@@ -158,10 +166,10 @@ fn end_txn_rotates_producer_id_when_epochs_are_exhausted() {
         broker.add(last);
         let next = producer_from(broker.end(last, commit, END_TXN_V5));
         assert_eq!(next, Ok((7_002, 0)));
-        assert_eq!(producer_from(broker.end(last, commit, END_TXN_V5)), next, "asked again");
+        assert_eq!(producer_from(broker.end(last, commit, END_TXN_V5)), next, "a retry gets the same reply");
         assert_eq!(producer_from(broker.end(last, !commit, END_TXN_V5)), Err(ErrorCode::INVALID_TXN_STATE));
         broker.fail_over();
-        assert_eq!(producer_from(broker.end(last, commit, END_TXN_V5)), next, "asked another coordinator");
+        assert_eq!(producer_from(broker.end(last, commit, END_TXN_V5)), next, "also after a failover");
         assert_eq!(broker.add((7_002, 0)), ErrorCode::NONE);
     }
 }
@@ -181,11 +189,7 @@ fn producer_never_gets_epoch_reserved_for_fencing() {
     let last = init_until_last_epoch(&mut broker);
     broker.add(last);
     broker.advance(i64::from(TIMEOUT_MS));
-    assert_eq!(
-        broker.marker_requests[0].producer_epoch,
-        i16::MAX,
-        "the marker still has an epoch to fence with"
-    );
+    assert_eq!(broker.marker_requests[0].producer_epoch, i16::MAX, "the marker uses the reserved epoch");
     broker.write_markers();
     // The producer learns of the abort by trying its own; it goes on under a new id, and may ask again.
     let next = producer_from(broker.end(last, false, END_TXN_V5));

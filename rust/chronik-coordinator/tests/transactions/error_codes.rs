@@ -75,7 +75,7 @@ fn error_codes_match_kafka_for_every_status_and_request() {
         let previous = (producer.0, producer.1 - 1);
         let cases = [
             ("init", init_request(ID, None), row.init),
-            ("init_claim", init_request(ID, Some(producer)), row.init_current),
+            ("init_current", init_request(ID, Some(producer)), row.init_current),
             ("init_stale", init_request(ID, Some(previous)), row.init_stale),
             ("add", add_request(ID, producer, &[("t", 0)], 3), row.add),
             ("add more", add_request(ID, producer, &[("t", 1), ("u", 0)], 3), row.add),
@@ -85,20 +85,20 @@ fn error_codes_match_kafka_for_every_status_and_request() {
             ("verify_other", verify_request(ID, producer, &[("t", 9)]), row.verify_other),
             ("commit", end_request(ID, producer, true, END_TXN_V4), row.commit),
             ("abort", end_request(ID, producer, false, END_TXN_V4), row.abort),
-            ("commit_raising", end_request(ID, producer, true, END_TXN_V5), row.commit_v5),
-            ("abort_raising", end_request(ID, producer, false, END_TXN_V5), row.abort_v5),
-            ("commit_again", end_request(ID, previous, true, END_TXN_V5), row.commit_previous_epoch),
-            ("abort_again", end_request(ID, previous, false, END_TXN_V5), row.abort_previous_epoch),
+            ("commit_v5", end_request(ID, producer, true, END_TXN_V5), row.commit_v5),
+            ("abort_v5", end_request(ID, producer, false, END_TXN_V5), row.abort_v5),
+            ("commit_previous_epoch", end_request(ID, previous, true, END_TXN_V5), row.commit_previous_epoch),
+            ("abort_previous_epoch", end_request(ID, previous, false, END_TXN_V5), row.abort_previous_epoch),
         ];
         for (name, request, expected) in cases {
             let (mut broker, _) = broker_in_status(row.status, END_TXN_V4);
-            let rejected = expected != 0 && name != "init" && name != "init_claim";
+            let rejected = expected != 0 && name != "init" && name != "init_current";
             let records = broker.records;
             let actual = error_code(broker.call(request));
             assert_eq!(actual, ErrorCode(expected), "{name} while {:?}", row.status);
             assert!(
                 !rejected || broker.records == records,
-                "{name} while {:?}: refused yet on record",
+                "{name} while {:?}: a rejected request wrote a record",
                 row.status
             );
         }

@@ -17,7 +17,7 @@ fn retry_until_success(broker: &mut TestBroker, request: &TransactionRequest) ->
             Err(code) => panic!("{code}"),
         }
     }
-    panic!("never answered");
+    panic!("still CONCURRENT_TRANSACTIONS after four attempts");
 }
 
 #[test]
@@ -44,14 +44,14 @@ fn transaction_completes_after_failover_at_any_step() {
                 broker.report_markers(&markers, &markers.partitions[..steps - 2]);
             }
             let replied = request_id.is_some_and(|request_id| broker.replies.contains_key(&request_id));
-            assert_eq!(replied, steps == 5, "answered when all markers are reported and not before");
+            assert_eq!(replied, steps == 5, "EndTxn gets its reply only after all markers are reported");
             let before = broker.status();
 
             broker.fail_over();
             assert_eq!(broker.status(), before);
             match steps {
                 0 | 1 => {
-                    assert!(broker.marker_requests.is_empty(), "nothing is decided");
+                    assert!(broker.marker_requests.is_empty(), "no transaction is prepared");
                     assert_eq!(
                         error_code(broker.call(add_request(ID, producer, &PARTITIONS, 3))),
                         ErrorCode::NONE
@@ -62,17 +62,17 @@ fn transaction_completes_after_failover_at_any_step() {
                     assert_eq!(
                         (markers.commit, markers.partitions.len()),
                         (commit, 3),
-                        "all are ordered again"
+                        "all markers are requested again"
                     );
                 }
-                _ => assert!(broker.marker_requests.is_empty(), "all is done"),
+                _ => assert!(broker.marker_requests.is_empty(), "the transaction is already complete"),
             }
             let next = retry_until_success(&mut broker, &end_request(ID, producer, commit, version));
             let completed =
                 if commit { TransactionStatus::CompleteCommit } else { TransactionStatus::CompleteAbort };
             assert_eq!(broker.status(), Some(completed), "after {steps} steps");
             if version == END_TXN_V5 {
-                assert_eq!(next, (producer.0, 1), "the same epoch whoever answers");
+                assert_eq!(next, (producer.0, 1), "the failover does not affect the new epoch");
                 assert_eq!(broker.add(next), ErrorCode::NONE);
             } else {
                 assert_eq!(broker.add(producer), ErrorCode::NONE);

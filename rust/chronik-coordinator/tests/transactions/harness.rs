@@ -80,14 +80,18 @@ impl TestBroker {
                 self.records += 1;
                 self.follower
                     .apply(record, Offset(0), self.now_ms, batch.transaction)
-                    .expect("a good record");
+                    .expect("a valid record");
             }
         }
-        assert_eq!(self.follower.snapshot(), self.machine.state().snapshot(), "the log says it all");
+        assert_eq!(
+            self.follower.snapshot(),
+            self.machine.state().snapshot(),
+            "the follower's state must equal the coordinator's"
+        );
         self.marker_requests.extend(self.machine.take_markers());
         for (request_id, reply) in output.replies {
-            assert!(request_id.0 <= self.last_request_id, "a request that was sent");
-            assert_eq!(self.replies.insert(request_id, reply), None, "one answer for each request");
+            assert!(request_id.0 <= self.last_request_id, "reply to an unknown request");
+            assert_eq!(self.replies.insert(request_id, reply), None, "duplicate reply");
         }
     }
 
@@ -112,7 +116,7 @@ impl TestBroker {
             if !self.replies.contains_key(&request_id) {
                 self.write_markers();
             }
-            match self.replies.remove(&request_id).expect("an answer") {
+            match self.replies.remove(&request_id).expect("a reply") {
                 TransactionReply::ProducerIdNeeded => request = self.with_fresh_id(request),
                 reply => return reply,
             }
@@ -129,7 +133,7 @@ impl TestBroker {
             TransactionRequest::EndTxn { request, version, fresh_producer_id: None } => {
                 TransactionRequest::EndTxn { request, version, fresh_producer_id: fresh }
             }
-            other => panic!("a producer id is needed again, or by {other:?}"),
+            other => panic!("unexpected ProducerIdNeeded for {other:?}"),
         }
     }
 

@@ -36,7 +36,7 @@ fn a_transaction_has_a_bounded_number_of_partitions() {
     assert_eq!(
         error_code(broker.call(add_request(ID, producer, &[("t", 1)], 3))),
         ErrorCode::NONE,
-        "one it has already"
+        "adding a partition again is allowed"
     );
     assert_eq!(error_code(broker.end(producer, true, END_TXN_V4)), ErrorCode::NONE);
 }
@@ -78,16 +78,16 @@ fn init_producer(machine: &mut TransactionCoordinator, number: usize) -> Transac
 fn transactional_id_count_is_limited_and_expiry_frees_capacity() {
     let mut machine = coordinator_with_ids(TRANSACTIONAL_IDS_MAX);
     assert_eq!(error_code(init_producer(&mut machine, TRANSACTIONAL_IDS_MAX)), ErrorCode::POLICY_VIOLATION);
-    assert_eq!(error_code(init_producer(&mut machine, 0)), ErrorCode::NONE, "one that is known");
+    assert_eq!(error_code(init_producer(&mut machine, 0)), ErrorCode::NONE, "a known id is still accepted");
     let later = inputs(machine.next_deadline_ms().expect("expiry"));
     let output = machine.on_time(later);
     let expired: usize = output.batches.iter().map(|batch| batch.records.len()).sum();
-    assert_eq!(expired, DEADLINES_PER_CALL_MAX, "a bounded number at a time");
+    assert_eq!(expired, DEADLINES_PER_CALL_MAX, "each call expires a limited number of ids");
     for batch in &output.batches {
         let bytes: usize = batch.records.iter().map(|record| record.key.len()).sum();
         assert!(bytes <= EXPIRY_BATCH_BYTES_MAX);
     }
-    assert_eq!(machine.next_deadline_ms(), Some(later.now_ms), "the rest is due");
+    assert_eq!(machine.next_deadline_ms(), Some(later.now_ms), "the remaining ids are due immediately");
     assert_eq!(error_code(init_producer(&mut machine, TRANSACTIONAL_IDS_MAX)), ErrorCode::NONE);
 }
 

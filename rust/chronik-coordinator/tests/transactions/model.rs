@@ -213,7 +213,7 @@ impl Simulation {
         self.log.extend(output.batches);
         let required_batches = self.committed_batches + self.log.len();
         for (request_id, reply) in output.replies {
-            assert!(self.replied.insert(request_id), "answered twice");
+            assert!(self.replied.insert(request_id), "duplicate reply");
             self.pending_replies.push((required_batches, request_id, reply));
         }
         let marker_requests = self.machine.take_markers();
@@ -225,7 +225,7 @@ impl Simulation {
     fn commit(&mut self, batches: usize) {
         for batch in self.log.drain(..batches) {
             for record in &batch.records {
-                self.committed.apply(record, Offset(0), 0, None).expect("a good record");
+                self.committed.apply(record, Offset(0), 0, None).expect("a valid record");
             }
             self.committed_batches += 1;
         }
@@ -293,7 +293,7 @@ impl Simulation {
         let written =
             self.partitions[write.partition as usize].write_marker(&write.marker_request, write.leader_epoch);
         if write.leader_epoch == self.leader_epoch {
-            assert!(written, "nobody is newer than the active coordinator");
+            assert!(written, "a marker of the active coordinator was fenced");
             self.reports.push(write);
         }
     }
@@ -407,7 +407,7 @@ impl Simulation {
                 TransactionRequest::EndTxn { request, version, .. } => {
                     TransactionRequest::EndTxn { request, version, fresh_producer_id: fresh }
                 }
-                other => panic!("a producer id for {other:?}"),
+                other => panic!("unexpected ProducerIdNeeded for {other:?}"),
             };
             return self.send(client, request);
         }
@@ -446,7 +446,7 @@ impl Simulation {
                 self.coverage.fenced += 1;
                 Stage::Fenced
             }
-            (stage, code) => panic!("{code} to a producer at {stage:?}"),
+            (stage, code) => panic!("unexpected {code} in stage {stage:?}"),
         };
     }
 
@@ -460,7 +460,11 @@ impl Simulation {
         self.acknowledged.insert(uid, commit);
         for partition in &self.partitions {
             for (_, outcome) in partition.outcomes().into_iter().filter(|(written, _)| *written == uid) {
-                assert_eq!(outcome, Some(commit), "transaction {uid} is acknowledged");
+                assert_eq!(
+                    outcome,
+                    Some(commit),
+                    "transaction {uid} was acknowledged, but its outcome is not visible"
+                );
             }
         }
     }
@@ -481,7 +485,7 @@ impl Simulation {
             let status = transaction.status();
             assert!(!status.is_prepared() && status != TransactionStatus::Ongoing, "{id} is {status:?}");
         }
-        assert!(self.requests.is_empty(), "everybody has an answer");
+        assert!(self.requests.is_empty(), "a request never got a reply");
     }
 
     fn check_outcomes(&self) {
@@ -489,13 +493,20 @@ impl Simulation {
         for partition in &self.partitions {
             for (uid, outcome) in partition.outcomes() {
                 let commit = outcome.unwrap_or_else(|| panic!("transaction {uid} hangs"));
-                assert_eq!(*outcomes.entry(uid).or_insert(commit), commit, "transaction {uid} is torn");
+                assert_eq!(
+                    *outcomes.entry(uid).or_insert(commit),
+                    commit,
+                    "transaction {uid} is both committed and aborted"
+                );
             }
         }
         for (uid, commit) in &outcomes {
-            assert!(!commit || self.commit_requested.contains(uid), "nobody committed transaction {uid}");
+            assert!(
+                !commit || self.commit_requested.contains(uid),
+                "transaction {uid} was committed without a request"
+            );
             let acknowledged = self.acknowledged.get(uid).copied().unwrap_or(*commit);
-            assert_eq!(*commit, acknowledged, "transaction {uid} was acknowledged otherwise");
+            assert_eq!(*commit, acknowledged, "transaction {uid} was acknowledged with the opposite outcome");
         }
     }
 }
@@ -554,9 +565,9 @@ fn model_covers_all_events_of_interest() {
         ("commits", commits),
         ("aborts", aborts),
         ("fenced producers", fenced),
-        ("failovers while decided", failovers_while_prepared),
-        ("orders of a deposed coordinator", deposed_marker_writes),
-        ("time-outs", timeouts),
+        ("failovers while prepared", failovers_while_prepared),
+        ("marker writes of a deposed coordinator", deposed_marker_writes),
+        ("timeouts", timeouts),
         ("new producer ids", new_ids),
     ] {
         assert!(count >= 100, "{event}: {count}");

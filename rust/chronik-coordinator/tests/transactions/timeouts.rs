@@ -114,7 +114,7 @@ fn timestamps_do_not_decrease_when_wall_clock_goes_back() {
     let TransactionReply::Describe(described) =
         broker.call(TransactionRequest::Describe { transactional_id: ID.to_owned() })
     else {
-        panic!("not described")
+        panic!("unexpected reply type")
     };
     assert_eq!(described.transaction_start_time_ms, began_ms);
     // Nor does it shorten or lengthen what the broker clock decides.

@@ -42,7 +42,11 @@ pub(crate) struct IncomingPrefix {
 
 impl std::fmt::Debug for IncomingPrefix {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Incoming(up to {}: file {} at {})", self.manifest.up_to, self.file_index, self.position)
+        write!(
+            f,
+            "IncomingPrefix(up to {}: file {} at {})",
+            self.manifest.up_to, self.file_index, self.position
+        )
     }
 }
 

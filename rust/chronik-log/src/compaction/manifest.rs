@@ -222,7 +222,7 @@ mod tests {
         };
         let bytes = manifest.encode();
         assert_eq!(Manifest::decode(&bytes).unwrap(), manifest);
-        assert_eq!(bytes[..12], *b"CHRONCMP43\x17Q", "its crc covers the rest");
+        assert_eq!(bytes[..12], *b"CHRONCMP43\x17Q", "the CRC pins the rest of the encoding");
         let without = Manifest { removable_from: None, ..manifest.clone() };
         assert_eq!(Manifest::decode(&without.encode()).unwrap(), without);
         for cut in 0..bytes.len() {

@@ -181,7 +181,7 @@ fn compact(log: &mut PartitionLog, history: &History, plan: CompactionPlan) -> R
             return log.run_snapshot_jobs().map(|()| installed);
         }
         // Whoever bounds its speed counts on this.
-        assert!(job.processed_bytes() >= before + 300, "a step does what it is asked for");
+        assert!(job.processed_bytes() >= before + 300, "a step must process at least the requested bytes");
     }
 }
 
@@ -191,7 +191,7 @@ fn read_all(log: &PartitionLog, max_bytes: usize) -> Vec<Bytes> {
     let mut from = log.log_start();
     while from < log.log_end() {
         let read = log.read(from, log.log_end(), max_bytes, true).unwrap();
-        assert!(read.next_offset > from, "a reader at {from} must move on");
+        assert!(read.next_offset > from, "a reader at {from} must advance");
         from = read.next_offset;
         batches.extend(read.batches);
     }
@@ -241,7 +241,10 @@ fn check_lookups(log: &PartitionLog, history: &History, retained: &[Offset]) {
     for probe in data.iter().step_by(3) {
         let found = log.offset_for_timestamp(1_000 + probe.0, Offset(0), log.log_end()).unwrap().unwrap();
         let view = BatchView::parse(found.batch).unwrap();
-        assert!(found.base_offset <= *probe && view.header().next_offset() > *probe, "time of {probe}");
+        assert!(
+            found.base_offset <= *probe && view.header().next_offset() > *probe,
+            "timestamp lookup of offset {probe}"
+        );
     }
     if let Some(last) = data.last() {
         let found = log.max_timestamp(log.log_end()).unwrap().unwrap();
@@ -382,17 +385,17 @@ fn a_power_cut_at_any_step_leaves_the_old_prefix_or_the_new_one() {
             } else {
                 old += 1;
                 check_against_model(&log, &history, Some(first));
-                assert!(done.is_err(), "cut {cut}: a compaction that was finished is gone");
+                assert!(done.is_err(), "cut {cut}: a completed compaction was lost");
                 compact(&mut log, &history, second).unwrap();
             }
             check_against_model(&log, &history, Some(second));
-            assert!(log.first_index() > Index(1), "the segments that are compacted go");
+            assert!(log.first_index() > Index(1), "compacted segments must be dropped");
         }
         if !was_interrupted {
             break;
         }
     }
-    assert!(old > 30 && new > 9, "{old} cuts before the rename, {new} behind it");
+    assert!(old > 30 && new > 9, "{old} cuts before the rename, {new} after it");
 }
 
 /// A second compaction has taken its place, and nobody has synced that.
@@ -402,10 +405,12 @@ fn log_with_unsynced_prefix(disk: &MemDisk, history: &History) -> PartitionLog {
     fill(&mut log, history, history.entries.len());
     compact(&mut log, history, first).unwrap();
     let mut job = log.begin_compaction(second, history.aborted.iter().copied()).unwrap().unwrap();
-    let CompactionProgress::Done(done) = job.step(u64::MAX).unwrap() else { panic!("it has all the time") };
+    let CompactionProgress::Done(done) = job.step(u64::MAX).unwrap() else {
+        panic!("an unbounded step must finish")
+    };
     let syncs = disk.sync_count();
     assert!(log.finish_compaction(done).unwrap());
-    assert_eq!(disk.sync_count(), syncs, "whoever owns the log does not wait for the disk");
+    assert_eq!(disk.sync_count(), syncs, "finish_compaction must not sync");
     log
 }
 
@@ -432,7 +437,7 @@ fn prefix_replacement_is_completed_after_a_process_kill() {
     disk.kill();
     let mut log = open(&disk, &config(600, 0));
     log.run_snapshot_jobs().unwrap();
-    assert!(log.first_index() > first_index, "the segments that are compacted go");
+    assert!(log.first_index() > first_index, "compacted segments must be dropped");
     disk.crash(UnsyncedPolicy::Drop);
     check_against_model(&open(&disk, &config(600, 0)), &history, Some(second));
 }
@@ -449,7 +454,7 @@ fn full_disk_fails_the_compaction_but_leaves_the_log_intact() {
         disk.set_quota(Some(used + free_bytes));
         match compact(&mut log, &history, first) {
             Err(LogError::DiskFull { .. }) => {
-                assert_eq!(disk.used_bytes(), used, "what was written is removed")
+                assert_eq!(disk.used_bytes(), used, "partial output must be removed")
             }
             Ok(true) => break,
             other => panic!("{other:?}"),
@@ -478,9 +483,11 @@ fn descriptor_exhaustion_fails_the_compaction_but_leaves_the_log_intact() {
     check_against_model(&log, &history, None);
 
     let mut job = log.begin_compaction(plan, history.aborted.iter().copied()).unwrap().unwrap();
-    let CompactionProgress::Done(done) = job.step(u64::MAX).unwrap() else { panic!("it has all the time") };
+    let CompactionProgress::Done(done) = job.step(u64::MAX).unwrap() else {
+        panic!("an unbounded step must finish")
+    };
     disk.limit_open_files(Some(0));
-    assert!(log.finish_compaction(done).unwrap(), "a result that is written needs none");
+    assert!(log.finish_compaction(done).unwrap(), "installing the result needs no descriptor");
     disk.limit_open_files(None);
     check_against_model(&log, &history, Some(plan));
 }
@@ -514,7 +521,7 @@ fn failed_sync_fails_the_job_but_leaves_the_log_intact() {
     let mut log = open(&disk, &config(600, 0));
     fill(&mut log, &history, history.entries.len());
     disk.inject(FaultPlan { fault: DiskFault::Sync, scope: FileScope::everywhere(), skip: 0, times: 1 });
-    assert!(compact(&mut log, &history, first).is_err(), "the caller decides what becomes of the replica");
+    assert!(compact(&mut log, &history, first).is_err(), "the sync error must reach the caller");
     check_against_model(&log, &history, None);
 }
 
@@ -547,7 +554,7 @@ fn open_skips_indexed_prefix_files_and_a_background_job_verifies_them() {
         assert_eq!(
             prefix_file_names(&disk, ".index").len(),
             prefix_file_names(&disk, ".log").len(),
-            "old ones go"
+            "old index files must be removed"
         );
     }
     let mut log = open(&disk, &config);
@@ -558,13 +565,22 @@ fn open_skips_indexed_prefix_files_and_a_background_job_verifies_them() {
     let victim = &prefix_file_names(&disk, ".log")[0];
     assert!(disk.flip_bit("p", victim, 130, 1));
     assert!(log.schedule_verification(&format!("p/{victim}")));
-    assert!(matches!(run_segment_jobs(&mut log), Err(LogError::Corrupt { .. })), "a reader met it");
+    assert!(
+        matches!(run_segment_jobs(&mut log), Err(LogError::Corrupt { .. })),
+        "a recheck must find the corruption"
+    );
     let mut log = open(&disk, &config);
-    assert!(matches!(run_segment_jobs(&mut log), Err(LogError::Corrupt { .. })), "nobody has read it");
+    assert!(
+        matches!(run_segment_jobs(&mut log), Err(LogError::Corrupt { .. })),
+        "the check after opening must find the corruption"
+    );
     log.remove_index_files().unwrap();
     assert!(prefix_file_names(&disk, ".index").is_empty());
     let opened = PartitionLog::open(Arc::new(disk.clone()), "p", Arc::clone(&config));
-    assert!(matches!(opened, Err(LogError::Corrupt { .. })), "now it is read");
+    assert!(
+        matches!(opened, Err(LogError::Corrupt { .. })),
+        "without index files, opening must find the corruption"
+    );
 }
 
 #[test]
@@ -662,7 +678,7 @@ fn prefix_transfer_can_be_repeated_after_a_crash() {
         let mut receiver = open(&disk, &config);
         if receiver.first_index() != sender.first_index() {
             assert!(installed.is_err(), "cut {cut}");
-            assert_eq!(receiver.last_index(), Index(8), "the old log is there");
+            assert_eq!(receiver.last_index(), Index(8), "the old log must be intact");
             receiver.read(Offset::ZERO, receiver.log_end(), 10_000, true).unwrap();
             transfer(&sender, &mut receiver, None).unwrap();
         }
@@ -690,7 +706,7 @@ fn outdated_compaction_result_is_discarded() {
     compact(&mut log, &history, second).unwrap();
     assert!(!log.finish_compaction(done).unwrap());
     check_against_model(&log, &history, Some(second));
-    assert!(log.begin_compaction(first, []).unwrap().is_none(), "it is covered by the later one");
+    assert!(log.begin_compaction(first, []).unwrap().is_none(), "the later plan covers the earlier one");
     disk.kill();
     check_against_model(&open(&disk, &config(600, 0)), &history, Some(second));
 }
@@ -724,7 +740,7 @@ fn compaction_candidate_respects_dirty_ratio_lags_and_limit() {
     )
     .unwrap();
     let strict = CompactionRules { min_dirty_millionths: 900_000, ..rules };
-    assert_eq!(log.compaction_candidate(now_ms, &strict, history.end), None, "too little is new");
+    assert_eq!(log.compaction_candidate(now_ms, &strict, history.end), None, "the dirty ratio is too low");
     let overdue = CompactionRules { max_lag_ms: Some(1), ..strict };
     assert_eq!(log.compaction_candidate(now_ms, &overdue, history.end), Some(full_end));
     log.roll_older_than(now_ms, 1);

@@ -11,19 +11,19 @@
 
 mod directory_syncs;
 mod error;
-#[allow(clippy::disallowed_methods, reason = "the way to files")]
+#[allow(clippy::disallowed_methods, reason = "this module performs file I/O")]
 mod file;
 mod mem;
 mod non_blocking;
-#[allow(clippy::disallowed_methods, reason = "the way to files")]
+#[allow(clippy::disallowed_methods, reason = "this module performs file I/O")]
 mod open_files;
-#[allow(clippy::disallowed_methods, reason = "the way to files")]
+#[allow(clippy::disallowed_methods, reason = "this module performs file I/O")]
 mod read_only;
-#[allow(clippy::disallowed_methods, reason = "the way to files")]
+#[allow(clippy::disallowed_methods, reason = "this module performs file I/O")]
 mod removal;
-#[allow(clippy::disallowed_methods, reason = "the way to files")]
+#[allow(clippy::disallowed_methods, reason = "this module performs file I/O")]
 mod reserve;
-#[allow(clippy::disallowed_methods, reason = "the way to files")]
+#[allow(clippy::disallowed_methods, reason = "this module performs file I/O")]
 mod sharing;
 
 use std::fmt;

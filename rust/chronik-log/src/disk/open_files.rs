@@ -285,7 +285,8 @@ mod tests {
 
     /// A file whose every sync fails, and so shows.
     fn unsyncable_file() -> Descriptor {
-        Descriptor::open("/dev/null".into(), OpenOptions::new().read(true).write(true)).expect("Linux has it")
+        Descriptor::open("/dev/null".into(), OpenOptions::new().read(true).write(true))
+            .expect("/dev/null exists")
     }
 
     #[test]
@@ -314,7 +315,7 @@ mod tests {
         let both = OpenFiles { max: AtomicUsize::new(2), open: Mutex::new(open) };
         assert!(both.evict_one());
         assert!(lock(&read.0.file).is_none() && !written.sync_has_failed());
-        assert!(!both.evict_one() && written.sync_has_failed(), "now it was the other's turn");
+        assert!(!both.evict_one() && written.sync_has_failed(), "the written file must be tried next");
     }
 
     #[test]

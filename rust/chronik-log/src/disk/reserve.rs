@@ -75,7 +75,7 @@ mod tests {
         let allocated = || fs::metadata(&reserve.path).unwrap().blocks() * 512;
         assert!(!reserve.release(MIB));
         reserve.fill(2 * MIB).unwrap();
-        assert!(allocated() >= 2 * MIB, "a file with holes takes nothing");
+        assert!(allocated() >= 2 * MIB, "the file must not be sparse");
         assert!(reserve.release(MIB) && reserve.bytes() == MIB && allocated() < 2 * MIB);
         write_up_to(&OpenOptions::new().write(true).open(&reserve.path).unwrap(), 3 * MIB).unwrap();
         assert_eq!(reserve.bytes(), 3 * MIB);

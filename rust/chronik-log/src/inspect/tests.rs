@@ -95,7 +95,11 @@ fn segments_are_described_the_same_without_index_files() {
     let mut log = write_log(&disk, 30);
     let newest = inspect(&disk).newest.unwrap().max_timestamp_ms;
     log.append(&[noop(32, 3)]).unwrap();
-    assert_eq!(inspect(&disk).newest.unwrap().max_timestamp_ms, newest, "that of the last batch");
+    assert_eq!(
+        inspect(&disk).newest.unwrap().max_timestamp_ms,
+        newest,
+        "a no-op must not change the timestamp"
+    );
     let describe = || {
         let files = inspect(&disk);
         let all = (0..files.segment_count()).map(|at| files.segment(at).unwrap().unwrap());
@@ -135,7 +139,7 @@ fn corrupt_entry_is_reported_and_the_other_entries_are_read() {
     }
     assert!(disk.flip_bit(DIR, "state", 20, 1));
     assert_eq!(inspect(&disk).corruptions().iter().map(error_location).collect::<Vec<_>>(), [("p/state", 0)]);
-    assert_eq!(inspect(&disk).log_end(), Offset(60), "the segments are looked at all the same");
+    assert_eq!(inspect(&disk).log_end(), Offset(60), "the segments must still be inspected");
 }
 
 #[test]

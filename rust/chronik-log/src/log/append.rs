@@ -59,7 +59,7 @@ impl PartitionLog {
         for entry in entries {
             assert!(
                 entry.index == index,
-                "entry {} stands where {index} belongs in {}",
+                "got entry {} but expected entry {index} in {}",
                 entry.index,
                 self.dir()
             );

@@ -74,7 +74,7 @@ impl PartitionLog {
         let compacted_to = self.compacted.end();
         assert!(
             plan.up_to >= compacted_to && plan.up_to <= self.log_end(),
-            "{} cannot be compacted up to {}: it is up to {compacted_to} and ends at {}",
+            "{} cannot be compacted up to {}: the compacted prefix ends at {compacted_to}, the log at {}",
             self.dir(),
             plan.up_to,
             self.log_end()

@@ -213,7 +213,7 @@ impl CompactedState {
     pub(super) fn install_incoming(&mut self, manifest: &Manifest, dir: &mut LogDir) -> Result<(), LogError> {
         assert!(
             self.is_receiving(manifest) && self.next_chunk_position().is_none(),
-            "a snapshot is installed when its prefix is there"
+            "a snapshot's compacted prefix must be received before the snapshot is installed"
         );
         // A full disk is met here, and what has come stays for another attempt.
         write_temporary_manifest(manifest, dir)?;

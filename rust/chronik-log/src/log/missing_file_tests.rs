@@ -118,7 +118,10 @@ fn power_failure_during_roll_or_truncation_is_not_reported_as_corruption() {
         let disk = MemDisk::new();
         let mut log = create(&disk);
         disk.cut_power_after(changes);
-        assert!(write(&mut log).is_ok() || changes < 99, "the last round completes");
+        assert!(
+            write(&mut log).is_ok() || changes < 99,
+            "the last iteration must complete before the power fails"
+        );
         disk.crash(UnsyncedPolicy::Torn { seed });
         reopen(&disk).unwrap();
     }

@@ -222,10 +222,13 @@ mod tests {
         assert!(log.segments.all().iter().all(|segment| !segment.unverified));
 
         assert!(disk.flip_bit(DIR, &segments[1], 300, 2));
-        let mut log = open(&disk).expect("nobody reads that segment now");
+        let mut log = open(&disk).expect("recovery skips the indexed segment");
         assert!(matches!(run_segment_jobs(&mut log), Err(LogError::Corrupt { .. })));
         log.remove_index_files().unwrap();
-        assert!(matches!(open(&disk), Err(LogError::Corrupt { .. })), "now it is read");
+        assert!(
+            matches!(open(&disk), Err(LogError::Corrupt { .. })),
+            "without its index file the segment is scanned"
+        );
     }
 
     #[test]
@@ -242,7 +245,11 @@ mod tests {
         log.append(&entries(201..=230, 1)).unwrap();
         log.sync_now().unwrap();
         run_segment_jobs(&mut log).unwrap();
-        assert_eq!(log.segments.all()[0].indexed_bytes, indexed_bytes, "it has not grown enough");
+        assert_eq!(
+            log.segments.all()[0].indexed_bytes,
+            indexed_bytes,
+            "the segment has not grown enough to be re-indexed"
+        );
 
         let mut log = open();
         assert_log_contents(&log, 230, 1);
@@ -289,7 +296,7 @@ mod tests {
                 && unsettled_bytes(unsettled + 1) > UNSETTLED_BYTES_MAX
         );
         log.set_settled_through(Index(LAST));
-        assert_eq!(count_index_files(&mut log), closed + 1, "and the active one");
+        assert_eq!(count_index_files(&mut log), closed + 1, "the active segment is indexed too");
     }
 
     #[test]
@@ -326,7 +333,7 @@ mod tests {
             drop(log);
             assert_log_contents(&open(&disk).unwrap(), LAST + 9, 1);
         }
-        assert!(closed_count > 5, "only {closed_count} crashes left a torn file behind it");
+        assert!(closed_count > 5, "only {closed_count} crashes left the closed segment as the last one");
     }
 
     #[test]
@@ -345,7 +352,7 @@ mod tests {
         let mut log = open(&disk).unwrap();
         assert_log_contents(&log, LAST, 1);
         run_segment_jobs(&mut log).unwrap();
-        assert!(files(&disk, ".index").contains(victim), "it is written again");
+        assert!(files(&disk, ".index").contains(victim), "the index file must be rebuilt");
     }
 
     #[test]
@@ -391,6 +398,6 @@ mod tests {
     fn the_scenarios_above_kill_their_bugs() {
         let _planted = chronik_mutants::inject(chronik_mutants::Mutant::IndexFileUnverified);
         let outcome = std::panic::catch_unwind(stale_index_file_of_replaced_entries_is_rejected);
-        assert!(outcome.is_err(), "it survives");
+        assert!(outcome.is_err(), "the mutant survives");
     }
 }

@@ -128,7 +128,7 @@ impl PartitionLog {
         let (known_term, known_offset) = (self.term(*index)?, self.offset_after_index(*index)?);
         assert!(
             (known_term, known_offset) == (*term, *next_offset),
-            "snapshot at {index} of {} says term {term} and offset {next_offset}, the log {known_term} and {known_offset}",
+            "snapshot at {index} of {} has term {term} and offset {next_offset}, not {known_term} and {known_offset}",
             self.dir()
         );
         assert!(snapshot.is_storable(), "snapshot at {index} of {} is too large", self.dir());
@@ -244,7 +244,7 @@ mod tests {
         assert_eq!(log.snapshots.pending().len(), PENDING_SNAPSHOTS_MAX);
         log.set_log_start(log.log_end()).unwrap();
         log.run_snapshot_jobs().unwrap();
-        assert_eq!((log.first_index(), files(&disk).len()), (Index(401), 2), "the state and one snapshot");
+        assert_eq!((log.first_index(), files(&disk).len()), (Index(401), 2), "state file and one snapshot");
     }
 
     /// With its bug planted the scenario fails.
@@ -253,6 +253,6 @@ mod tests {
     fn the_scenarios_above_kill_their_bugs() {
         let _planted = chronik_mutants::inject(chronik_mutants::Mutant::SegmentsDeletedEarly);
         let outcome = std::panic::catch_unwind(power_failure_during_segment_removal_loses_no_entry);
-        assert!(outcome.is_err(), "it survives");
+        assert!(outcome.is_err(), "the mutant survives");
     }
 }

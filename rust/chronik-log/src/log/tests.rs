@@ -236,7 +236,7 @@ fn append_fails_on_full_disk_and_succeeds_once_space_is_free() {
             Ok(()) => panic!("thirty entries fitted into {free_bytes} bytes"),
             Err(error) => assert!(matches!(error, LogError::DiskFull { .. }), "{error}"),
         }
-        assert_eq!((log.last_index(), disk.used_bytes()), (Index(10), used), "room {free_bytes}");
+        assert_eq!((log.last_index(), disk.used_bytes()), (Index(10), used), "free bytes: {free_bytes}");
         log.set_hard_state(HardState { term: Term(5), vote: 2, commit: Index(10) }, true).unwrap();
         log.sync_now().unwrap();
         disk.set_quota(None);
@@ -257,7 +257,7 @@ fn failed_sync_poisons_the_log_until_it_is_reopened() {
     assert!(matches!(log.append(&entries(12..=12, 1)), Err(LogError::Poisoned { .. })));
     let vote = HardState { term: Term(7), vote: 1, commit: Index(10) };
     assert!(matches!(log.set_hard_state(vote, true), Err(LogError::Poisoned { .. })));
-    assert_eq!(log.read(Offset(0), Offset(3), 1, true).unwrap().batches.len(), 1, "reads go on");
+    assert_eq!(log.read(Offset(0), Offset(3), 1, true).unwrap().batches.len(), 1, "reads must still work");
     disk.crash(UnsyncedPolicy::Drop);
     assert_eq!(open(&disk).unwrap().last_index(), Index(10));
 }
@@ -425,7 +425,7 @@ fn retention_drops_whole_segments_once_their_boundary_has_a_snapshot() {
 
     log.set_log_start(target).unwrap();
     assert!(matches!(log.read(Offset(0), Offset(3), 1, true), Err(LogError::OutOfRange { .. })));
-    assert_eq!(log.drop_segments_below_log_start().unwrap(), 0, "no snapshot, no drop");
+    assert_eq!(log.drop_segments_below_log_start().unwrap(), 0, "a segment needs a snapshot to be dropped");
     let boundary = log.next_snapshot_boundary(segments[1].last_index).unwrap();
     assert_eq!(boundary, segments[1].last_index);
     log.save_snapshot(&snapshot_at(&log, boundary.0)).unwrap();
@@ -487,7 +487,7 @@ fn installed_snapshot_replaces_the_log_and_survives_power_failure() {
     };
     log.install_snapshot(&snapshot).unwrap();
     disk.crash(UnsyncedPolicy::Drop);
-    assert_eq!(log.log_start(), Offset(900), "what the log does not hold is not readable");
+    assert_eq!(log.log_start(), Offset(900), "the log start must move to the end of the snapshot");
     let mut log = open(&disk).unwrap();
     assert_eq!((log.first_index(), log.last_index()), (Index(501), Index(500)));
     assert_eq!((log.log_start(), log.log_end()), (Offset(900), Offset(900)));
@@ -533,7 +533,7 @@ fn timestamps_and_epochs_are_looked_up_among_visible_batches() {
     log.set_hard_state(HardState { term: Term(5), vote: 0, commit: Index(32) }, true).unwrap();
     log.set_log_start(Offset(40)).unwrap();
     let first = log.offset_for_timestamp(0, Offset(0), end).unwrap().unwrap();
-    assert_eq!(first.base_offset, Offset(39), "the batch that holds the log start counts");
+    assert_eq!(first.base_offset, Offset(39), "the batch that contains the log start is visible");
 }
 
 #[test]
@@ -585,7 +585,7 @@ fn without_fsync_log_is_never_dirty_and_corruption_is_still_detected() {
     let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, config).unwrap();
     log.set_config(Arc::default()).unwrap();
     disk.crash(UnsyncedPolicy::Drop);
-    assert_eq!(open(&disk).unwrap().last_index(), Index(5), "turning fsync on syncs what was there");
+    assert_eq!(open(&disk).unwrap().last_index(), Index(5), "turning fsync on syncs earlier writes");
 }
 
 #[test]
@@ -601,7 +601,7 @@ fn entries_of_a_failed_sync_are_rewritten_on_restart() {
     assert_eq!(open(&disk).unwrap().last_index(), Index(24));
     disk.crash(UnsyncedPolicy::Drop);
     let log = open(&disk).unwrap();
-    assert_eq!(log.last_index(), Index(24), "promised, and lost with the power");
+    assert_eq!(log.last_index(), Index(24), "recovered entries were lost in the power failure");
     assert_eq!(log.entries(Index(11), Index(25), u64::MAX).unwrap().len(), 14);
 }
 
@@ -638,7 +638,7 @@ fn recovery_uses_synced_index_from_later_entry_headers() {
         match PartitionLog::open(Arc::new(disk), DIR, Arc::default()) {
             Err(LogError::Corrupt { .. }) if synced_before => {}
             Ok(log) if !synced_before => assert_eq!(log.last_index(), Index(5)),
-            other => panic!("damage to entry {corrupted} gave {other:?}"),
+            other => panic!("corruption of entry {corrupted} gave {other:?}"),
         }
     }
 }

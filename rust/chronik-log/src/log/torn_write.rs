@@ -56,11 +56,8 @@ mod tests {
         assert!(is_torn(2900, 3001), "the file ends too early");
         assert!(!is_torn(2900, 3000) && !is_torn(0, 1024));
         assert!(is_torn(1000, 1600) && is_torn(1400, 1600), "a whole sector");
-        assert!(
-            is_torn(2000, 2060),
-            "written after what is before it, in a sector that was not written again"
-        );
-        assert!(!is_torn(1999, 2060), "its sector holds a byte of it");
-        assert!(!is_torn(2048, 2560), "no write begins or ends inside it");
+        assert!(is_torn(2000, 2060), "zeros from the start of the range to the end of its first sector");
+        assert!(!is_torn(1999, 2060), "the range has a non-zero byte in that sector");
+        assert!(!is_torn(2048, 2560), "the zeros do not reach a sector boundary");
     }
 }

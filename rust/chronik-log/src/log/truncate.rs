@@ -17,7 +17,7 @@ impl PartitionLog {
         let last = index.prev();
         assert!(
             index >= self.first_index() && last <= self.last_index(),
-            "no entry {index} to cut in {}",
+            "truncation index {index} is outside the log {}",
             self.dir()
         );
         let end_offset = self.offset_after_index(last)?;

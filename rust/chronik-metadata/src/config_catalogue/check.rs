@@ -277,7 +277,7 @@ mod tests {
         assert!(check_dynamic_broker_config("log.retention.ms", "x", false, ConfigRules::CURRENT).is_err());
         let connections = |rules| check_dynamic_broker_config("max.connections", "7", false, rules);
         assert!(connections(ConfigRules::Connections).is_ok());
-        assert!(connections(ConfigRules::First).is_err(), "as it was when there were no other rules");
+        assert!(connections(ConfigRules::First).is_err(), "read-only under the original rules");
         assert!(check_dynamic_broker_config("nothing", "x", false, ConfigRules::CURRENT).is_err());
     }
 

@@ -155,9 +155,9 @@ mod tests {
     fn every_bound_is_a_broker_key_and_the_defaults_agree() {
         assert!(BOUNDS.is_sorted_by(|a, b| a.key < b.key));
         for bounds in BOUNDS {
-            let key = group_key(bounds.key).unwrap_or_else(|| panic!("{} is no group key", bounds.key));
+            let key = group_key(bounds.key).unwrap_or_else(|| panic!("{} is not a group key", bounds.key));
             for name in [Some(bounds.broker), bounds.min, bounds.max].into_iter().flatten() {
-                let broker = broker_key(name).unwrap_or_else(|| panic!("{name} is no broker key"));
+                let broker = broker_key(name).unwrap_or_else(|| panic!("{name} is not a broker key"));
                 assert_eq!(key.effect, broker.effect, "{} and {name} differ in effect", key.name);
             }
             let broker = broker_key(bounds.broker).and_then(|key| key.default);

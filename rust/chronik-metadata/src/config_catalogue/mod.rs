@@ -108,7 +108,7 @@ mod tests {
         assert!(topic_keys().is_sorted_by(|a, b| a.name < b.name));
         assert!(group_keys().is_sorted_by(|a, b| a.name < b.name));
         for pair in broker_keys().windows(2) {
-            assert!(pair[0].name < pair[1].name, "{} stands twice", pair[0].name);
+            assert!(pair[0].name < pair[1].name, "{} is defined twice", pair[0].name);
         }
     }
 
@@ -117,7 +117,7 @@ mod tests {
         let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let (mut folders, mut text) = (vec![crates], String::new());
         while let Some(folder) = folders.pop() {
-            for entry in std::fs::read_dir(folder).expect("the workspace is here") {
+            for entry in std::fs::read_dir(folder).expect("a readable source directory") {
                 let path = entry.expect("an entry").path();
                 let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
                 let skipped = ["config_catalogue", "tests", "dev"];

@@ -128,11 +128,11 @@ mod tests {
     fn tables_are_sorted_and_synonyms_exist_on_both_sides() {
         assert!(SYNONYMS.is_sorted_by(|a, b| a.0 < b.0));
         for (name, synonyms) in SYNONYMS {
-            let topic = topic_key(name).unwrap_or_else(|| panic!("{name} is no topic key"));
+            let topic = topic_key(name).unwrap_or_else(|| panic!("{name} is not a topic key"));
             assert!(!synonyms.is_empty());
             for synonym in *synonyms {
-                let broker =
-                    broker_key(synonym.name).unwrap_or_else(|| panic!("{} is no broker key", synonym.name));
+                let broker = broker_key(synonym.name)
+                    .unwrap_or_else(|| panic!("{} is not a broker key", synonym.name));
                 assert_eq!(topic.effect, broker.effect, "{name} and {} differ in effect", synonym.name);
                 if synonyms.len() == 1 {
                     assert_eq!(

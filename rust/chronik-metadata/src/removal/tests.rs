@@ -214,7 +214,10 @@ fn cancelling_removal_restores_replicas_whether_or_not_they_have_moved() {
         let quorum = cluster.0.image.target_quorum(&nodes(&[1, 2, 3]));
         assert!(cluster.cancel(3).rejection().is_some());
         cluster.drain(3);
-        assert!(!cluster.reassign(None), "the move belongs to the removal");
+        assert!(
+            !cluster.reassign(None),
+            "a reassignment started by a removal cannot be cancelled separately"
+        );
         if has_moved {
             cluster.complete_reassignment();
         }

@@ -43,7 +43,7 @@ impl TestController {
     pub(crate) fn create_topic(&mut self, topic: NewTopic) -> Option<ItemError> {
         match self.apply(create_topics_action(vec![topic])).body {
             ReplyBody::TopicsCreated(mut outcomes) => outcomes.pop().expect("one outcome").1.err(),
-            other => panic!("not a creation: {other:?}"),
+            other => panic!("unexpected reply: {other:?}"),
         }
     }
 }

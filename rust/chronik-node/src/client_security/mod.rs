@@ -112,7 +112,7 @@ impl ClientSecurity {
         };
         let named_security = named.iter().map(read).collect::<Result<BTreeMap<Arc<str>, _>, String>>()?;
         let first = named.first().and_then(|first| named_security.get(first.name.as_str())).cloned();
-        let default_protocol = match (default_protocol, first) {
+        let default_listener = match (default_protocol, first) {
             (Some(protocol), _) => Arc::new(ListenerSecurity::read(config, &protocol.to_string(), protocol)?),
             (None, first) => first.unwrap_or_default(),
         };

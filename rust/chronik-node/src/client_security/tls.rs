@@ -51,7 +51,7 @@ impl ListenerTls {
         let settings = read_tls_settings(config, listener, protocol)?;
         let rules =
             resolve_listener_option(config, listener, "ssl.principal.mapping.rules").unwrap_or("DEFAULT");
-        let principal_mapper = PrincipalRules::parse(principal_mapper)
+        let principal_mapper = PrincipalRules::parse(rules)
             .map(PrincipalMapper::new)
             .map_err(|error| format!("ssl.principal.mapping.rules of listener {listener}: {error}"))?;
         Ok(ListenerTls { principal_mapper, context: Arc::new(TlsContext::read(settings)?) })

@@ -110,7 +110,7 @@ mod tests {
     #[test]
     fn release_frees_an_in_memory_disk() {
         let disk = NodeDisk::in_memory();
-        let NodeDisk::Memory(memory) = &disk else { panic!("it is in memory") };
+        let NodeDisk::Memory(memory) = &disk else { panic!("expected an in-memory disk") };
         memory.create_dir("p").unwrap();
         memory.create("p", "f").unwrap().append(&[vec![1; 5_000].into()]).unwrap();
         assert_eq!(memory.used_bytes(), 5_000);

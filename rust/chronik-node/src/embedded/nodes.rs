@@ -86,7 +86,7 @@ impl Nodes {
         let image = self.latest_image().ok_or(ClusterError::NoLiveNode)?;
         let found: &Arc<Topic> =
             image.topic(topic).ok_or_else(|| ClusterError::UnknownTopic { topic: topic.to_owned() })?;
-        let entry = usize::try_from(partition).ok().and_then(|entry| found.partitions.get(entry));
+        let entry = usize::try_from(partition).ok().and_then(|index| found.partitions.get(index));
         let assignment = entry.ok_or_else(|| ClusterError::UnknownPartition {
             topic: topic.to_owned(),
             partition,

@@ -213,6 +213,6 @@ mod tests {
             )
         };
         let (first, second, ()) = tokio::join!(wait(), wait(), freed);
-        assert!(first.is_ok() != second.is_ok(), "one place for two");
+        assert!(first.is_ok() != second.is_ok(), "exactly one of the two waiting clients is admitted");
     }
 }

@@ -159,7 +159,7 @@ mod tests {
         assert!(!port.send(message()));
         assert!(port.send(ShardEvent::Run(Box::new(|_| {}))));
         assert_eq!(port.take_events().len(), limits::SHARD_EVENTS_MAX + 1);
-        assert!(port.send(message()), "there is room again");
+        assert!(port.send(message()), "the drained queue accepts messages again");
         port.close();
         assert!(!port.send(message()));
     }

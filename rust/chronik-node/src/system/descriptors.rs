@@ -28,6 +28,6 @@ pub(crate) fn raise_limit(requested: u64) -> u64 {
 
 /// There is no such limit.
 #[cfg(not(unix))]
-pub(crate) fn raise_limit(_wanted: u64) -> u64 {
+pub(crate) fn raise_limit(_requested: u64) -> u64 {
     u64::MAX
 }

@@ -70,11 +70,11 @@ mod tests {
     const MEMINFO: (&str, &str) = ("proc/meminfo", "MemTotal:       16000000 kB\nMemFree: 1 kB\n");
 
     fn limit_with(files: &[(&str, &str)]) -> Option<u64> {
-        let root = tempfile::tempdir().expect("a folder");
+        let root = tempfile::tempdir().expect("create a temporary directory");
         for (path, text) in files {
             let path = root.path().join(path);
-            fs::create_dir_all(path.parent().expect("a file in a folder")).expect("a folder");
-            fs::write(path, text).expect("a file");
+            fs::create_dir_all(path.parent().expect("path has a parent")).expect("create directories");
+            fs::write(path, text).expect("write the file");
         }
         read_memory_limit(root.path())
     }

@@ -248,7 +248,7 @@ mod tests {
             tracing::info!("third");
             tracing::debug!("below the level");
             drop(outer);
-            tracing::info!("nobody's");
+            tracing::info!("outside any scope");
         });
         let texts: Vec<String> = first_log.lines().into_iter().map(|line| line.message).collect();
         assert_eq!(texts, ["first topic=orders", "third"]);

@@ -30,7 +30,7 @@ pub use self::store::redacted_path;
 /// The cryptography that needs no compiler but C's on every platform that wheels are made for.
 #[expect(
     deprecated,
-    reason = "it lacks key exchanges for the time of quantum computers, which no Kafka client offers"
+    reason = "the ring provider lacks post-quantum key exchange, which no Kafka client offers"
 )]
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())

@@ -111,10 +111,10 @@ mod tests {
             reloadable.get(load).to_string()
         };
         write("new");
-        assert_eq!(*reloadable.get(load), "old", "not looked at all the time");
+        assert_eq!(*reloadable.get(load), "old", "files are checked only once per interval");
         assert_eq!(get_after_interval(), "new");
         write("");
-        assert_eq!(get_after_interval(), "new", "what was there before is still good");
+        assert_eq!(get_after_interval(), "new", "a failed reload keeps the previous value");
         // As after a change of its owner, which leaves the time as it was.
         let unchanged = std::fs::metadata(&path).unwrap().modified().unwrap();
         std::fs::write(&path, "newest").unwrap();

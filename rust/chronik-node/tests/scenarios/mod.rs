@@ -30,43 +30,43 @@ impl ScenarioSetup {
 /// A test of every scenario for one way to carry the nodes: `records` are read at every replica, and a disk is lost
 /// `disks` times.
 macro_rules! scenarios {
-    ($carried:expr, records: $records:expr, disks: $disks:expr) => {
-        scenarios! { @each $carried,
-            a_parked_fetch_is_woken_by_the_record,
-            a_lost_leader_is_replaced,
-            a_frozen_node_answers_after_the_thaw,
-            crashes_and_a_power_cut_lose_nothing_acknowledged,
+    ($setup:expr, records: $records:expr, disks: $disks:expr) => {
+        scenarios! { @each $setup,
+            parked_fetch_completes_when_a_record_arrives,
+            killed_isolated_or_frozen_leader_is_replaced,
+            frozen_node_responds_after_thaw,
+            acknowledged_records_survive_crashes_and_a_power_cut,
             a_wiped_node_follows_without_a_vote,
-            slow_and_lossy_links_are_survived,
-            a_follower_that_hears_nothing_claims_nothing,
-            leadership_moves,
-            a_pipeline_keeps_its_order,
-            many_partitions_work,
-            nodes_come_and_go,
-            a_cluster_outlives_its_initial_members,
-            a_lost_disk_is_admitted_again,
+            records_stay_readable_over_slow_and_lossy_links,
+            cut_off_follower_never_reports_a_stale_high_watermark,
+            leadership_transfers_to_the_requested_node,
+            pipelined_requests_complete_in_order,
+            many_partitions_are_balanced_and_writable,
+            cluster_stays_available_when_nodes_are_added_and_removed,
+            cluster_survives_replacement_of_all_initial_members,
+            readmitted_node_regains_its_vote,
         }
 
         #[test]
         fn every_replica_serves_acknowledged_records() {
-            scenarios::every_replica_serves_acknowledged_records($carried, $records);
+            scenarios::every_replica_serves_acknowledged_records($setup, $records);
         }
 
         #[test]
-        fn a_node_that_lost_its_disk_comes_back() {
-            scenarios::wiped_node_recovers_repeatedly($carried, 20);
+        fn wiped_node_recovers() {
+            scenarios::wiped_node_recovers_repeatedly($setup, 20);
         }
 
         #[test]
         #[ignore = "long; `make test-all` runs it"]
         fn wiped_node_recovers_repeatedly() {
-            scenarios::wiped_node_recovers_repeatedly($carried, $disks);
+            scenarios::wiped_node_recovers_repeatedly($setup, $disks);
         }
     };
-    (@each $carried:expr, $($name:ident,)*) => {
+    (@each $setup:expr, $($name:ident,)*) => {
         $(#[test]
         fn $name() {
-            scenarios::$name($carried);
+            scenarios::$name($setup);
         })*
     };
 }
@@ -103,7 +103,7 @@ pub fn every_replica_serves_acknowledged_records(setup: ScenarioSetup, rounds: i
             let fetched = reader.fetch("t", round, 0).unwrap();
             assert_eq!(fetched.error_code, ErrorCode::NONE, "at node {node}, {}", format_node_logs(&cluster));
             assert_eq!(fetched.high_watermark, round + 1, "at node {node}");
-            assert!(!fetched.records.is_empty(), "false empty at node {node}, round {round}");
+            assert!(!fetched.records.is_empty(), "empty fetch after an ack at node {node}, round {round}");
         }
     }
     for follower in followers {
@@ -146,7 +146,11 @@ pub fn killed_isolated_or_frozen_leader_is_replaced(setup: ScenarioSetup) {
     // The old leader must not lie to its own clients: it answers, and not with an empty success.
     let mut isolated_client = Client::connect_to_node(&cluster, second);
     let isolated_fetch = isolated_client.fetch("t", 2, 300).unwrap();
-    assert_ne!(isolated_fetch.error_code, ErrorCode::NONE, "a deposed leader claims an end");
+    assert_ne!(
+        isolated_fetch.error_code,
+        ErrorCode::NONE,
+        "an isolated leader served a fetch at the log end"
+    );
     eventually("another leader", || cluster.leader("t", 0).unwrap() != second);
     produce_acked(&cluster, "t", b"after a cut");
     cluster.recover().unwrap();
@@ -181,13 +185,13 @@ pub fn frozen_node_responds_after_thaw(setup: ScenarioSetup) {
     reader.send(&fetch_request("t", 0, 0), FETCH_VERSION);
     let offset = produce_acked(&cluster, "t", b"while frozen");
     let before = stat(&cluster, follower, "requests");
-    assert_eq!(stat(&cluster, follower, "requests"), before, "a frozen node took a request");
+    assert_eq!(stat(&cluster, follower, "requests"), before, "a frozen node handled a request");
     cluster.thaw(follower).unwrap();
     let (_, response) = reader.receive::<chronik_wire::messages::fetch::FetchRequest>(FETCH_VERSION).unwrap();
     let partition = &response.responses[0].partitions[0];
     // It was asked before the record and answers after it: either it shows it, or it says that it cannot tell yet.
     if partition.error_code == ErrorCode::NONE {
-        assert_eq!(partition.high_watermark, offset + 1, "the frozen node lied about the end");
+        assert_eq!(partition.high_watermark, offset + 1, "stale high watermark after the thaw");
     }
     wait_until_readable_on_all_nodes(&cluster, offset + 1);
 }
@@ -232,7 +236,7 @@ pub fn a_wiped_node_follows_without_a_vote(setup: ScenarioSetup) {
     let rejected_votes = |cluster: &Cluster| stat(cluster, wiped, "votes_refused_unknown_directory");
     cluster.kill(other).unwrap();
     let before = rejected_votes(&cluster);
-    eventually("the leader to step down and ask for votes", || rejected_votes(&cluster) > before);
+    eventually("the leader to step down and request votes", || rejected_votes(&cluster) > before);
     let mut leader_client = Client::connect_to_node(&cluster, leader);
     let result = leader_client.produce("t", b"on one member");
     assert!(!matches!(result, Ok(Ok(_))), "acknowledged by one member of three: {result:?}");
@@ -259,7 +263,7 @@ pub fn cluster_stays_available_when_nodes_are_added_and_removed(setup: ScenarioS
     assert_eq!(produce_acked(&cluster, "t", b"two of three"), 2);
     cluster.restart(initial_member).unwrap();
     wait_until_readable_on_all_nodes(&cluster, 3);
-    assert_ne!(cluster.add_node(&NewNode::default()).unwrap(), removed, "an id was given twice");
+    assert_ne!(cluster.add_node(&NewNode::default()).unwrap(), removed, "a node id was reused");
 }
 
 /// Everybody who was there at the beginning leaves; those who came later start again, on their disks and on empty ones.
@@ -307,9 +311,10 @@ pub fn readmitted_node_regains_its_vote(setup: ScenarioSetup) {
     let mut waiting = Client::connect_to_node(&cluster, wiped);
     waiting.send(&fetch_request("t", 1, 0), FETCH_VERSION);
     assert_eq!(produce_acked(&cluster, "t", b"without it"), 1);
-    assert_eq!(stat(&cluster, wiped, "entries_applied"), applied, "it was told before it was admitted");
+    assert_eq!(stat(&cluster, wiped, "entries_applied"), applied, "applied entries before readmission");
     cluster.readmit(wiped).unwrap();
-    let (_, mut response) = waiting.receive::<FetchRequest>(FETCH_VERSION).expect("who waited is answered");
+    let (_, mut response) =
+        waiting.receive::<FetchRequest>(FETCH_VERSION).expect("the waiting fetch gets a response");
     let mut partition = response.responses.remove(0).partitions.remove(0);
     eventually("the node to follow", || {
         // A shard may hear the request before it has its replica; it says so, and the client asks again.
@@ -320,7 +325,7 @@ pub fn readmitted_node_regains_its_vote(setup: ScenarioSetup) {
         is_served
     });
     assert_eq!((partition.error_code, partition.high_watermark), (ErrorCode::NONE, 2));
-    assert!(!partition.records.is_empty(), "who waited is shown what was acknowledged meanwhile");
+    assert!(!partition.records.is_empty(), "the waiting fetch missed a record acknowledged in the meantime");
     cluster.kill(other).unwrap();
     assert_eq!(produce_acked(&cluster, "t", b"two of three"), 2);
     cluster.restart(other).unwrap();
@@ -356,7 +361,7 @@ pub fn cut_off_follower_never_reports_a_stale_high_watermark(setup: ScenarioSetu
         let offset = produce_acked(&cluster, "t", b"x");
         let response = reader.fetch("t", offset, 0).unwrap();
         let is_error_or_current = response.error_code != ErrorCode::NONE || response.high_watermark > offset;
-        assert!(is_error_or_current, "an end of {} after an ack of {offset}", response.high_watermark);
+        assert!(is_error_or_current, "high watermark {} after an ack of {offset}", response.high_watermark);
     }
     cluster.recover().unwrap();
 }

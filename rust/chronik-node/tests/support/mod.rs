@@ -130,7 +130,7 @@ pub fn fetch_request(topic: &str, offset: i64, max_wait_ms: i32) -> FetchRequest
 pub fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     while !condition() {
-        assert!(Instant::now() < deadline, "did not come about: {what}");
+        assert!(Instant::now() < deadline, "timed out waiting for: {what}");
         std::thread::yield_now();
     }
 }
@@ -179,6 +179,6 @@ pub fn create_topic(client: &mut Client, name: &str, replication_factor: i16) {
     let topic =
         CreatableTopic { name: name.to_owned(), num_partitions: 1, replication_factor, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
-    let response = client.call(&request, 5).expect("an answer");
+    let response = client.call(&request, 5).expect("a response");
     assert_eq!(response.topics[0].error_code, ErrorCode::NONE, "{:?}", response.topics[0].error_message);
 }

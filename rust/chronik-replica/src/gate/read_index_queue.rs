@@ -138,7 +138,7 @@ mod tests {
         read_index_queue.submit(request(1, 2, 100)).unwrap();
         assert_eq!(read_index_queue.on_read_state(8), None, "unknown context");
         assert_eq!(read_index_queue.on_read_state(7).unwrap(), vec![request(1, 1, 100), request(2, 1, 100)]);
-        assert_eq!(read_index_queue.on_read_state(7), None, "a context answers once");
+        assert_eq!(read_index_queue.on_read_state(7), None, "a context is confirmed only once");
         assert!(read_index_queue.needs_context());
     }
 
@@ -146,7 +146,7 @@ mod tests {
     fn expired_and_cancelled_requests_are_returned_to_the_caller() {
         let mut read_index_queue = ReadIndexQueue::default();
         read_index_queue.submit(request(1, 1, 50)).unwrap();
-        assert!(read_index_queue.on_tick(1_000).is_empty(), "time runs from the first turn on");
+        assert!(read_index_queue.on_tick(1_000).is_empty(), "the timeout starts with the first turn");
         read_index_queue.start_timeouts(0);
         read_index_queue.open_context(1);
         read_index_queue.submit(request(1, 2, 60)).unwrap();
@@ -168,7 +168,7 @@ mod tests {
         for id in limits::READ_INDEX_CONTEXTS_MAX..limits::READ_INDEX_REQUESTS_MAX {
             read_index_queue.submit(request(1, id as u64, 100)).unwrap();
         }
-        assert!(!read_index_queue.needs_context(), "no further context until one is answered");
+        assert!(!read_index_queue.needs_context(), "no further context until one is confirmed");
         assert!(read_index_queue.submit(request(1, 0, 100)).is_err());
         read_index_queue.on_read_state(0).unwrap();
         assert!(read_index_queue.needs_context());

@@ -277,7 +277,7 @@ mod tests {
         assert!(gate.on_response(1, Index(7), Index(5)).unwrap().is_empty());
         assert!(gate.on_applied(Index(6)).is_empty());
         gate.on_leader_change();
-        assert!(!gate.should_start_round(0), "an answer stays good over a leader change");
+        assert!(!gate.should_start_round(0), "a response stays valid after a leader change");
         assert_eq!(gate.on_applied(Index(8)), vec![(1, Ok(GatePass { waited: true, index: Index(7) }))]);
     }
 
@@ -288,17 +288,17 @@ mod tests {
         gate.start_round(1, RoundTarget::Remote(NodeId(1)), 0);
         assert!(gate.on_leader_change());
         assert_eq!(gate.on_response(1, Index(1), Index(1)), None);
-        assert!(gate.should_start_round(0), "at once");
+        assert!(gate.should_start_round(0), "no backoff after a leader change");
         gate.start_round(2, RoundTarget::Remote(NodeId(2)), 0);
         assert!(gate.on_rejection(2, 50));
         assert!(!gate.on_rejection(2, 50));
         assert!(!gate.should_start_round(149));
-        assert!(gate.should_start_round(150), "after a rest");
+        assert!(gate.should_start_round(150), "the backoff is over");
         gate.start_round(3, RoundTarget::Remote(NodeId(2)), 150);
         assert!(!gate.on_tick(249, true).1);
-        assert!(gate.on_tick(250, true).1, "lost");
+        assert!(gate.on_tick(250, true).1, "the round timed out");
         gate.start_round(4, RoundTarget::Remote(NodeId(2)), 250);
-        assert!(!gate.on_tick(449, true).1, "the patience doubles");
+        assert!(!gate.on_tick(449, true).1, "the timeout doubles");
         assert!(gate.on_tick(450, true).1);
         assert_eq!(gate.waiter_count(), 1);
     }

@@ -277,7 +277,7 @@ fn encode_raft(message_kind: u8, message: &Message, header: &mut BytesMut, buffe
         assert_eq!(
             entry.get_entry_type(),
             EntryType::EntryNormal,
-            "raft never sees a change of members as one"
+            "membership changes are passed to raft as normal entries"
         );
         header.put_u8(match entry {
             entry if entry::is_control(entry) => CONTROL,
@@ -590,7 +590,7 @@ mod tests {
         let message = append();
         let payload = message.get_entries()[0].data.as_ptr();
         let buffers = ReplicaMessage::Raft(message).encode();
-        assert_eq!(buffers.len(), 4, "head and three payloads");
+        assert_eq!(buffers.len(), 4, "header and three payloads");
         assert_eq!(buffers[1].as_ptr(), payload);
     }
 

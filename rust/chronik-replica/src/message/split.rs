@@ -118,7 +118,7 @@ mod tests {
         let later = Message { commit: 10, ..next.clone() };
         assert_eq!(merged(&first, later), Some(Message { commit: 10, ..original }));
         assert_eq!(merged(&next, first.clone()), None);
-        assert_eq!(merged(&first, first.clone()), None, "a repetition");
+        assert_eq!(merged(&first, first.clone()), None, "a duplicate");
         assert_eq!(merged(&first, Message { term: 6, ..next.clone() }), None);
         assert_eq!(merged(&first, Message { to: 2, ..next.clone() }), None);
         assert_eq!(merged(&first, Message { msg_type: MessageType::MsgHeartbeat, ..next }), None);

@@ -146,7 +146,7 @@ mod tests {
         assert_eq!(
             decide(batch(3, 0, 3)),
             BatchDecision::OutOfOrder(5),
-            "other boundaries are no repetition"
+            "a different sequence range is not a duplicate"
         );
         assert_eq!(decide(batch(3, 8, 9)), BatchDecision::OutOfOrder(5));
         assert_eq!(decide(batch(2, 6, 6)), BatchDecision::Fenced(3));
@@ -165,13 +165,21 @@ mod tests {
         let decide = |batch| check_batch(&batch, open(3), known.iter());
         let transactional = |batch| ProducerBatch { transactional: true, ..batch };
         assert_eq!(decide(transactional(batch(3, 5, 5))), BatchDecision::Append);
-        assert_eq!(decide(batch(3, 5, 5)), BatchDecision::NotTransactional, "plain records wait for its end");
+        assert_eq!(
+            decide(batch(3, 5, 5)),
+            BatchDecision::NotTransactional,
+            "non-transactional records are rejected"
+        );
         assert_eq!(
             decide(transactional(batch(4, 0, 0))),
             BatchDecision::OlderTransactionOpen,
-            "so does the next epoch"
+            "a newer epoch is rejected too"
         );
-        assert_eq!(decide(batch(3, 0, 4)), BatchDecision::Duplicate(known[0]), "a repetition adds nothing");
+        assert_eq!(
+            decide(batch(3, 0, 4)),
+            BatchDecision::Duplicate(known[0]),
+            "a duplicate is still recognized"
+        );
         let without_sequence = ProducerBatch { sequences: None, ..transactional(batch(3, 0, 0)) };
         assert_eq!(decide(without_sequence), BatchDecision::Append);
         assert_eq!(decide(ProducerBatch { epoch: 2, ..without_sequence }), BatchDecision::Fenced(3));
@@ -192,7 +200,11 @@ mod tests {
         assert_eq!(check(marker(2, 9), open), MarkerDecision::Fenced(3));
         assert_eq!(check(marker(3, 4), open), MarkerDecision::CoordinatorFenced(5));
         assert_eq!(check(marker(3, 5), open), MarkerDecision::Append);
-        assert_eq!(check(marker(4, 5), open), MarkerDecision::Append, "a fence ends it too");
+        assert_eq!(
+            check(marker(4, 5), open),
+            MarkerDecision::Append,
+            "a marker with a newer epoch ends it too"
+        );
         assert_eq!(check(marker(3, 5), closed), MarkerDecision::AlreadyEnded);
         assert_eq!(check(marker(3, 6), closed), MarkerDecision::Append, "the new coordinator fences the old");
         assert_eq!(check(marker(4, 5), closed), MarkerDecision::Append, "the new epoch fences the old");

@@ -96,6 +96,6 @@ mod tests {
         }
         assert_eq!(retries.by_producer.len(), limits::EXPECTED_RETRIES_MAX);
         retries.on_rejected(&batch(-1, 0, 0), limits::EXPECTED_RETRY_TIMEOUT_MS);
-        assert_eq!(retries.by_producer.len(), 1, "old ones make room");
+        assert_eq!(retries.by_producer.len(), 1, "expired entries are evicted");
     }
 }

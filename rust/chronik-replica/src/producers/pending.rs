@@ -260,14 +260,14 @@ mod tests {
         assert_eq!(
             pending.check(&applied, &transactional_batch(0, 2)),
             Ok(()),
-            "the next transaction goes on counting"
+            "the next transaction continues the sequence"
         );
         pending.push_marker(&applied, &marker(1), Index(4));
         assert_eq!(pending.check(&applied, &transactional_batch(0, 2)), Err(BatchRejection::Fenced(1)));
         assert_eq!(pending.check(&applied, &transactional_batch(1, 0)), Ok(()));
         apply(&mut applied, &transactional_batch(0, 0), 0, 2);
         pending.on_applied(7, Index(2));
-        assert_eq!(pending.open_count(&applied), 1, "it is counted once on its way");
+        assert_eq!(pending.open_count(&applied), 1, "the transaction is not counted twice");
         applied.apply_marker(&marker(0), 0, Index(3));
         pending.on_applied(7, Index(3));
         assert_eq!(pending.open_count(&applied), 0);

@@ -220,7 +220,7 @@ mod tests {
         assert_eq!(
             producers.check(&batch(1, 0)),
             BatchDecision::OutOfOrder(5),
-            "the sixth oldest is forgotten"
+            "only the last five batches are kept"
         );
     }
 
@@ -249,7 +249,7 @@ mod tests {
         assert_eq!(producers.len(), limits::PRODUCERS_MAX);
         apply(&mut producers, &batch(count, 0), count + 1, count as u64 + 2);
         assert_eq!(producers.len(), limits::PRODUCERS_MAX);
-        assert!(producers.status(1).is_none(), "producer 0 was used again, so producer 1 goes");
+        assert!(producers.status(1).is_none(), "producer 0 was used again, so producer 1 is evicted");
         assert!(producers.status(0).is_some());
         assert_eq!(producers.by_last_use.len(), producers.by_id.len());
     }
@@ -271,13 +271,13 @@ mod tests {
         assert_eq!(
             producers.check(&transactional_batch(1, 2)),
             BatchDecision::Append,
-            "sequence numbers go on over the marker"
+            "sequences continue after a marker"
         );
         let bumped = TransactionMarker { epoch: 1, ..commit_marker(2) };
         assert_eq!(producers.apply_marker(&bumped, 1_000, Index(6)), Some(Offset(20)));
         assert_eq!(producers.check(&transactional_batch(2, 1)), BatchDecision::Fenced(1));
         let next = ProducerBatch { epoch: 1, ..transactional_batch(2, 0) };
-        assert_eq!(producers.check(&next), BatchDecision::Append, "and begin anew with a new epoch");
+        assert_eq!(producers.check(&next), BatchDecision::Append, "a new epoch restarts at sequence 0");
         assert_eq!((producers.first_open(), producers.open_count()), (None, 0));
     }
 
@@ -296,6 +296,6 @@ mod tests {
         producers.apply_marker(&commit_marker(0), 1_000, Index(1 << 20));
         producers.apply_clock(9_001, 5_000);
         producers.apply_clock(99_000, 50_000);
-        assert_eq!(producers.len(), 0, "once it is closed it ages like the others");
+        assert_eq!(producers.len(), 0, "the producer expires once its transaction has ended");
     }
 }

@@ -28,7 +28,11 @@ impl Replica {
         shared.env.counters.entries_applied.add(entries.len() as u64);
         let visible_before = (self.high_watermark, self.log().log_start());
         for entry in entries {
-            assert_eq!(entry.index, self.applied().0 + 1, "entries are applied in order, each exactly once");
+            assert_eq!(
+                entry.index,
+                self.applied().0 + 1,
+                "entries must be applied in order, each exactly once"
+            );
             // A segment is closed by the entry that does not fit any more, after its last entry was applied: so
             // the state at its end is taken here, before the next entry changes it.
             if let Err(error) = self.save_boundary_snapshot(&shared.env, &mut shared.queues) {
@@ -56,10 +60,7 @@ impl Replica {
             EntryKind::Batch => {
                 self.apply_batch(&stored.data, stored.base_offset, index)
                     .map_err(|error| error.to_string())?;
-                assert_eq!(
-                    stored.base_offset, self.high_watermark,
-                    "offsets follow each other without a gap"
-                );
+                assert_eq!(stored.base_offset, self.high_watermark, "offsets must be contiguous");
                 self.high_watermark = stored.next_offset();
             }
             EntryKind::Control => self.apply_control(stored.data.clone(), &shared.env, &mut shared.queues)?,

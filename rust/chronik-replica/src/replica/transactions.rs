@@ -34,7 +34,7 @@ impl EndMarker {
             .producer(self.producer, self.epoch, -1)
             .end_transaction(self.timestamp_ms, kind, self.coordinator_epoch)
             .build_mut()
-            .expect("one small uncompressed record makes a batch");
+            .expect("a batch with one small uncompressed record can always be built");
         let condition = AppendCondition::Marker { bumps_epoch: self.bumps_epoch };
         AppendRequest { batch, acks: Acks::All, condition, deadline_ms }
     }

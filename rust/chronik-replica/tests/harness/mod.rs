@@ -466,7 +466,7 @@ impl World {
                 return;
             }
         }
-        panic!("the world does not come to rest");
+        panic!("the cluster did not settle within the turn limit");
     }
 
     /// One step of the node's task of that kind, if it has one to run.
@@ -549,7 +549,7 @@ impl World {
             }
             self.tick();
         }
-        panic!("never came true: {description}");
+        panic!("timed out waiting for condition: {description}");
     }
 
     /// The node that leads and knows that its term is confirmed, in the highest term.
@@ -599,7 +599,7 @@ impl World {
             }
             self.tick();
         }
-        panic!("never answered");
+        panic!("timed out waiting for a response");
     }
 
     /// Ends a transaction at `node` and waits for the answer.

@@ -87,14 +87,16 @@ impl Script {
         else {
             return Some(format!("{name}: the prose changed"));
         };
-        let mut text =
-            format!("{name}:{line}: `{}` left another trace (- expected, + found)\n", commands.join("`, `"));
+        let mut text = format!(
+            "{name}:{line}: `{}` produced a different trace (- expected, + found)\n",
+            commands.join("`, `")
+        );
         for (sign, line) in
             diff_lines(&expected.lines().collect::<Vec<_>>(), &found.lines().collect::<Vec<_>>())
         {
             writeln!(text, "{sign} {line}").unwrap();
         }
-        text.push_str("UPDATE_SCRIPTS=1 writes it anew, if that is right");
+        text.push_str("if the new trace is correct, rerun with UPDATE_SCRIPTS=1 to record it");
         Some(text)
     }
 }
@@ -140,6 +142,6 @@ fn a_script_round_trips_and_trace_differences_are_reported() {
     assert_eq!(script.first_difference("x", &script), None);
     let other = Script::parse(&text.replace("two\n\n", "three\n\n"));
     let difference = script.first_difference("x", &other).unwrap();
-    assert!(difference.starts_with("x:4: `tick 1`, `tick 3` left another trace"), "{difference}");
+    assert!(difference.starts_with("x:4: `tick 1`, `tick 3` produced a different trace"), "{difference}");
     assert!(difference.contains("\n  one\n- two\n+ three\n"), "{difference}");
 }

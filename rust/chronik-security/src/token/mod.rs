@@ -239,7 +239,7 @@ pub(crate) mod tests {
         let token = issuer.issue_token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
         let validated = ValidatedToken { user: "alice".to_owned(), expires_at_ms: NOW_MS + 60_000 };
         assert_eq!(rules.validate(&token, NOW_MS), Ok(validated.clone()));
-        assert_eq!(rules.validate(&token, NOW_MS + 89_999), Ok(validated), "clocks may differ");
+        assert_eq!(rules.validate(&token, NOW_MS + 89_999), Ok(validated), "within the allowed clock skew");
         assert_rejected(rules.validate(&token, NOW_MS + 90_000), "expired (30 s ago)");
     }
 

@@ -188,7 +188,7 @@ fn corruption_is_reported_and_intact_batches_are_still_printed() {
     assert_eq!(outcome, DumpOutcome::Corrupt(1), "{text}");
     assert!(text.contains(&format!("{ORDERS}/{name} is corrupt at byte 48: ")), "{text}");
     assert!(text.contains("xxx") && !text.contains("customer"));
-    assert_eq!(fs::read(&path).unwrap(), bytes, "it is only looked at");
+    assert_eq!(fs::read(&path).unwrap(), bytes, "dump must not modify the file");
 }
 
 #[test]

@@ -323,7 +323,7 @@ fn listeners_of_one_node_must_not_collide() {
     assert_eq!(
         resolve_errors(&[("--kafka-port", "5001")], &[], &node_file(1)).len(),
         1,
-        "the Kafka port on the own Raft port"
+        "the Kafka port collides with this node's Raft port"
     );
 }
 
@@ -499,8 +499,15 @@ fn a_node_that_joins_needs_an_id_and_addresses_and_no_list_of_peers() {
     assert_eq!(settings.join.value, [address("a:5001"), address("[::1]:5002")]);
     assert!(settings.peers.is_empty());
     assert_eq!(settings.raft.unwrap().value, address("127.0.0.1:5001"));
-    assert_eq!(settings.data_dir.value, PathBuf::from("./data/node-4"), "as in a cluster");
-    assert_eq!(settings.replication_factor.value, 3, "the cluster has as many nodes as it has");
+    assert_eq!(
+        settings.data_dir.value,
+        PathBuf::from("./data/node-4"),
+        "a joining node uses the default directory of a cluster member"
+    );
+    assert_eq!(
+        settings.replication_factor.value, 3,
+        "the cluster size is unknown, so the default is not capped"
+    );
     for file in ["join = \"a:5001,b:5001\"\n", "[cluster]\njoin = [\"a:5001\", \"b:5001\"]\n"] {
         assert_eq!(resolve_valid(&[("--node-id", "4")], &[], file).join.value.len(), 2, "{file}");
     }
@@ -521,7 +528,7 @@ fn advertised_raft_address_is_routable() {
     assert_eq!(
         raft_advertised(&[("--raft-addr", "10.0.0.1:7000")]),
         "10.0.0.1:7000",
-        "of a node that begins alone"
+        "a single node with a Raft listener"
     );
     assert_eq!(resolve_valid(&[], &[], "").raft_advertised, None);
 }
@@ -592,7 +599,10 @@ fn kafka_log_dirs_rack_and_node_id_are_applied_or_reported_as_ignored() {
     let settings = resolve_valid(&[], &[], file);
     assert_eq!(settings.data_dir.value, Path::new("/srv/kafka"));
     assert_eq!((settings.rack.unwrap().value.as_str(), settings.node_id.value), ("r", 1));
-    assert!(!settings.kafka_config.contains_key("node.id"), "it is not shown as in force");
+    assert!(
+        !settings.kafka_config.contains_key("node.id"),
+        "an ignored setting must not be listed as effective"
+    );
     let own = [("--data-dir", "/srv/own"), ("--rack", "own")];
     assert_eq!(
         resolve_warnings(&own, file),

@@ -40,12 +40,12 @@ fn three_node_cluster_serves_follower_reads_and_shuts_down_cleanly() {
             |line: &&str| line.contains("chronik_raft::read_index") && line.contains("round answered");
         assert!(
             log.lines().any(|line| is_read_index_response(&line)),
-            "node {id} served without asking the leader\n{log}"
+            "node {id} served a fetch without a ReadIndex round\n{log}"
         );
     }
     for id in 1..=3 {
         let log = cluster.log(id);
-        assert_eq!(warnings_and_errors(&log), Vec::<&str>::new(), "a clean start has no alarms");
+        assert_eq!(warnings_and_errors(&log), Vec::<&str>::new(), "a clean start logs no warnings or errors");
         assert!(!log.to_lowercase().contains("replica not found"), "{log}");
     }
     for id in 1..=3 {

@@ -33,7 +33,7 @@ pub(crate) fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T 
         if let Some(found) = poll() {
             return found;
         }
-        assert!(Instant::now() < deadline, "{what}: not within {TIMEOUT:?}");
+        assert!(Instant::now() < deadline, "{what}: timed out after {TIMEOUT:?}");
         std::thread::sleep(Duration::from_millis(10));
     }
 }
@@ -254,7 +254,7 @@ impl Client {
     }
 
     pub(crate) fn call<R: Request>(&mut self, version: i16, body: &R) -> R::Response {
-        self.try_call(version, body).unwrap_or_else(|| panic!("no answer to {}", R::NAME))
+        self.try_call(version, body).unwrap_or_else(|| panic!("no response to {}", R::NAME))
     }
 
     pub(crate) fn create_topic(&mut self, name: &str, replication_factor: i16) {
@@ -339,7 +339,10 @@ impl Client {
             let before = values.len();
             values.extend(decode_values(partition.records.to_bytes()));
             if values.len() == before {
-                assert_eq!(partition.high_watermark, before as i64, "an empty answer that is not the end");
+                assert_eq!(
+                    partition.high_watermark, before as i64,
+                    "empty fetch response below the high watermark"
+                );
                 return Ok(values);
             }
         }
@@ -349,7 +352,7 @@ impl Client {
 fn decode_values(records: Bytes) -> Vec<String> {
     let mut values = Vec::new();
     for batch in chronik_wire::batch::split_batches(records) {
-        let batch = batch.expect("a whole batch");
+        let batch = batch.expect("a complete batch");
         for record in batch.records().expect("readable records") {
             let record = record.expect("a readable record");
             values.push(String::from_utf8_lossy(&record.value.unwrap_or_default()).into_owned());

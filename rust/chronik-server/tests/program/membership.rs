@@ -23,14 +23,14 @@ fn produce(cluster: &Cluster, bootstrap_node: i32, written: &mut Vec<String>) {
 /// Has the topic live on these nodes, and waits until it does.
 fn reassign_and_wait(cluster: &Cluster, bootstrap_node: i32, replicas: &[i32]) {
     Client::connect(cluster.address(bootstrap_node)).reassign(TOPIC, replicas);
-    wait_for("the replicas to arrive", || {
+    wait_for("the reassignment to complete", || {
         (Client::try_connect(cluster.address(bootstrap_node))?.replicas(TOPIC) == replicas).then_some(())
     });
 }
 
 /// Every acknowledged value, in order; one whose acknowledgement was lost may stand twice.
 fn assert_node_serves(cluster: &Cluster, id: i32, written: &[String]) {
-    wait_for(&format!("a whole read at node {id}"), || {
+    wait_for(&format!("a complete read at node {id}"), || {
         let mut read = Client::try_connect(cluster.address(id))?.read_all(TOPIC).ok()?;
         read.dedup();
         assert_eq!(read, written, "node {id}");
@@ -77,7 +77,7 @@ fn new_node_joins_and_an_initial_member_is_removed() {
     cluster.wait_for_brokers(3);
     let mut replicas = Client::connect(cluster.address(1)).replicas(TOPIC);
     replicas.sort_unstable();
-    assert_eq!(replicas, [1, 3, 4], "its replica has moved");
+    assert_eq!(replicas, [1, 3, 4], "the replica of node 2 has moved");
     for id in [1, 3, 4] {
         produce(&cluster, id, &mut written);
         let log = cluster.log(id);
@@ -97,7 +97,7 @@ fn new_node_joins_and_an_initial_member_is_removed() {
         assert_node_serves(&cluster, id, &written);
     }
     // What is gone is gone, and its id may be taken by somebody else.
-    let error = remove(2, &cluster.raft_address(1)).expect_err("it is not there");
+    let error = remove(2, &cluster.raft_address(1)).expect_err("node 2 is already removed");
     assert!(error.contains("Broker ID 2 is not currently registered"), "{error}");
     fs::remove_dir_all(cluster.path("data2")).expect("a data directory");
     cluster.join(2, 4);
@@ -122,7 +122,7 @@ fn node_that_lost_its_disk_rejoins_and_becomes_a_voter() {
     cluster.wait_for_brokers(3);
     assert_node_serves(&cluster, 3, &written);
     // It has its votes back when, without another node, it makes a majority.
-    wait_for("the disk to be counted on", || {
+    wait_for("node 3 to be promoted to voter", || {
         let log = cluster.log(3);
         let promoted = |line: &&str| line.contains("Promote(MemberId { node: NodeId(3)");
         // In the metadata group and in that of the topic.
@@ -171,7 +171,7 @@ fn single_node_restarted_with_peers_forms_a_three_node_cluster() {
     let promoted = "change=Promote(MemberId { node: NodeId(";
     wait_for("three voters", || (cluster.log(1).matches(promoted).count() == 2).then_some(()));
     cluster.kill(1);
-    wait_for("a controller among the new ones", || {
+    wait_for("a controller among the new nodes", || {
         Client::try_connect(cluster.address(2))?.controller().filter(|controller| *controller != 1)
     });
 }
@@ -243,7 +243,7 @@ fn join_with_the_id_of_a_running_node_is_rejected() {
         [cluster.raft_address(1), "--raft-addr".to_owned(), format!("127.0.0.1:{}", raft.number())];
     let second = ServerProcess::start(directory.path(), "second", &[&arguments[..], &addresses].concat());
     let rejection = format!("node 2 is already running at {}", cluster.raft_address(2));
-    wait_for("the refusal", || second.log().contains(&rejection).then_some(()));
+    wait_for("the rejection", || second.log().contains(&rejection).then_some(()));
     assert!(!second.log().contains("is listening"), "{}", second.log());
     assert!(!cluster.log(1).contains("a node that is not yet a member"), "{}", cluster.log(1));
 }

@@ -40,7 +40,7 @@ impl Node {
 
     /// The address behind a word of the line that says where the node listens.
     fn address(&self, label: &str) -> SocketAddr {
-        wait_for("the node says where it listens", || {
+        wait_for("the node logs its listener addresses", || {
             let log = self.log();
             let line = log.lines().find(|line| line.contains(" is listening: "))?.to_owned();
             let after = line.split(&format!("{label} ")).nth(1)?.to_owned();

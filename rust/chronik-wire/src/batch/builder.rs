@@ -201,7 +201,7 @@ impl BatchBuilder {
         assert_eq!(
             out.len() - fields_start,
             fields_bytes,
-            "a record must be as long as its length field says"
+            "the encoded size of the record differs from its length field"
         );
         self.count += 1;
     }

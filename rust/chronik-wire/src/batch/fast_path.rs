@@ -123,7 +123,7 @@ mod tests {
             read += 1;
         }
         assert_eq!((at, count), (payload.len(), 20_000));
-        assert!(read < 20_000 / 60, "{read} records were not passed over");
+        assert!(read < 20_000 / 60, "{read} records were parsed instead of skipped");
     }
 
     proptest! {

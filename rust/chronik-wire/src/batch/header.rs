@@ -170,8 +170,11 @@ pub fn assert_readable(batches: &[Bytes], from: Offset, end: Offset) {
         let (first, last) = (next_offset(first), next_offset(last));
         assert!(
             first.as_ref().is_ok_and(|next| *next > from),
-            "a read from {from} begins before it: {first:?}"
+            "a read from {from} returned a batch that ends before that offset: {first:?}"
         );
-        assert!(last.as_ref().is_ok_and(|next| *next <= end), "a read up to {end} goes beyond it: {last:?}");
+        assert!(
+            last.as_ref().is_ok_and(|next| *next <= end),
+            "a read up to {end} returned records beyond that offset: {last:?}"
+        );
     }
 }

@@ -16,7 +16,7 @@ pub fn into_unique(bytes: Bytes) -> BytesMut {
 /// # Panics
 /// If `batch` is shorter than a batch header: stamp what was validated.
 pub fn stamp(batch: &mut BytesMut, base_offset: Offset, epoch: LeaderEpoch) {
-    assert!(batch.len() >= HEADER_BYTES, "only a whole batch can be stamped");
+    assert!(batch.len() >= HEADER_BYTES, "the batch is shorter than a batch header");
     put_field(batch, 0, base_offset.0.to_be_bytes());
     put_field(batch, 12, epoch.0.to_be_bytes());
 }
@@ -39,7 +39,7 @@ pub fn stamp_create_time(batch: &mut BytesMut, max_ms: i64) {
 }
 
 fn stamp_times(batch: &mut BytesMut, max_ms: i64, change: impl Fn(i16) -> i16) {
-    assert!(batch.len() >= HEADER_BYTES, "only a whole batch can be stamped");
+    assert!(batch.len() >= HEADER_BYTES, "the batch is shorter than a batch header");
     let attributes = change(i16::from_be_bytes([batch[21], batch[22]]));
     put_field(batch, 21, attributes.to_be_bytes());
     put_field(batch, 35, max_ms.to_be_bytes());

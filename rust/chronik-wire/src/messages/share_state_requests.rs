@@ -26,7 +26,7 @@ pub trait ShareStateRequest: Request {
 
 /// Implements [`ShareStateRequest`] and the error response for a message with Kafka's names.
 macro_rules! share_state_request {
-    ($request:ident, $asked:ident => $response:ident, $result:ident) => {
+    ($request:ident, $topic:ident => $response:ident, $result:ident) => {
         impl $crate::messages::share_state_requests::ShareStateRequest for $request {
             type PartitionRequest = PartitionData;
             type Result = PartitionResult;
@@ -34,16 +34,16 @@ macro_rules! share_state_request {
             fn for_partition(
                 group_id: String,
                 topic_id: $crate::types::TopicId,
-                asked: PartitionData,
+                partition: PartitionData,
             ) -> Self {
-                $request { group_id, topics: vec![$asked { topic_id, partitions: vec![asked] }] }
+                $request { group_id, topics: vec![$topic { topic_id, partitions: vec![partition] }] }
             }
 
             fn into_partitions(self) -> (String, Vec<($crate::types::TopicId, PartitionData)>) {
                 let topics = self.topics.into_iter();
-                let asked = topics
-                    .flat_map(|topic| topic.partitions.into_iter().map(move |one| (topic.topic_id, one)));
-                (self.group_id, asked.collect())
+                let partitions = topics
+                    .flat_map(|topic| topic.partitions.into_iter().map(move |data| (topic.topic_id, data)));
+                (self.group_id, partitions.collect())
             }
 
             fn build_response(results: Vec<($crate::types::TopicId, PartitionResult)>) -> $response {
@@ -69,12 +69,12 @@ macro_rules! share_state_request {
                 error_code: $crate::error_code::ErrorCode,
             ) -> Self::Response {
                 use $crate::messages::share_state_requests::ShareStateRequest;
-                let refused = |(topic_id, asked): ($crate::types::TopicId, PartitionData)| {
+                let error_result = |(topic_id, requested): ($crate::types::TopicId, PartitionData)| {
                     let mut result = PartitionResult::default();
-                    (result.partition, result.error_code) = (asked.partition, error_code);
+                    (result.partition, result.error_code) = (requested.partition, error_code);
                     (topic_id, result)
                 };
-                Self::build_response(self.into_partitions().1.into_iter().map(refused).collect())
+                Self::build_response(self.into_partitions().1.into_iter().map(error_result).collect())
             }
         }
     };

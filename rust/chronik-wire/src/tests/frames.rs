@@ -65,7 +65,11 @@ fn lengths_are_checked_before_anything_is_reserved() {
 #[test]
 fn the_buffer_grows_with_bytes_received() {
     let length_field = (LIMITS.max_frame_bytes as i32).to_be_bytes();
-    assert_eq!(bytes_to_reserve(&length_field, &LIMITS), 4096, "four bytes earn no megabyte");
+    assert_eq!(
+        bytes_to_reserve(&length_field, &LIMITS),
+        4096,
+        "a length field alone must reserve only the minimum"
+    );
     let mut received = BytesMut::from(&length_field[..]);
     received.put_bytes(0, 300_000);
     assert_eq!(bytes_to_reserve(&received, &LIMITS), 300_004);

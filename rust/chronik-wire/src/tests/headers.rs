@@ -108,7 +108,7 @@ fn records_are_encoded_and_decoded_without_copying() {
     let topic = FetchableTopicResponse { partitions: vec![partition], ..Default::default() };
     let response = FetchResponse { responses: vec![topic], ..Default::default() };
     let chunks = response_frame(ApiKey::Fetch, 13, 1, &response).unwrap();
-    assert!(chunks.iter().any(|chunk| chunk.as_ptr() == batch.as_ptr()), "the batch left without a copy");
+    assert!(chunks.iter().any(|chunk| chunk.as_ptr() == batch.as_ptr()), "the batch must not be copied");
 
     use crate::messages::produce::{PartitionProduceData, TopicProduceData};
     let partition = PartitionProduceData { index: 0, records: Some(batch) };
@@ -120,5 +120,5 @@ fn records_are_encoded_and_decoded_without_copying() {
     let request = decode_request::<ProduceRequest>(reader, 9).unwrap();
     let records = request.topic_data[0].partition_data[0].records.clone().unwrap();
     let within = frame.as_ptr_range();
-    assert!(within.contains(&records.as_ptr()), "the records are a slice of the frame");
+    assert!(within.contains(&records.as_ptr()), "the records must be a slice of the frame");
 }

@@ -76,7 +76,11 @@ fn null_and_empty_topics_of_metadata_differ() {
             assert_eq!(decoded.topics, request.topics, "version {version}");
         }
     }
-    assert_eq!(encode_body(&all, 0), encode_body(&none, 0), "version 0 asks for all with the empty list");
+    assert_eq!(
+        encode_body(&all, 0),
+        encode_body(&none, 0),
+        "version 0 requests all topics with the empty list"
+    );
 }
 
 #[test]

@@ -99,7 +99,7 @@ def start_cluster_with_message():
     producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
     producer.produce(TOPIC, b"here")
     if producer.flush(TIMEOUT_S):
-        raise RuntimeError("the message was not taken")
+        raise RuntimeError("the message was not acknowledged")
     return cluster
 
 

@@ -54,19 +54,23 @@ impl ChildServer {
     /// The address it said it listens on.
     pub fn address(&self) -> Result<&str, BenchError> {
         let address = self.values.get("address");
-        address.map(String::as_str).ok_or_else(|| BenchError::Unexpected("the child named no address".into()))
+        address
+            .map(String::as_str)
+            .ok_or_else(|| BenchError::Unexpected("the child reported no address".into()))
     }
 
     /// The addresses of all nodes of the cluster it is, separated by commas.
     pub fn bootstrap(&self) -> Result<&str, BenchError> {
         let bootstrap = self.values.get("bootstrap");
-        bootstrap.map(String::as_str).ok_or_else(|| BenchError::Unexpected("the child is no cluster".into()))
+        bootstrap
+            .map(String::as_str)
+            .ok_or_else(|| BenchError::Unexpected("the child is not a cluster".into()))
     }
 
     /// Sends a line and returns the values of the answer.
     pub fn query(&mut self, line: &str) -> Result<BTreeMap<String, String>, BenchError> {
         if let Some(input) = self.input.as_mut() {
-            writeln!(input, "{line}").map_err(BenchError::io("asking a child"))?;
+            writeln!(input, "{line}").map_err(BenchError::io("writing to a child process"))?;
         }
         Ok(parse_values(&self.read_line()?))
     }
@@ -78,7 +82,8 @@ impl ChildServer {
 
     fn read_line(&mut self) -> Result<String, BenchError> {
         let mut line = String::new();
-        let read = self.output.read_line(&mut line).map_err(BenchError::io("listening to a child"))?;
+        let read =
+            self.output.read_line(&mut line).map_err(BenchError::io("reading from a child process"))?;
         if read == 0 {
             return Err(BenchError::Unexpected("a server under test ended early; its log is above".into()));
         }

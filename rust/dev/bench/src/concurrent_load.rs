@@ -73,7 +73,7 @@ pub fn closed_loop(
     let result = result
         .map_err(|_| BenchError::Unexpected(format!("a round took longer than {ROUND_TIMEOUT:?}")))??;
     if result.errors > 0 {
-        let text = format!("{} of {} requests were answered with an error", result.errors, requests);
+        let text = format!("{} of {} requests failed", result.errors, requests);
         return Err(BenchError::Unexpected(text));
     }
     Ok(result)
@@ -89,7 +89,7 @@ async fn run_connections(
         let stream = TcpStream::connect(&connection.address)
             .await
             .map_err(BenchError::io(format!("connecting to {}", connection.address)))?;
-        stream.set_nodelay(true).map_err(BenchError::io("setting no delay"))?;
+        stream.set_nodelay(true).map_err(BenchError::io("setting TCP_NODELAY"))?;
         connected.push((stream, connection.frame));
     }
     let remaining = Arc::new(AtomicU64::new(requests));
@@ -136,7 +136,7 @@ async fn run_connection(
         if sent.is_empty() {
             return Ok(result);
         }
-        let read = stream.read_buf(&mut input).await.map_err(BenchError::io("waiting for an answer"))?;
+        let read = stream.read_buf(&mut input).await.map_err(BenchError::io("waiting for a response"))?;
         if read == 0 {
             return Err(BenchError::Unexpected("the peer closed the connection".into()));
         }
@@ -144,7 +144,7 @@ async fn run_connection(
         while let Some(response) = next_response(input.get(consumed..).unwrap_or_default())? {
             consumed += 4 + response.len();
             let Some(at) = sent.pop_front() else {
-                return Err(BenchError::Unexpected("an answer came without a request".into()));
+                return Err(BenchError::Unexpected("received a response without a request".into()));
             };
             result.latencies.record(at.elapsed());
             if frame.is_success(response) {
@@ -166,6 +166,6 @@ fn next_response(input: &[u8]) -> Result<Option<&[u8]>, BenchError> {
     let Some(length) = input.first_chunk::<4>() else { return Ok(None) };
     match usize::try_from(i32::from_be_bytes(*length)) {
         Ok(length) if length <= RESPONSE_BYTES_MAX => Ok(input.get(4..4 + length)),
-        _ => Err(BenchError::Unexpected("the peer's answer has an absurd length".into())),
+        _ => Err(BenchError::Unexpected("the response has an invalid length".into())),
     }
 }

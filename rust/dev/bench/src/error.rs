@@ -19,16 +19,16 @@ pub enum BenchError {
         source: io::Error,
     },
     /// The peer's answer has another layout than its version says.
-    #[error("the peer's answer cannot be read")]
+    #[error("cannot decode the response")]
     Decode(#[from] DecodeError),
     /// A request cannot be written in the version chosen.
-    #[error("the request cannot be written")]
+    #[error("cannot encode the request")]
     Encode(#[from] EncodeError),
     /// A batch cannot be written.
-    #[error("the batch cannot be written")]
+    #[error("cannot build the record batch")]
     Batch(#[from] chronik_wire::batch::BuildError),
     /// The peer refused.
-    #[error("{what} was answered with {code:?}")]
+    #[error("{what} failed with {code:?}")]
     ErrorResponse {
         /// What was asked.
         what: String,
@@ -63,13 +63,13 @@ impl From<ClientError> for BenchError {
         match error {
             ClientError::Connect(source) => BenchError::io("connecting")(source),
             ClientError::Send(source) => BenchError::io("sending a request")(source),
-            ClientError::Receive(source) => BenchError::io("waiting for an answer")(source),
+            ClientError::Receive(source) => BenchError::io("waiting for a response")(source),
             ClientError::Closed => BenchError::Unexpected("the peer closed the connection".into()),
             ClientError::Encode(error) => BenchError::Encode(error),
-            ClientError::Frame(_) => BenchError::Unexpected("the peer's answer has an absurd length".into()),
+            ClientError::Frame(_) => BenchError::Unexpected("the response has an invalid length".into()),
             ClientError::Decode(error) => BenchError::Decode(error),
             ClientError::Correlation { expected, received } => {
-                BenchError::Unexpected(format!("answer {received} came for request {expected}"))
+                BenchError::Unexpected(format!("expected correlation id {expected}, received {received}"))
             }
         }
     }

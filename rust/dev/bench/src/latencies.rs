@@ -19,7 +19,7 @@ pub struct Latencies {
 impl Default for Latencies {
     fn default() -> Self {
         let histogram = Histogram::new_with_bounds(1, LATENCY_NS_MAX, SIGNIFICANT_DIGITS)
-            .expect("the bounds are constants that fit");
+            .expect("the constant bounds are valid");
         Latencies { histogram }
     }
 }

@@ -83,7 +83,7 @@ type Measurement = (&'static str, CpuPlacement, fn(&Settings) -> Result<Vec<Row>
 
 const LIMITS: Measurement = ("limits", CpuPlacement::Free, limits::run);
 const STARTUP: Measurement = ("startup", CpuPlacement::Free, startup::run);
-const PYTHON_STARTUP: Measurement = ("startup beside the mock", CpuPlacement::Free, python::startup);
+const PYTHON_STARTUP: Measurement = ("startup in Python", CpuPlacement::Free, python::startup);
 const LATENCY: Measurement =
     ("latency", CpuPlacement::Separate, |settings| latency::produce_rows(settings, "inproc"));
 const LATENCY_TCP: Measurement =
@@ -207,7 +207,8 @@ fn describe_environment(settings: &Settings) -> Vec<(String, String)> {
     let commit = Command::new("git").args(["rev-parse", "--short", "HEAD"]).output();
     let commit = commit
         .map_or_else(|_| String::new(), |output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
-    let build = if cfg!(debug_assertions) { "debug build: numbers mean nothing" } else { "release" };
+    let build =
+        if cfg!(debug_assertions) { "debug build: results are not representative" } else { "release" };
     let args: Vec<String> = std::env::args().collect();
     [
         ("machine", format!("{} cores, {}", machine::machine_cores(), machine::cpu_model())),

@@ -113,7 +113,7 @@ fn run_open_loop(connections: Vec<ConnectionSpec>, rate: f64, requests: u64) -> 
                         if connection.frame.is_success(client.receive_frame()?) {
                             return Ok(());
                         }
-                        Err(BenchError::Unexpected("a produce was answered with an error".into()))
+                        Err(BenchError::Unexpected("a Produce request failed".into()))
                     },
                 )?;
                 Ok(result.latencies)

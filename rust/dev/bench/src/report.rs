@@ -96,7 +96,7 @@ pub struct Report {
 }
 
 const COLUMNS: [&str; 8] =
-    ["what", "reached", "limit or peer", "ratio (range)", "target", "", "cores client/server", "marks"];
+    ["what", "measured", "baseline", "ratio (range)", "target", "", "cores client/server", "marks"];
 const JSON_NAMES: [&str; 8] = ["what", "reached", "limit", "ratio", "target", "verdict", "cpu", "marks"];
 
 impl Report {

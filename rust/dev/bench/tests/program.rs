@@ -18,10 +18,10 @@ impl Server {
     fn start(args: &[&str]) -> Server {
         let child = bench_command().args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut process = child.expect("the program starts");
-        let input = process.stdin.take().expect("standard input was asked for");
+        let input = process.stdin.take().expect("standard input is piped");
         let mut line = String::new();
-        let output = process.stdout.take().expect("standard output was asked for");
-        BufReader::new(output).read_line(&mut line).expect("the server says that it listens");
+        let output = process.stdout.take().expect("standard output is piped");
+        BufReader::new(output).read_line(&mut line).expect("the server prints its ready line");
         let address = line.split_whitespace().find_map(|word| word.strip_prefix("address="));
         let address = address.unwrap_or_else(|| panic!("no address in {line:?}")).to_owned();
         Server { process, _input: input, address }

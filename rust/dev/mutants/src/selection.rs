@@ -25,7 +25,7 @@ pub fn is_injected(mutant: Mutant) -> bool {
 
 /// The bug is there until this is dropped.
 #[cfg(feature = "planted")]
-#[must_use = "the bug is gone when this is dropped"]
+#[must_use = "the mutant is removed when this guard is dropped"]
 #[derive(Debug)]
 pub struct InjectionGuard(Option<Mutant>);
 

@@ -41,7 +41,7 @@ fn every_mutant_that_needs_a_directed_test_has_one() {
     }
     let texts: Vec<String> = files.iter().map(|file| std::fs::read_to_string(file).unwrap()).collect();
     let killed: BTreeSet<&str> = texts.iter().flat_map(|text| killed_mutants(text)).collect();
-    assert!(killed.len() > 20, "the killing tests are found: {killed:?}");
+    assert!(killed.len() > 20, "too few mutants found in directed tests: {killed:?}");
     let missing: Vec<&Mutant> = Mutant::ALL
         .iter()
         .filter(|mutant| mutant.needs_directed_test() && !killed.contains(&*format!("{mutant:?}")))

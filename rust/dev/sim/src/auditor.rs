@@ -61,7 +61,7 @@ impl Auditor {
             let is_empty = replica.log().last_index() == Index::ZERO;
             if is_empty && self.removed.remove(&(node, replica.key())) {
                 self.report_violation(format!(
-                    "{:?}: node {node} revives the replica of a deleted topic",
+                    "{:?}: node {node} recreated the replica of a deleted topic",
                     replica.key()
                 ));
             }
@@ -257,8 +257,9 @@ impl Auditor {
     fn check_leader_is_voter(&mut self, node: NodeId, key: PartitionKey, replica: &Replica) {
         let membership = replica.membership();
         if !membership.voters.contains(&replica.member()) {
-            let text =
-                format!("{key:?}: node {node} was elected without a vote; the members are {membership:?}");
+            let text = format!(
+                "{key:?}: node {node} was elected but is not a voter; the members are {membership:?}"
+            );
             self.report_violation(text);
         }
     }

@@ -197,7 +197,10 @@ mod tests {
         let mut network = network(Noise::default(), true);
         network.blackhole(7, [LINK], 900);
         assert_eq!(network.blackhole_of(LINK).map(|(fault, _)| fault), Some(7));
-        assert!(!network.send(LINK, 1_000).is_empty(), "nobody is told");
+        assert!(
+            !network.send(LINK, 1_000).is_empty(),
+            "a blackhole does not drop messages when they are sent"
+        );
         network.heal(7);
         assert_eq!(network.blackhole_of(LINK), None);
         assert!(network.send(LINK, 2_000).iter().all(|next| *next > network.release_time_us(2_000)));

@@ -502,8 +502,12 @@ mod tests {
         for seed in 0..200 {
             let plan = Plan::draw(seed, 60_000);
             assert_eq!(plan, Plan::draw(seed, 60_000));
-            let text = toml::to_string(&plan).expect("a plan is plain data");
-            assert_eq!(toml::from_str::<Plan>(&text).expect("its own text"), plan, "{text}");
+            let text = toml::to_string(&plan).expect("a plan can be serialized");
+            assert_eq!(
+                toml::from_str::<Plan>(&text).expect("a serialized plan can be parsed"),
+                plan,
+                "{text}"
+            );
         }
     }
 }

@@ -94,7 +94,7 @@ pub fn run(plan: &Plan, output_mode: OutputMode) -> Outcome {
                 plan: plan.clone(),
                 findings: vec![Finding::new(
                     "panic",
-                    text.unwrap_or_else(|| "a panic without a text".to_owned()),
+                    text.unwrap_or_else(|| "panic without a message".to_owned()),
                 )],
                 trace_hash: 0,
                 trace_events: 0,
@@ -198,7 +198,7 @@ impl Schedule {
     }
 
     fn heal_and_verify(&mut self, topics: &Rc<[Topic]>) {
-        self.simulation.env.print_event(|| "all faults end; everything pending must end".to_owned());
+        self.simulation.env.print_event(|| "all faults are healed; pending work must complete".to_owned());
         self.simulation.heal();
         self.workload.close();
         if self.simulation.are_guarantees_void() {
@@ -208,7 +208,7 @@ impl Schedule {
         let workload = Rc::clone(&self.workload);
         if !self.simulation.run_until(until_us, |_| workload.active_clients() == 0) {
             let (active, state) = (workload.active_clients(), self.simulation.describe_problems());
-            let text = format!("{active} clients have not ended 30 s after all faults{state}");
+            let text = format!("{active} clients have not finished 30 s after the last fault{state}");
             self.findings.push(Finding::new("liveness", text));
         }
         self.check_nodes_restart();
@@ -221,7 +221,7 @@ impl Schedule {
         }
         // Before the last reads, which would wake hibernating groups.
         if let Some(text) = self.wait_until_resolved(Simulation::unfinished_work) {
-            self.findings.push(Finding::new("liveness", format!("60 s after all faults, {text}")));
+            self.findings.push(Finding::new("liveness", format!("60 s after the last fault, {text}")));
         }
         self.run_final_reads(topics);
     }
@@ -251,7 +251,7 @@ impl Schedule {
         });
         for (node, is_corrupt, reason) in self.simulation.servers.down_nodes() {
             if !is_corrupt {
-                let text = format!("node {node} cannot start on an undamaged disk: {reason}");
+                let text = format!("node {node} cannot start on an intact disk: {reason}");
                 self.findings.push(Finding::new("liveness", text));
             }
         }
@@ -263,7 +263,7 @@ impl Schedule {
         let settled = |simulation: &Simulation| simulation.describe_pending_change().is_none();
         if !self.simulation.run_until(until_us, settled) && !self.simulation.servers.is_any_disk_lost() {
             let text = self.simulation.describe_pending_change().unwrap_or_default();
-            let text = format!("a change of members has not come about 30 s after all faults: {text}");
+            let text = format!("a membership change is incomplete 30 s after the last fault: {text}");
             self.findings.push(Finding::new("liveness", text));
         }
     }
@@ -300,7 +300,7 @@ impl Schedule {
         let until_us = self.simulation.env.now_us() + FINAL_READS_US;
         if !self.simulation.run_until(until_us, |_| done.get()) {
             let state = self.simulation.describe_problems();
-            let text = format!("the last reads did not end within 60 s{state}");
+            let text = format!("the final reads did not finish within 60 s{state}");
             self.findings.push(Finding::new("liveness", text));
         }
     }
@@ -318,7 +318,7 @@ impl Schedule {
 
     fn into_outcome(mut self) -> Outcome {
         if self.simulation.has_exceeded_event_limit() {
-            self.findings.push(Finding::new("liveness", "the nodes never come to rest"));
+            self.findings.push(Finding::new("liveness", "event limit exceeded: endless message loop"));
         }
         let history = self.workload.observations.take_history();
         if !self.simulation.are_guarantees_void() {

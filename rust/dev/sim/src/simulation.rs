@@ -109,7 +109,7 @@ impl Simulation {
 
     /// The state of all nodes as of now.
     pub(crate) fn take_snapshot(&self) -> ClusterSnapshot {
-        self.env.print_event(|| "the state of the cluster is taken".to_owned());
+        self.env.print_event(|| "a cluster snapshot is taken".to_owned());
         ClusterSnapshot::take(&self.servers)
     }
 
@@ -118,7 +118,7 @@ impl Simulation {
         if !snapshot.can_restore(&self.servers) {
             return false;
         }
-        self.env.print_event(|| "the state of the cluster is put back".to_owned());
+        self.env.print_event(|| "the cluster snapshot is restored".to_owned());
         snapshot.restore(&mut self.servers);
         self.links.drop_in_flight();
         self.coverage.record_path("states_put_back");
@@ -364,7 +364,7 @@ impl Simulation {
             return;
         }
         self.env.trace_event(4, (from.0 as u64) << 32 | to.0 as u64, Trace::digest(&frame));
-        let message = PeerMessage::decode(frame).expect("what a node sends, a node can read");
+        let message = PeerMessage::decode(frame).expect("a peer message can be decoded");
         if self.plan.cluster.previous_release && !faults::are_connected(&mut self.servers, link, &message) {
             return;
         }

@@ -65,7 +65,7 @@ def run_area(area: str, address: str) -> dict[str, Any]:
                 return f"failed: {type(error).__name__}"
 
     by_name = scenarios(area)
-    with ThreadPoolExecutor(getattr(_module(area), "AT_A_TIME", CONCURRENCY)) as pool:
+    with ThreadPoolExecutor(getattr(_module(area), "CONCURRENCY", CONCURRENCY)) as pool:
         return dict(zip(by_name, pool.map(run_scenario, by_name.values()), strict=True))
 
 

@@ -31,7 +31,7 @@ def more_members_than_partitions(broker: Broker) -> Any:
 
 def a_consumer_joins_a_classic_group(broker: Broker) -> Any:
     """Kafka turns the group into one of KIP-848, and the member of before goes on in it."""
-    topic, group = broker.topic(partitions=2), broker.unique_name()
+    topic, group = broker.create_topic(partitions=2), broker.unique_name()
     protocols = [("range", encode_subscription(topic))]
     classic_id = join_and_sync(broker, group, protocols=protocols).member_id
     consumer = Member(broker, group)
@@ -54,7 +54,7 @@ def a_consumer_joins_a_classic_group(broker: Broker) -> Any:
 
 
 def a_classic_member_joins_a_group_of_consumers(broker: Broker) -> Any:
-    topic, group = broker.topic(partitions=2), broker.unique_name()
+    topic, group = broker.create_topic(partitions=2), broker.unique_name()
     consumer = Member(broker, group)
     consumer.join(topic)
     consumer.wait_for_partitions(2)

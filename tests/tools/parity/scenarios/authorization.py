@@ -45,7 +45,7 @@ ALL, READ, DESCRIBE = Operation.ALL, Operation.READ, Operation.DESCRIBE
 
 def entries(broker: Broker) -> Any:
     """What is said to Metadata, to Fetch, and to a producer that wants an id."""
-    topic = broker.topic()
+    topic = broker.create_topic()
     everything = acl(ALL, TOPIC, topic)
     cases = {
         "literal": [everything],
@@ -129,7 +129,7 @@ def one_group_of_two(broker: Broker) -> Any:
 
 
 def authorized_operations(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.unique_name()
+    topic, group = broker.create_topic(), broker.unique_name()
     commit(broker, group, topic)
     Member(broker, f"{group}-consumer").join(topic)
     Member(broker, f"{group}-share", in_share_group=True).join(topic)
@@ -241,7 +241,7 @@ def groups_with_a_hidden_topic(broker: Broker) -> Any:
 
 def a_right_that_is_withdrawn(broker: Broker) -> Any:
     """From a fetch session, whose later requests name no topic."""
-    topic = broker.topic()
+    topic = broker.create_topic()
     with create_user(broker, acl(READ, TOPIC, topic)) as client:
         session = fetch_topics(client, [fetch_entry(topic)], session_epoch=0).session_id
         user_filter = {"principal_filter": f"User:{client.user}", "resource_name_filter": topic, "host_filter": None}

@@ -17,7 +17,7 @@ from ..sasl import (
     try_authentication,
     unsecured_jwt,
 )
-from ..secured import Operation, Resource, SaslConnection, acl, grant, listener_address, secured
+from ..secured import Operation, Resource, SaslConnection, acl, grant, listener_address, secured_settings
 
 SETTINGS = secured_settings(BEARER) | {"chronik.sasl.oauthbearer.unsecured": "true"}
 
@@ -86,7 +86,7 @@ def sessions(broker: Broker) -> Any:
 
 
 def the_subject_is_the_user(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
     grant(broker, "alice", acl(Operation.DESCRIBE, Resource.TOPIC, topic))
 
     def describe_as(name: str) -> str:

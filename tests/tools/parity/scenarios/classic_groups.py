@@ -162,7 +162,10 @@ def leaving(broker: Broker) -> Any:
 
 def descriptions(broker: Broker) -> Any:
     """A group with a member, one that joins, an empty one, and none."""
-    topic, names = broker.topic(), {name: broker.name(name) for name in ("stable", "joining", "empty", "none")}
+    topic, names = (
+        broker.create_topic(),
+        {name: broker.unique_name(name) for name in ("stable", "joining", "empty", "none")},
+    )
     join_and_sync(broker, names["stable"], encode_assignment(topic), protocols=[("range", encode_subscription(topic))])
     join(broker, names["joining"], join(broker, names["joining"]).member_id)
     leave(broker, names["empty"], (join_and_sync(broker, names["empty"]).member_id, None))

@@ -93,7 +93,7 @@ def feature_updates(broker: Broker) -> Any:
 
 
 def disks(broker: Broker) -> Any:
-    topic = broker.topic(partitions=2)
+    topic = broker.create_topic(partitions=2)
     produce(broker, topic, valid_batch(3))
 
     def describe(name: str, *partitions: int) -> Any:
@@ -118,7 +118,7 @@ def disks(broker: Broker) -> Any:
 
 
 def elections(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
 
     def elect(kind: int, name: str, partition: int = 0) -> Any:
         topics = [{"topic": name, "partitions": [partition]}]
@@ -137,7 +137,7 @@ def elections(broker: Broker) -> Any:
 
 
 def reassignments(broker: Broker) -> Any:
-    topic, node = broker.topic(), broker.ask(MetadataRequest, topics=[]).brokers[0].node_id
+    topic, node = broker.create_topic(), broker.ask(MetadataRequest, topics=[]).brokers[0].node_id
 
     def reassign(replicas: list[int] | None, name: str = topic, partition: int = 0) -> Any:
         topics = [{"name": name, "partitions": [{"partition_index": partition, "replicas": replicas}]}]

@@ -14,7 +14,7 @@ from ..normalize import ask_normalized, normalize
 
 
 def commits_without_members(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.unique_name()
+    topic, group = broker.create_topic(), broker.unique_name()
     cases: dict[str, dict[str, Any]] = {
         "good": {},
         "beyond_the_end": {"offset": 1 << 40},
@@ -38,7 +38,7 @@ def commits_without_members(broker: Broker) -> Any:
 
 
 def commits_of_members(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.unique_name()
+    topic, group = broker.create_topic(), broker.unique_name()
     member = join_and_sync(broker, group).member_id
     member_fields = {"member_id": member, "generation_id_or_member_epoch": 1}
     results = {
@@ -59,7 +59,11 @@ def commits_of_members(broker: Broker) -> Any:
 
 def reading(broker: Broker) -> Any:
     """Version 8 is the first for several groups, 9 knows members, and 10 ids."""
-    topic, other, group = broker.topic(), broker.topic(name=broker.name("other")), broker.name()
+    topic, other, group = (
+        broker.create_topic(),
+        broker.create_topic(name=broker.unique_name("other")),
+        broker.unique_name(),
+    )
     commit(broker, group, topic, metadata="mine")
     partition_9 = [{"name": topic, "partition_indexes": [9, 0, 0]}]
     return {
@@ -81,7 +85,7 @@ def reading(broker: Broker) -> Any:
 
 
 def by_id(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.unique_name()
+    topic, group = broker.create_topic(), broker.unique_name()
 
     def commit_and_fetch(topic_id: uuid.UUID) -> Any:
         partition_entry = {"partition_index": 0, "committed_offset": 5, "committed_metadata": ""}
@@ -102,7 +106,11 @@ def by_id(broker: Broker) -> Any:
 
 def deletion(broker: Broker) -> Any:
     """Not of topics that a member reads."""
-    topic, subscribed, group = broker.topic(), broker.topic(name=broker.name("read")), broker.name()
+    topic, subscribed, group = (
+        broker.create_topic(),
+        broker.create_topic(name=broker.unique_name("read")),
+        broker.unique_name(),
+    )
     join_and_sync(broker, group, protocols=[("range", encode_subscription(subscribed))])
     no_member = {"member_id": "", "generation_id_or_member_epoch": -1}
     empty = broker.unique_name()

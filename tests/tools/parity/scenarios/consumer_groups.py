@@ -25,7 +25,7 @@ SUCCESS_FIELDS = ("member_id", "member_epoch", "heartbeat_interval_ms", "assignm
 
 def joining(broker: Broker) -> Any:
     """Alone in its group, of a topic with two partitions."""
-    topic, group = broker.topic(partitions=2), broker.unique_name()
+    topic, group = broker.create_topic(partitions=2), broker.unique_name()
     member = Member(broker, group)
     first = normalize(member.join(topic), "assignment", "member_epoch")
     member.wait_for_partitions(2)
@@ -63,7 +63,7 @@ def wrong_joins(broker: Broker) -> Any:
         "topic_twice": {"subscribed_topic_names": ["none", "none"]},
     }
     return {
-        name: normalize(consumer_heartbeat(broker, broker.name(), "m", 0, **JOIN_FIELDS | change))
+        name: normalize(consumer_heartbeat(broker, broker.unique_name(), "m", 0, **JOIN_FIELDS | change))
         for name, change in changes.items()
     } | {
         "no_group": normalize(consumer_heartbeat(broker, "", "m", 0, **JOIN_FIELDS)),
@@ -84,12 +84,12 @@ def wrong_joins(broker: Broker) -> Any:
 
 def wrong_beats(broker: Broker) -> Any:
     """Of a member whose epoch has risen since it came."""
-    topic, group = broker.topic(), broker.unique_name()
+    topic, group = broker.create_topic(), broker.unique_name()
     member = Member(broker, group)
     member.join(topic)
     member.wait_for_partitions(1)
     for count in (2, 3):
-        member.heartbeat(subscribed_topic_names=[topic, *(broker.topic() for _ in range(count - 1))])
+        member.heartbeat(subscribed_topic_names=[topic, *(broker.create_topic() for _ in range(count - 1))])
         member.wait_for_partitions(count)
     return {
         "good": normalize(consumer_heartbeat(broker, group, member.id, member.epoch)),
@@ -131,7 +131,7 @@ def static_members(broker: Broker) -> Any:
 
 def two_members(broker: Broker) -> Any:
     """The first gives one of two partitions to the second; then it commits with the epoch before."""
-    topic, group = broker.topic(partitions=2), broker.unique_name()
+    topic, group = broker.create_topic(partitions=2), broker.unique_name()
     first, second = Member(broker, group), Member(broker, group)
     first.join(topic)
     first.wait_for_partitions(2)
@@ -165,7 +165,7 @@ def many_members(broker: Broker) -> Any:
 
 
 def offsets(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.unique_name()
+    topic, group = broker.create_topic(), broker.unique_name()
     member = Member(broker, group)
     member.join(topic)
     member.wait_for_partitions(1)
@@ -188,7 +188,7 @@ def offsets(broker: Broker) -> Any:
 
 
 def descriptions(broker: Broker) -> Any:
-    topic, group, classic = broker.topic(), broker.unique_name(), broker.unique_name("classic")
+    topic, group, classic = broker.create_topic(), broker.unique_name(), broker.unique_name("classic")
     member = Member(broker, group)
     member.join(topic, rack_id="here")
     member.wait_for_partitions(1)
@@ -209,7 +209,7 @@ def descriptions(broker: Broker) -> Any:
 
 def classic_requests(broker: Broker) -> Any:
     """By clients that do not know of KIP-848, to a group that has a member of it."""
-    topic, group = broker.topic(), broker.unique_name()
+    topic, group = broker.create_topic(), broker.unique_name()
     member = Member(broker, group)
     member.join(topic)
     member.wait_for_partitions(1)

@@ -71,11 +71,11 @@ def odd_credentials(broker: Broker) -> Any:
         "iterations_left_open": {"iterations": -1},
         "mechanism_0": {"mechanism": 0},
     }
-    return {name: _alter(broker, credential(broker.name("user")) | change) for name, change in changes.items()}
+    return {name: _alter(broker, credential(broker.unique_name("user")) | change) for name, change in changes.items()}
 
 
 def lists(broker: Broker) -> Any:
-    name = broker.name("user")
+    name = broker.unique_name("user")
     set_credentials(broker, credential(name))
 
     def describe_users(users: list[Any] | None) -> Any:

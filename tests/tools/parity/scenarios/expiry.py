@@ -35,7 +35,7 @@ EMPTY_SHARE_FETCHES = 4
 
 
 def classic_members(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.unique_name()
+    topic, group = broker.create_topic(), broker.unique_name()
     member = join_and_sync(broker, group, session_timeout_ms=1000).member_id
     wait_for(lambda: _group_state(broker, group) == "Empty", WAIT_SECONDS, "a group without members")
     return {
@@ -50,7 +50,11 @@ def members_that_never_came(broker: Broker) -> Any:
     """An id was given, and nobody came back with it."""
     group = broker.unique_name()
     member = join(broker, group, session_timeout_ms=1000).member_id
-    wait_for(lambda: leave(broker, group, (member, None)).members[0].error_code != 0, WAIT_SECONDS, "the end of an id")
+    wait_for(
+        lambda: leave(broker, group, (member, None)).members[0].error_code != 0,
+        WAIT_SECONDS,
+        "the removal of the pending member id",
+    )
     return normalize(join(broker, group, member))
 
 
@@ -70,7 +74,7 @@ def members_that_do_not_join_again(broker: Broker) -> Any:
 
 
 def consumers(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.unique_name()
+    topic, group = broker.create_topic(), broker.unique_name()
     expiring, other = Member(broker, group), Member(broker, group)
     expiring.join(topic)
     expiring.wait_for_partitions(1)
@@ -100,7 +104,7 @@ def shared_records(broker: Broker) -> Any:
 
 
 def transactions(broker: Broker) -> Any:
-    topic, producer = broker.topic(), TransactionalProducer(broker, transaction_timeout_ms=2000)
+    topic, producer = broker.create_topic(), TransactionalProducer(broker, transaction_timeout_ms=2000)
     producer.write(topic)
 
     def is_aborted() -> bool:
@@ -115,7 +119,7 @@ def transactions(broker: Broker) -> Any:
         "sends": producer.send(topic),
         "adds": producer.add_partition(topic),
         "begins_anew_with_its_id": error_name(
-            producer_id(
+            init_producer_id(
                 broker,
                 producer.name,
                 producer_id=producer.id,

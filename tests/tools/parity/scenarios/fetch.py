@@ -42,7 +42,7 @@ def limits_of_bytes(broker: Broker) -> Any:
 
 
 def partitions_that_are_none(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
     return {
         "partition_9": normalize(fetch(broker, topic, partition=9)),
         "partition_negative": normalize(fetch(broker, topic, partition=-1)),
@@ -89,7 +89,7 @@ def waiting(broker: Broker) -> Any:
 
 def transactions(broker: Broker) -> Any:
     """An aborted transaction, then an open one, for both kinds of readers."""
-    topic, producer = broker.topic(), TransactionalProducer(broker)
+    topic, producer = broker.create_topic(), TransactionalProducer(broker)
     producer.write(topic)
     producer.end(committed=False)
     producer.write(topic)
@@ -101,7 +101,7 @@ def transactions(broker: Broker) -> Any:
 
 
 def sessions(broker: Broker) -> Any:
-    topic, other = _create_filled_topic(broker), broker.topic(name=broker.name("other"))
+    topic, other = _create_filled_topic(broker), broker.create_topic(name=broker.unique_name("other"))
     full_fetch = fetch_topics(broker, [fetch_entry(topic), fetch_entry(other)], session_epoch=0)
     session = full_fetch.session_id
     produce(broker, other, valid_batch())
@@ -134,7 +134,7 @@ def _first_partition(response: Any) -> Any:
 
 
 def _create_filled_topic(broker: Broker) -> str:
-    topic = broker.topic()
+    topic = broker.create_topic()
     for _ in range(2):
         produce(broker, topic, valid_batch(3))
     return topic

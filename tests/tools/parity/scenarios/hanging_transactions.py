@@ -19,7 +19,7 @@ from ..transactions import TransactionalProducer
 
 def readers(broker: Broker) -> Any:
     """They wait at its first record, also for what another transaction has committed since."""
-    topic, hanging, committing = broker.topic(), TransactionalProducer(broker), TransactionalProducer(broker)
+    topic, hanging, committing = broker.create_topic(), TransactionalProducer(broker), TransactionalProducer(broker)
     produce(broker, topic, valid_batch())
     hanging.write(topic)
     committing.write(topic)
@@ -31,7 +31,7 @@ def readers(broker: Broker) -> Any:
 
 def offsets(broker: Broker) -> Any:
     """A group whose next offset depends on how it ends."""
-    topic, group, producer = broker.topic(), broker.unique_name(), TransactionalProducer(broker)
+    topic, group, producer = broker.create_topic(), broker.unique_name(), TransactionalProducer(broker)
     commit(broker, group, topic, 1)
     producer.add_offsets(group)
     producer.commit_offset(group, topic)
@@ -47,7 +47,7 @@ def offsets(broker: Broker) -> Any:
 
 
 def markers(broker: Broker) -> Any:
-    topic, producer = broker.topic(), TransactionalProducer(broker)
+    topic, producer = broker.create_topic(), TransactionalProducer(broker)
     producer.write(topic)
 
     def write_marker(name: str = topic, partition: int = 0, **fields: Any) -> Any:

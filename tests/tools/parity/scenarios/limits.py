@@ -40,7 +40,7 @@ def sizes_of_requests(broker: Broker) -> Any:
 
 
 def sizes_of_records_and_answers(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
     sent = {
         size: error_name(produce(broker, topic, batch([(b"k", b"x" * size, now_ms())]))) for size in (40_000, 60_000)
     }
@@ -50,7 +50,7 @@ def sizes_of_records_and_answers(broker: Broker) -> Any:
 
 
 def sizes_of_groups(broker: Broker) -> Any:
-    topic, classic, group = broker.topic(), broker.unique_name(), broker.unique_name()
+    topic, classic, group = broker.create_topic(), broker.unique_name(), broker.unique_name()
     join_and_sync(broker, classic)
     second = join(broker, classic)
     Member(broker, group).join(topic)
@@ -62,7 +62,7 @@ def sizes_of_groups(broker: Broker) -> Any:
 
 
 def sizes_of_metadata(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.unique_name()
+    topic, group = broker.create_topic(), broker.unique_name()
     return {length: commit(broker, group, topic, metadata="x" * length) for length in (10, 11)}
 
 

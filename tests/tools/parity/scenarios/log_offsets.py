@@ -28,7 +28,7 @@ TIMESTAMPS_WITHOUT_OFFSET = {"earliest_pending_upload": -6, "minus_7": -7, "leas
 
 def special_timestamps(broker: Broker) -> Any:
     """Each in an empty log, then in one whose latest record is not its last."""
-    topic, base_ms = broker.topic(), now_ms()
+    topic, base_ms = broker.create_topic(), now_ms()
     names = SPECIAL_TIMESTAMPS | TIMESTAMPS_WITHOUT_OFFSET
     empty = {name: normalize(list_offsets(broker, topic, number)) for name, number in names.items()}
     for delay in (0, 5000, 1000):
@@ -38,7 +38,7 @@ def special_timestamps(broker: Broker) -> Any:
 
 def special_timestamps_in_old_versions(broker: Broker) -> Any:
     """Each came with a version of its own."""
-    topic, base_ms = broker.topic(), now_ms()
+    topic, base_ms = broker.create_topic(), now_ms()
     produce(broker, topic, valid_batch(2, base_ms))
     return {
         f"{name}_in_{version}": _lookup_offset(broker, topic, number, base_ms, version=version)
@@ -49,7 +49,7 @@ def special_timestamps_in_old_versions(broker: Broker) -> Any:
 
 def times(broker: Broker) -> Any:
     """Records that are not in the order of their times, looked for by time, before and after two are deleted."""
-    topic, base_ms = broker.topic(), now_ms() - DAY_MS
+    topic, base_ms = broker.create_topic(), now_ms() - DAY_MS
     for delays in ((0, 30, 10), (5, 20)):
         produce(broker, topic, batch((b"k", b"v", base_ms + delay) for delay in delays))
 
@@ -63,7 +63,7 @@ def times(broker: Broker) -> Any:
 
 def an_open_transaction(broker: Broker) -> Any:
     """Where the end is for readers of committed records."""
-    topic, base_ms = broker.topic(), now_ms()
+    topic, base_ms = broker.create_topic(), now_ms()
     produce(broker, topic, valid_batch(1, base_ms))
     TransactionalProducer(broker).write(topic, base_ms + 10)
     return {
@@ -74,7 +74,7 @@ def an_open_transaction(broker: Broker) -> Any:
 
 
 def lists_of_wrong_places(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
     epoch = leader_epoch(broker, topic)
     partitions = {"partition_9": 9, "partition_negative": -1}
     return {
@@ -90,7 +90,7 @@ def lists_of_wrong_places(broker: Broker) -> Any:
 
 
 def leader_epochs(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
     produce(broker, topic, valid_batch(3))
     epoch = leader_epoch(broker, topic)
     return {
@@ -108,7 +108,7 @@ def leader_epochs(broker: Broker) -> Any:
 
 def deletion(broker: Broker) -> Any:
     """Of five records in two batches; what is left after each step."""
-    topic = broker.topic()
+    topic = broker.create_topic()
     for count in (3, 2):
         produce(broker, topic, valid_batch(count))
     steps = {"none": 0, "in_a_batch": 1, "back": 0, "negative": -2, "beyond": 6, "all": -1}
@@ -121,7 +121,7 @@ def deletion(broker: Broker) -> Any:
 
 def deletion_without_waiting(broker: Broker) -> Any:
     """One record after the other, as not every one need show a fault."""
-    topic = broker.topic()
+    topic = broker.create_topic()
     produce(broker, topic, valid_batch(200))
     offsets = range(1, 201)
     results = [_delete_records(broker, topic, offset, timeout_ms=0) for offset in offsets]
@@ -129,7 +129,7 @@ def deletion_without_waiting(broker: Broker) -> Any:
 
 
 def deletion_in_wrong_places(broker: Broker) -> Any:
-    topic, compacted = broker.topic(), broker.topic({"cleanup.policy": "compact"})
+    topic, compacted = broker.create_topic(), broker.create_topic({"cleanup.policy": "compact"})
     both = broker.create_topic({"cleanup.policy": "compact,delete"})
     for name in (compacted, both):
         produce(broker, name, valid_batch(2))

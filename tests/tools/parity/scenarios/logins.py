@@ -112,7 +112,7 @@ def by_plain(broker: Broker) -> Any:
 
 
 def by_scram(broker: Broker) -> Any:
-    address, name, escaped_name = listener_address(broker), broker.name(), broker.name("a=b,c")
+    address, name, escaped_name = listener_address(broker), broker.unique_name(), broker.unique_name("a=b,c")
     set_credentials(broker, credential(name), credential(escaped_name), credential(escaped_name, mechanism=SHA_512))
     first, _ = scram_tokens(name, PASSWORD)
     tokens: dict[str, tuple[Token, ...]] = {
@@ -146,7 +146,7 @@ def by_scram(broker: Broker) -> Any:
 
 
 def bare_tokens(broker: Broker) -> Any:
-    name = broker.name()
+    name = broker.unique_name()
     set_credentials(broker, credential(name))
 
     def try_raw(mechanism: str, *tokens: Token) -> Any:

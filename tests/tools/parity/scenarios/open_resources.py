@@ -18,7 +18,7 @@ def topics(broker: Broker) -> Any:
     """What is said to a fetch after one entry."""
 
     def fetch_after_acl(name: str, operation: Operation = Operation.READ, suffix: str = "", **fields: Any) -> str:
-        topic = broker.topic()
+        topic = broker.create_topic()
         grant(broker, name, acl(operation, Resource.TOPIC, topic + suffix, **fields))
         return error_name(fetch(client, topic))
 
@@ -42,6 +42,6 @@ def the_cluster(broker: Broker) -> Any:
 
 
 def a_super_user_is_denied_nothing(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
     grant(broker, "ANONYMOUS", acl(Operation.ALL, Resource.TOPIC, topic, permission_type=DENY))
     return error_name(fetch(broker, topic))

@@ -73,7 +73,7 @@ def broker_changes(broker: Broker) -> Any:
 
 def defaults_of_topics(broker: Broker) -> Any:
     """A setting of all brokers shows in topics that have none of their own."""
-    topic, overriding = broker.topic(), broker.topic({"index.interval.bytes": "7000"})
+    topic, overriding = broker.create_topic(), broker.create_topic({"index.interval.bytes": "7000"})
     results = {"set": alter(broker, BROKER, "", (TOPIC_DEFAULT_KEY, SET, "5000"))}
     results |= {name: read_configs(broker, TOPIC, name, "index.interval.bytes") for name in (topic, overriding)}
     results["unset"] = alter(broker, BROKER, "", (TOPIC_DEFAULT_KEY, DELETE, None))
@@ -107,13 +107,13 @@ def group_keys(broker: Broker) -> Any:
 
 
 def group_values(broker: Broker) -> Any:
-    name = broker.name()
+    name = broker.unique_name()
     values = ("", "-1", "0", "1", "100", "5000", "45000", "60000", "x", "earliest", "true", "read_committed")
     return probe_values(broker, GROUP, name, dict.fromkeys(sorted(read_configs(broker, GROUP, name)), values))
 
 
 def group_changes(broker: Broker) -> Any:
-    name, key = broker.name(), "consumer.session.timeout.ms"
+    name, key = broker.unique_name(), "consumer.session.timeout.ms"
     return {
         "set": alter(broker, GROUP, name, (key, SET, "50000")),
         "shown": read_configs(broker, GROUP, name, key),
@@ -126,7 +126,7 @@ def group_changes(broker: Broker) -> Any:
 
 
 def client_metrics(broker: Broker) -> Any:
-    name = broker.name()
+    name = broker.unique_name()
     return {
         "set": alter(broker, CLIENT_METRICS, name, ("interval.ms", SET, "5000"), ("metrics", SET, "*")),
         "shown": read_configs(broker, CLIENT_METRICS, name),

@@ -27,7 +27,7 @@ CODECS = {"none": 0, "gzip": GZIP, "snappy": SNAPPY, "lz4": LZ4, "zstd": ZSTD}
 
 def max_timestamp_left_out(broker: Broker) -> Any:
     """Sarama up to 1.45.0 writes -1."""
-    topic, base_ms = broker.topic(), now_ms() - HOUR_MS
+    topic, base_ms = broker.create_topic(), now_ms() - HOUR_MS
     sent = produce_outcome(
         broker, topic, batch([(b"k", b"a", base_ms), (b"k", b"b", base_ms + 1000)], max_timestamp=-1)
     )
@@ -37,7 +37,7 @@ def max_timestamp_left_out(broker: Broker) -> Any:
 
 def max_timestamp_of_the_first_record(broker: Broker) -> Any:
     """What kafkajs writes when only some messages of a send have a timestamp."""
-    topic, base_ms = broker.topic(), now_ms()
+    topic, base_ms = broker.create_topic(), now_ms()
     old = base_ms - 10 * DAY_MS
     sent = produce_outcome(broker, topic, batch([(b"k", b"old", old), (b"k", b"new", base_ms)], max_timestamp=old))
     found = list_offsets(broker, topic, base_ms - 1000)
@@ -45,7 +45,7 @@ def max_timestamp_of_the_first_record(broker: Broker) -> Any:
 
 
 def timestamps_out_of_bounds(broker: Broker) -> Any:
-    topic, base_ms = broker.topic({"message.timestamp.before.max.ms": str(HOUR_MS)}), now_ms()
+    topic, base_ms = broker.create_topic({"message.timestamp.before.max.ms": str(HOUR_MS)}), now_ms()
     old = base_ms - 2 * HOUR_MS
     return {
         "none": produce_outcome(broker, topic, batch([(b"k", b"a", base_ms)], first_timestamp=-1, max_timestamp=-1)),
@@ -61,7 +61,7 @@ def timestamps_out_of_bounds(broker: Broker) -> Any:
 
 
 def records_that_are_none(broker: Broker) -> Any:
-    topic, base_ms = broker.topic(), now_ms()
+    topic, base_ms = broker.create_topic(), now_ms()
     valid = batch([(b"k", b"v", base_ms)])
     return {
         "noise": produce_outcome(broker, topic, batch([], payload=b"\xff" * 30, count=3, last_offset_delta=2)),
@@ -81,7 +81,7 @@ def records_that_are_none(broker: Broker) -> Any:
 
 
 def offsets_inside_a_batch(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
     records = [(b"k", b"v%d" % number, now_ms()) for number in range(3)]
     return {
         "all_0": produce_outcome(broker, topic, batch(records, deltas=[0, 0, 0], last_offset_delta=2)),
@@ -98,7 +98,7 @@ def offsets_inside_a_batch(broker: Broker) -> Any:
 
 
 def records_without_a_key_in_a_compacted_topic(broker: Broker) -> Any:
-    topic, base_ms = broker.topic({"cleanup.policy": "compact"}), now_ms()
+    topic, base_ms = broker.create_topic({"cleanup.policy": "compact"}), now_ms()
     return {
         "all": produce_outcome(broker, topic, batch([(None, b"a", base_ms)])),
         "two_of_four": produce_outcome(
@@ -113,7 +113,7 @@ def records_without_a_key_in_a_compacted_topic(broker: Broker) -> Any:
 
 
 def wrong_batches(broker: Broker) -> Any:
-    topic, good = broker.topic(), valid_batch()
+    topic, good = broker.create_topic(), valid_batch()
     wrong = {
         "checksum": batch([(b"k", b"v", now_ms())], crc=1),
         "two_batches": good + good,
@@ -133,7 +133,7 @@ def wrong_batches(broker: Broker) -> Any:
 
 
 def wrong_requests(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
     return {
         "acks_2": _produce_error(broker, topic, valid_batch(), acks=2),
         "partition_9": _produce_error(broker, topic, valid_batch(), partition=9),
@@ -148,7 +148,7 @@ def wrong_requests(broker: Broker) -> Any:
 
 
 def too_large(broker: Broker) -> Any:
-    topic = broker.topic({"max.message.bytes": "1000"})
+    topic = broker.create_topic({"max.message.bytes": "1000"})
     large = [(b"k", b"x" * 2000, now_ms())]
     return {
         "plain": produce_outcome(broker, topic, batch(large)),
@@ -165,7 +165,7 @@ def too_large(broker: Broker) -> Any:
 
 
 def log_append_time(broker: Broker) -> Any:
-    topic, base_ms = broker.topic({"message.timestamp.type": "LogAppendTime"}), now_ms() - 10 * DAY_MS
+    topic, base_ms = broker.create_topic({"message.timestamp.type": "LogAppendTime"}), now_ms() - 10 * DAY_MS
     sent = produce_outcome(broker, topic, valid_batch(2, base_ms))
     header = stored_headers(broker, topic)[0]
     return {
@@ -181,7 +181,7 @@ def log_append_time(broker: Broker) -> Any:
 
 
 def log_append_time_claimed_by_the_producer(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
     sent = produce_outcome(broker, topic, batch([(b"k", b"v", now_ms())], attributes=LOG_APPEND_TIME))
     return sent | {"attributes": [header["attributes"] for header in stored_headers(broker, topic)]}
 
@@ -190,7 +190,7 @@ def compression(broker: Broker) -> Any:
     """Each codec into a topic of each `compression.type`: the codec that is kept."""
     stored_codecs = {}
     for compression_type in ("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"):
-        topic = broker.topic({"compression.type": compression_type})
+        topic = broker.create_topic({"compression.type": compression_type})
         for codec in CODECS.values():
             assert error_name(produce(broker, topic, batch([(b"k", b"v" * 100, now_ms())] * 2, codec=codec))) == "NONE"
         headers = stored_headers(broker, topic)
@@ -202,7 +202,7 @@ def compression(broker: Broker) -> Any:
 
 
 def sequence_numbers(broker: Broker) -> Any:
-    topic, identity = broker.topic(), init_producer_id(broker)
+    topic, identity = broker.create_topic(), init_producer_id(broker)
 
     def send(sequence: int, epoch: int = 0, count: int = 1) -> Any:
         records = [(b"k", b"v", now_ms())] * count
@@ -226,8 +226,8 @@ def sequence_numbers(broker: Broker) -> Any:
 
 
 def producers_the_broker_does_not_know(broker: Broker) -> Any:
-    topic = broker.topic()
-    fields = {"producer_id": producer_id(broker).producer_id, "producer_epoch": 0}
+    topic = broker.create_topic()
+    fields = {"producer_id": init_producer_id(broker).producer_id, "producer_epoch": 0}
     return {
         "begins_late": produce_outcome(broker, topic, batch([(b"k", b"v", now_ms())], base_sequence=7, **fields)),
         "goes_on": produce_outcome(broker, topic, batch([(b"k", b"v", now_ms())], base_sequence=8, **fields)),
@@ -238,7 +238,7 @@ def producers_the_broker_does_not_know(broker: Broker) -> Any:
 
 
 def batches_come_back_as_sent(broker: Broker) -> Any:
-    topic, sent = broker.topic(), valid_batch(3)
+    topic, sent = broker.create_topic(), valid_batch(3)
     produce(broker, topic, sent)
     fetched = bytes(fetch(broker, topic).records)
     return {"length": len(fetched) == len(sent), "all_but_offset_and_epoch": fetched[16:] == sent[16:]}

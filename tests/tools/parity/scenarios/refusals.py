@@ -24,7 +24,7 @@ def no_rights(broker: Broker) -> Any:
     with create_user(broker) as client:
         return {
             request.name: _send(client, request, normalize)
-            for request in _requests_for_one_topic(broker, broker.name())
+            for request in _requests_for_one_topic(broker, broker.unique_name())
         }
 
 
@@ -40,7 +40,7 @@ def no_rights_in_every_version(broker: Broker) -> Any:
     with create_user(broker) as client:
         return {
             request.name: by_version(request)
-            for request in _requests_for_one_topic(broker, broker.name())
+            for request in _requests_for_one_topic(broker, broker.unique_name())
             if request.version is None
         }
 

@@ -42,7 +42,7 @@ def creation(broker: Broker) -> Any:
         "another_cluster": {"resource_type": CLUSTER, "resource_name": "other"},
         "bad_topic": {"resource_name": "a b"},
     }
-    return {name: _create(broker, broker.name(), **change) for name, change in changes.items()} | {
+    return {name: _create(broker, broker.unique_name(), **change) for name, change in changes.items()} | {
         "nothing": ask_normalized(broker, CreateAclsRequest, creations=[]),
         "good_in_version_1": ask_normalized(
             broker, CreateAclsRequest, 1, creations=[BASE_ACL | {"resource_name": broker.unique_name()}]
@@ -52,7 +52,7 @@ def creation(broker: Broker) -> Any:
 
 def filters(broker: Broker) -> Any:
     """Of one rule for a name and one for what begins like it."""
-    name = broker.name()
+    name = broker.unique_name()
     _create(broker, name)
     _create(broker, name)
     _create(broker, name[:-1], resource_pattern_type=PREFIXED, permission_type=DENY)
@@ -79,7 +79,7 @@ def filters(broker: Broker) -> Any:
 
 
 def deletion(broker: Broker) -> Any:
-    name = broker.name()
+    name = broker.unique_name()
     _create(broker, name)
     _create(broker, name, operation=4)
     broker.wait_for_metadata()
@@ -90,7 +90,7 @@ def deletion(broker: Broker) -> Any:
     return {
         "one": delete(_filter(name) | {"operation": READ}),
         "none": delete(_filter(broker.unique_name())),
-        "two_filters": delete(_filter(name), _filter(broker.name())),
+        "two_filters": delete(_filter(name), _filter(broker.unique_name())),
         "again": delete(_filter(name)),
         "unknown_operation": delete(_filter(name) | {"operation": 0}),
         "nothing": delete(),

@@ -20,7 +20,7 @@ from ..transactions import TransactionalProducer
 
 def idempotent_producers(broker: Broker) -> Any:
     """They go on with their next sequence number, and may then repeat what they sent."""
-    topic, identity = broker.topic(), init_producer_id(broker)
+    topic, identity = broker.create_topic(), init_producer_id(broker)
 
     def send(sequence: int) -> str:
         fields = {"producer_id": identity.producer_id, "producer_epoch": 0, "base_sequence": sequence}
@@ -32,7 +32,7 @@ def idempotent_producers(broker: Broker) -> Any:
 
 
 def transactional_producers(broker: Broker) -> Any:
-    topic, producer = broker.topic(), TransactionalProducer(broker)
+    topic, producer = broker.create_topic(), TransactionalProducer(broker)
     producer.write(topic)
     ended = producer.end()
     producer.wait_for_marker(topic)
@@ -47,7 +47,7 @@ def transactional_producers(broker: Broker) -> Any:
 
 def an_open_transaction(broker: Broker) -> Any:
     """Its topic goes while it is begun."""
-    topic, producer = broker.topic(), TransactionalProducer(broker)
+    topic, producer = broker.create_topic(), TransactionalProducer(broker)
     producer.write(topic)
     _recreate_topic(broker, topic)
     return {"ends": producer.end(), "adds": producer.add_partition(topic)}
@@ -55,7 +55,7 @@ def an_open_transaction(broker: Broker) -> Any:
 
 def committed_offsets(broker: Broker) -> Any:
     """What a group had read of the first must not be skipped in the second."""
-    topic, group = broker.topic(), broker.unique_name()
+    topic, group = broker.create_topic(), broker.unique_name()
     commit(broker, group, topic)
     _recreate_topic(broker, topic)
     broker.wait_for_metadata()
@@ -64,7 +64,7 @@ def committed_offsets(broker: Broker) -> Any:
 
 def consumers(broker: Broker) -> Any:
     """A member is given the partition of the second, which has another id."""
-    topic, group = broker.topic(), broker.unique_name()
+    topic, group = broker.create_topic(), broker.unique_name()
     member = Member(broker, group)
     member.join(topic)
     member.wait_for_partitions(1)
@@ -80,7 +80,7 @@ def consumers(broker: Broker) -> Any:
 
 
 def ids_of_the_first(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
     produce(broker, topic, valid_batch())
     old_id = broker.topic_id(topic)
     _recreate_topic(broker, topic)
@@ -98,4 +98,4 @@ def _recreate_topic(broker: Broker, topic: str) -> None:
     """Deletes the topic and makes another of its name, as soon as nobody takes the first one for it."""
     broker.ask(DeleteTopicsRequest, topics=[{"name": topic}], timeout_ms=5000)
     broker.wait_for_metadata()
-    broker.topic(name=topic)
+    broker.create_topic(name=topic)

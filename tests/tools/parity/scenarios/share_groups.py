@@ -106,7 +106,7 @@ def a_topic_that_is_gone(broker: Broker) -> Any:
 
 def beginnings(broker: Broker) -> Any:
     """Offsets of an empty group are set and read, and refused where a member is."""
-    topic, group, active_group = broker.topic(), broker.unique_name(), broker.unique_name("read")
+    topic, group, active_group = broker.create_topic(), broker.unique_name(), broker.unique_name("read")
     produce(broker, topic, valid_batch(5))
     member = Member(broker, active_group, in_share_group=True)
     member.join(topic)
@@ -133,7 +133,7 @@ def beginnings(broker: Broker) -> Any:
         "all": describe_offsets(group),
         "negative": alter_offset(-2),
         "unknown_partition": alter_offset(1, partition=9),
-        "unknown_topic": alter_offset(1, name=broker.name("unknown")),
+        "unknown_topic": alter_offset(1, name=broker.unique_name("unknown")),
         "no_group": alter_offset(1, ""),
         "where_a_member_is": alter_offset(1, active_group),
         "read_of_an_unknown_group": describe_offsets(broker.unique_name("unknown"), topic),
@@ -147,7 +147,7 @@ def beginnings(broker: Broker) -> Any:
 
 
 def descriptions(broker: Broker) -> Any:
-    topic, group = broker.topic(), broker.unique_name()
+    topic, group = broker.create_topic(), broker.unique_name()
     member = Member(broker, group, in_share_group=True)
     member.join(topic)
     member.wait_for_partitions(1)

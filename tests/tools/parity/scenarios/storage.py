@@ -21,7 +21,7 @@ CLEANUP_TIMEOUT_SECONDS = 40.0
 
 def compaction(broker: Broker) -> Any:
     """The latest of each key is left at its offset, also in compressed batches and those of several records."""
-    topic = broker.topic({"cleanup.policy": "compact", **FAST_CLEANUP})
+    topic = broker.create_topic({"cleanup.policy": "compact", **FAST_CLEANUP})
     base_ms = now_ms()
     for codec in (0, GZIP):
         produce(
@@ -37,7 +37,7 @@ def compaction(broker: Broker) -> Any:
 
 def tombstones(broker: Broker) -> Any:
     """They go after `delete.retention.ms`."""
-    topic = broker.topic({"cleanup.policy": "compact", "delete.retention.ms": "100", **FAST_CLEANUP})
+    topic = broker.create_topic({"cleanup.policy": "compact", "delete.retention.ms": "100", **FAST_CLEANUP})
     produce(broker, topic, batch([(b"a", b"1", now_ms()), (b"b", b"1", now_ms())]))
     produce(broker, topic, batch([(b"a", None, now_ms())]))
     _produce_until(broker, topic, lambda: all(key != "a" for _, key, _ in _records(broker, topic)))
@@ -51,15 +51,17 @@ def retention_by_time(broker: Broker) -> Any:
     all_old, mixed = broker.create_topic(configs), broker.create_topic(configs)
     produce(broker, mixed, batch([(b"k", b"old", old), (b"k", b"young", recent)], max_timestamp=old))
     produce(broker, all_old, valid_batch(3, old))
-    wait_for(lambda: _log_start_offset(broker, all_old) == 3, CLEANUP_TIMEOUT_SECONDS, "the end of old records")
+    wait_for(
+        lambda: _log_start_offset(broker, all_old) == 3, CLEANUP_TIMEOUT_SECONDS, "the deletion of expired records"
+    )
     return {"old": normalize(fetch(broker, all_old, 3)), "mixed": _log_start_offset(broker, mixed)}
 
 
 def retention_by_size(broker: Broker) -> Any:
-    topic = broker.topic({"retention.bytes": "1500000", "segment.bytes": "1048576", "file.delete.delay.ms": "0"})
+    topic = broker.create_topic({"retention.bytes": "1500000", "segment.bytes": "1048576", "file.delete.delay.ms": "0"})
     for _ in range(8):
         produce(broker, topic, batch([(b"k", b"x" * 500_000, now_ms())]))
-    wait_for(lambda: _log_start_offset(broker, topic) > 0, CLEANUP_TIMEOUT_SECONDS, "fewer bytes")
+    wait_for(lambda: _log_start_offset(broker, topic) > 0, CLEANUP_TIMEOUT_SECONDS, "size-based retention")
     return {
         "keeps_what_it_should": _log_start_offset(broker, topic) <= 5,
         "end": list_offsets(broker, topic, -1).offset,

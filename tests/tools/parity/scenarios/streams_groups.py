@@ -20,7 +20,7 @@ NO_TASKS: dict[str, Any] = {"active_tasks": [], "standby_tasks": [], "warmup_tas
 
 def joining(broker: Broker) -> Any:
     """The tasks come with a later heartbeat, when Kafka has looked at the topics."""
-    topic, group = broker.topic(partitions=2), broker.unique_name()
+    topic, group = broker.create_topic(partitions=2), broker.unique_name()
     return {
         "first": _streams_heartbeat(broker, group, "m", 0, **_join_fields(topic)),
         "described": ask_normalized(broker, StreamsGroupDescribeRequest, group_ids=[broker.unique_name("unknown")]),
@@ -44,7 +44,8 @@ def wrong_beats(broker: Broker) -> Any:
         "empty_rack": {"rack_id": ""},
     }
     return {
-        name: _streams_heartbeat(broker, broker.name(), "m", 0, **good | change) for name, change in changes.items()
+        name: _streams_heartbeat(broker, broker.unique_name(), "m", 0, **good | change)
+        for name, change in changes.items()
     } | {
         "no_group": _streams_heartbeat(broker, "", "m", 0, **good),
         "no_member": _streams_heartbeat(broker, broker.unique_name(), "", 0, **good),
@@ -83,7 +84,11 @@ def wrong_topologies(broker: Broker) -> Any:
     }
     return {
         name: _streams_heartbeat(
-            broker, broker.name(), "m", 0, **_join_fields(one_partition) | {"topology": _topology(*subtopologies)}
+            broker,
+            broker.unique_name(),
+            "m",
+            0,
+            **_join_fields(one_partition) | {"topology": _topology(*subtopologies)},
         )
         for name, subtopologies in topologies.items()
     }
@@ -155,7 +160,7 @@ def an_application(broker: Broker) -> Any:
 
 def a_classic_group_before_and_after(broker: Broker) -> Any:
     """Offsets without members make a classic group, which makes room, and so does an empty streams group."""
-    topic, group = broker.topic(), _group_without_delays(broker)
+    topic, group = broker.create_topic(), _group_without_delays(broker)
     commit(broker, group, topic, 7)
     results = {
         "joined": _streams_heartbeat(broker, group, "m", 0, **_join_fields(topic)),

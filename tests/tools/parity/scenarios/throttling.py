@@ -17,7 +17,7 @@ LARGE_VALUE_BYTES = 50_000
 def writing(broker: Broker) -> Any:
     """The first write is above the limit, and done."""
     with _client_with_quota(broker, "producer_byte_rate") as client:
-        topic = broker.topic()
+        topic = broker.create_topic()
         data = {"name": topic, "partition_data": [{"index": 0, "records": _large_batch()}]}
         response = client.ask(ProduceRequest, 12, acks=-1, timeout_ms=9000, transactional_id=None, topic_data=[data])
         return {
@@ -28,7 +28,7 @@ def writing(broker: Broker) -> Any:
 
 def reading(broker: Broker) -> Any:
     """The first answer is above the limit; the second says how long to wait."""
-    topic = broker.topic()
+    topic = broker.create_topic()
     produce(broker, topic, _large_batch())
     with _client_with_quota(broker, "consumer_byte_rate") as client:
         responses = [fetch_topics(client, [fetch_entry(topic)]) for _ in range(2)]
@@ -42,14 +42,14 @@ def reading(broker: Broker) -> Any:
 
 
 def below_the_limit(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
     with _client_with_quota(broker, "producer_byte_rate", 1e9) as client:
         return error_name(produce(client, topic, valid_batch()))
 
 
 def _client_with_quota(broker: Broker, key: str, rate: float = 5000.0) -> Broker:
     """A client with a quota of its own."""
-    name = broker.name("client")
+    name = broker.unique_name("client")
     entry = {"entity": [{"entity_type": "client-id", "entity_name": name}]}
     entry["ops"] = [{"key": key, "value": rate, "remove": False}]
     assert error_name(broker.ask(AlterClientQuotasRequest, entries=[entry], validate_only=False).entries[0]) == "NONE"

@@ -41,7 +41,7 @@ def keys(broker: Broker) -> Any:
 
 def values(broker: Broker) -> Any:
     """The same dozen of values for every key."""
-    topic = broker.topic()
+    topic = broker.create_topic()
     return probe_values(broker, TOPIC, topic, dict.fromkeys(sorted(read_configs(broker, TOPIC, topic)), SAMPLE_VALUES))
 
 
@@ -73,7 +73,7 @@ def keys_that_fit_together(broker: Broker) -> Any:
 
 def operations(broker: Broker) -> Any:
     """One after the other on one topic, with what is left in the end."""
-    topic = broker.topic({"cleanup.policy": "compact"})
+    topic = broker.create_topic({"cleanup.policy": "compact"})
     changes = {
         "append": ("cleanup.policy", APPEND, "delete"),
         "append_again": ("cleanup.policy", APPEND, "delete"),
@@ -100,7 +100,7 @@ def operations(broker: Broker) -> Any:
 
 def replacement(broker: Broker) -> Any:
     """The older request, which takes back what it does not name."""
-    topic = broker.topic({"cleanup.policy": "compact", "segment.ms": "9000"})
+    topic = broker.create_topic({"cleanup.policy": "compact", "segment.ms": "9000"})
     return {
         "trial": replace(broker, TOPIC, topic, {"retention.ms": "5"}, validate_only=True),
         "before": read_configs(broker, TOPIC, topic, "cleanup.policy", "retention.ms"),
@@ -125,7 +125,7 @@ def topics_that_are_none(broker: Broker) -> Any:
 
 
 def description_of_some_keys(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
     cases = {"one": ["retention.ms"], "unknown": ["no.such.key"], "twice": ["retention.ms"] * 2}
     return {name: normalize(describe(broker, TOPIC, topic, names)) for name, names in cases.items()} | {
         "none": len(describe(broker, TOPIC, topic, []).configs) == len(describe(broker, TOPIC, topic).configs)

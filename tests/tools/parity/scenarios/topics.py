@@ -29,7 +29,7 @@ UNAVAILABLE_NAMES = {
 
 
 def creation(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
     cases: dict[str, dict[str, Any]] = {
         "plain": {"name": broker.unique_name()},
         "again": {"name": topic},
@@ -44,7 +44,7 @@ def creation(broker: Broker) -> Any:
         "249_characters": {"name": "x" * (249 - len(broker.unique_name())) + broker.unique_name()},
     }
     return {
-        name: _creation_result(broker.try_create_topic(**{"name": broker.name()} | fields))
+        name: _creation_result(broker.try_create_topic(**{"name": broker.unique_name()} | fields))
         for name, fields in cases.items()
     }
 
@@ -59,7 +59,7 @@ def names_that_are_refused(broker: Broker) -> Any:
 
 def names_that_collide(broker: Broker) -> Any:
     """Metrics write a dot as an underscore."""
-    first = broker.create_topic(name=broker.name("a.b_c"))
+    first = broker.create_topic(name=broker.unique_name("a.b_c"))
     return [
         _creation_result(broker.try_create_topic(first.replace(*swap)))
         for swap in ((".", "_"), ("_", "."), ("a.b_c", "a_b.c"))
@@ -91,7 +91,7 @@ def creation_with_assignments(broker: Broker) -> Any:
 
 
 def only_validated(broker: Broker) -> Any:
-    topic, existing = broker.unique_name(), broker.topic()
+    topic, existing = broker.unique_name(), broker.create_topic()
     defaults = {"num_partitions": 2, "replication_factor": 1, "assignments": [], "configs": []}
 
     def create(name: str, **fields: Any) -> Any:
@@ -124,7 +124,7 @@ def creation_of_several(broker: Broker) -> Any:
 
 
 def more_partitions(broker: Broker) -> Any:
-    topic, node = broker.topic(partitions=2), broker.ask(MetadataRequest, topics=[]).brokers[0].node_id
+    topic, node = broker.create_topic(partitions=2), broker.ask(MetadataRequest, topics=[]).brokers[0].node_id
 
     def grow(count: int, *replicas: list[int], name: str = topic, validate_only: bool = False) -> Any:
         assignments = [{"broker_ids": brokers} for brokers in replicas] or None
@@ -145,7 +145,7 @@ def more_partitions(broker: Broker) -> Any:
         "unknown_broker": grow(5, [node + 50]),
         "broker_twice": grow(5, [node, node]),
         "no_broker": grow(5, []),
-        "unknown_topic": grow(5, name=broker.name()),
+        "unknown_topic": grow(5, name=broker.unique_name()),
         "topic_without_a_name": grow(5, name=""),
         "internal": grow(60, name="__consumer_offsets", validate_only=True),
     }
@@ -182,7 +182,7 @@ def deletion_in_old_versions(broker: Broker) -> Any:
 
 
 def metadata(broker: Broker) -> Any:
-    topic = broker.topic(partitions=2)
+    topic = broker.create_topic(partitions=2)
     cases = {
         "one": {"name": topic},
         "by_id": {"name": None, "topic_id": broker.topic_id(topic)},
@@ -215,7 +215,7 @@ def metadata_makes_topics(broker: Broker) -> Any:
 
 
 def metadata_in_old_versions(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
     return {
         version: ask_normalized(broker, MetadataRequest, version, topics=[{"name": topic}])
         for version in (0, 1, 5, 9, 12)
@@ -223,7 +223,10 @@ def metadata_in_old_versions(broker: Broker) -> Any:
 
 
 def pages_of_partitions(broker: Broker) -> Any:
-    first, second = broker.create_topic(name=broker.name("a"), partitions=3), broker.create_topic(name=broker.name("b"))
+    first, second = (
+        broker.create_topic(name=broker.unique_name("a"), partitions=3),
+        broker.create_topic(name=broker.unique_name("b")),
+    )
 
     def describe(*names: str, limit: int = 2000, cursor: tuple[str, int] | None = None) -> Any:
         cursor_entry = {"topic_name": cursor[0], "partition_index": cursor[1]} if cursor else None

@@ -39,7 +39,7 @@ def identities(broker: Broker) -> Any:
 
 def identities_once_more(broker: Broker) -> Any:
     """Each new one has the next epoch; who still has an older one may not have another."""
-    name = broker.name()
+    name = broker.unique_name()
     first = init_producer_id(broker, name)
     second = init_producer_id(broker, name)
     known = {"producer_id": first.producer_id}
@@ -57,7 +57,7 @@ def identities_once_more(broker: Broker) -> Any:
 
 
 def partitions(broker: Broker) -> Any:
-    topic, producer = broker.topic(), TransactionalProducer(broker)
+    topic, producer = broker.create_topic(), TransactionalProducer(broker)
     return {
         "good": producer.add_partition(topic),
         "again": producer.add_partition(topic),
@@ -74,7 +74,7 @@ def partitions(broker: Broker) -> Any:
 
 
 def ends(broker: Broker) -> Any:
-    topic, producer, aborting = broker.topic(), TransactionalProducer(broker), TransactionalProducer(broker)
+    topic, producer, aborting = broker.create_topic(), TransactionalProducer(broker), TransactionalProducer(broker)
     results = {"of_nothing": producer.end(), "aborted_nothing": producer.end(committed=False)}
     producer.write(topic)
     results |= {
@@ -96,7 +96,7 @@ def ends(broker: Broker) -> Any:
 
 def writes(broker: Broker) -> Any:
     """Version 11 of Produce wants the partition named before, version 12 names it itself."""
-    topic, producer = broker.topic(), TransactionalProducer(broker)
+    topic, producer = broker.create_topic(), TransactionalProducer(broker)
     results = {
         "not_added": producer.send(topic),
         "not_added_in_version_12": producer.send(topic, version=12),
@@ -113,13 +113,13 @@ def writes(broker: Broker) -> Any:
 
 def fenced(broker: Broker) -> Any:
     """A second producer of the same name ends what the first had begun."""
-    topic, producer = broker.topic(), TransactionalProducer(broker)
+    topic, producer = broker.create_topic(), TransactionalProducer(broker)
     producer.write(topic)
 
     def is_initialized() -> bool:
         return init_producer_id(broker, producer.name).error_code == 0
 
-    wait_for(is_initialized, READY_SECONDS, "a new identity")
+    wait_for(is_initialized, READY_SECONDS, "a new producer epoch")
     producer.wait_for_marker(topic)
     return {
         "adds": producer.add_partition(topic),
@@ -133,7 +133,7 @@ def fenced(broker: Broker) -> Any:
 
 def in_the_second_version(broker: Broker) -> Any:
     """Every end gives the next epoch, and offsets need no request before them."""
-    topic, group, producer = broker.topic(), broker.unique_name(), TransactionalProducer(broker)
+    topic, group, producer = broker.create_topic(), broker.unique_name(), TransactionalProducer(broker)
     results = {
         "sent": producer.send(topic, version=12),
         "offsets": producer.commit_offset(group, topic, version=5),
@@ -149,7 +149,7 @@ def in_the_second_version(broker: Broker) -> Any:
 
 def offsets(broker: Broker) -> Any:
     topic, group, classic, producer = (
-        broker.topic(),
+        broker.create_topic(),
         broker.unique_name(),
         broker.unique_name(),
         TransactionalProducer(broker),
@@ -186,12 +186,17 @@ def offsets(broker: Broker) -> Any:
 
 def descriptions(broker: Broker) -> Any:
     topic, begun, empty = (
-        broker.topic(),
+        broker.create_topic(),
         TransactionalProducer(broker, broker.unique_name("begun")),
         TransactionalProducer(broker),
     )
     begun.write(topic)
-    transactional_ids = {"begun": begun.name, "empty": empty.name, "unknown": broker.name("unknown"), "no_name": ""}
+    transactional_ids = {
+        "begun": begun.name,
+        "empty": empty.name,
+        "unknown": broker.unique_name("unknown"),
+        "no_name": "",
+    }
     described = {
         name: broker.ask(DescribeTransactionsRequest, transactional_ids=[transactional_id]).transaction_states[0]
         for name, transactional_id in transactional_ids.items()
@@ -213,7 +218,7 @@ def descriptions(broker: Broker) -> Any:
 
 def producers(broker: Broker) -> Any:
     """Who writes to a partition, as DescribeProducers tells it."""
-    topic, producer = broker.topic(), TransactionalProducer(broker)
+    topic, producer = broker.create_topic(), TransactionalProducer(broker)
     producer.write(topic)
     produce(broker, topic, valid_batch())
     response = broker.ask(DescribeProducersRequest, topics=[{"name": topic, "partition_indexes": [0, 9]}]).topics[0]

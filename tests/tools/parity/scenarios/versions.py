@@ -75,7 +75,7 @@ def records(broker: Broker) -> Any:
 
 
 def topics(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
     new = {"num_partitions": 1, "replication_factor": 1, "assignments": [], "configs": []}
     key = {"name": "retention.ms", "config_operation": 0, "value": "7000"}
     resource = {"resource_type": 2, "resource_name": topic, "configuration_keys": ["segment.ms"], "configs": [key]}
@@ -130,7 +130,7 @@ def groups(broker: Broker) -> Any:
 
 
 def transactions(broker: Broker) -> Any:
-    topic = broker.topic()
+    topic = broker.create_topic()
     partition_entry = {"partition_index": 0, "committed_offset": 2, "committed_metadata": ""}
     offsets = {"topics": [{"name": topic, "partitions": [partition_entry]}], "group_id": "group"}
 

@@ -6,7 +6,7 @@
 /// Asks about a list, one by one: `items => answers, |version, rights, item| what it needs`.
 macro_rules! authorize_each {
     ($items:ident => $results:ident, |$version:ident, $permissions:ident, $item:ident| $authorization:expr) => {
-        #[allow(clippy::needless_update, reason = "some requests have nothing but their list")]
+        #[allow(clippy::needless_update, reason = "the list is the only field of some requests")]
         fn take_denied(
             &mut self,
             $version: i16,

@@ -196,10 +196,10 @@ mod tests {
             for (id, subscription) in &member_subscriptions {
                 let subscribed = assignable.filtered(|topic, _| subscription.topics.contains(topic));
                 prop_assert!(targets[id].is_subset(&subscribed));
-                prop_assert!(subscribed.is_empty() || !targets[id].is_empty(), "{} has nothing", id);
+                prop_assert!(subscribed.is_empty() || !targets[id].is_empty(), "{} has no partitions", id);
                 for (topic, partition) in subscribed.iter() {
                     let read = targets.values().any(|target| target.contains(&topic, partition));
-                    prop_assert!(read, "nobody reads {:?}-{}", topic, partition);
+                    prop_assert!(read, "{:?}-{} is not assigned", topic, partition);
                 }
             }
             for (id, subscription) in &mut member_subscriptions {

@@ -280,11 +280,7 @@ mod tests {
         let two_members = run_assignor(&[0, 1], &specs, 1, &one_member);
         assert_eq!((two_members["m0"].active.len(), two_members["m1"].active.len()), (3, 3));
         assert!(two_members["m0"].active.is_subset(&one_member["m0"].active));
-        assert_eq!(
-            run_assignor(&[0, 1], &specs, 1, &two_members),
-            two_members,
-            "nothing moves without a reason"
-        );
+        assert_eq!(run_assignor(&[0, 1], &specs, 1, &two_members), two_members, "the assignment is stable");
         // The second goes, and the copies at the first are where its tasks go on.
         assert_eq!(run_assignor(&[0], &specs, 1, &two_members)["m0"].active, one_member["m0"].active);
     }
@@ -294,11 +290,11 @@ mod tests {
         let specs = [(3, true)];
         let three_members = run_assignor(&[0, 1, 2], &specs, 1, &Targets::new());
         let mut remaining = three_members.clone();
-        let removed = remaining.remove("m2").expect("was there");
+        let removed = remaining.remove("m2").expect("m2 has an assignment");
         let successor = remaining
             .iter()
             .find(|(_, assignment)| assignment.standby.intersects(&removed.active))
-            .expect("a copy");
+            .expect("a standby exists");
         let two_members = run_assignor(&[0, 1], &specs, 1, &remaining);
         assert!(removed.active.is_subset(&two_members[successor.0].active), "{two_members:?}");
     }

@@ -115,7 +115,11 @@ fn large_cyclic_topology_is_resolved() {
 fn copartitioned_sources_get_the_same_partition_count() {
     let writer = subtopology("0", &["t"], &[], &["r", "s"]);
     let count_of = |subtopologies: Vec<Subtopology>, topic: &str| {
-        partition_counts(subtopologies).into_iter().find(|(name, _)| name == topic).expect("is there").1
+        partition_counts(subtopologies)
+            .into_iter()
+            .find(|(name, _)| name == topic)
+            .expect("the topic has a count")
+            .1
     };
     // Own topics decide; else a size that the application gave; else the largest.
     let with_source_topic = copartitioned(subtopology("1", &["u"], &[("r", 0), ("s", 0)], &[]));

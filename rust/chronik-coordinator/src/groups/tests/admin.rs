@@ -96,10 +96,14 @@ fn only_empty_group_can_be_deleted_and_its_offsets_are_removed() {
     assert_eq!(delete(&mut broker, GROUP), ErrorCode::NONE);
     assert_eq!(broker.log.groups().count(), 0);
     broker.write_marker(7, 0, true);
-    assert_eq!(broker.fetch(1, false).0, -1, "nor does the transaction bring it back");
+    assert_eq!(broker.fetch(1, false).0, -1, "the marker must not restore a deleted offset");
     assert_eq!(list(&mut broker, &[], &[]), []);
     assert_eq!(describe(&mut broker, GROUP, 5).group_state, "Dead");
-    assert_eq!(broker.create_single_member_group().generation_id, 1, "the next one begins anew");
+    assert_eq!(
+        broker.create_single_member_group().generation_id,
+        1,
+        "a recreated group starts at generation 1"
+    );
 }
 
 #[test]
@@ -125,7 +129,7 @@ fn large_commit_is_split_into_batches_and_group_can_be_deleted() {
         .map(|partition_index| OffsetCommitRequestPartition { partition_index, ..partition.clone() })
         .collect();
     assert_eq!(broker.commit(request), ErrorCode::NONE);
-    assert_eq!(broker.batches, 3, "no batch is larger than a topic takes");
+    assert_eq!(broker.batches, 3, "the commit is split at the batch size limit");
     assert_eq!(delete(&mut broker, GROUP), ErrorCode::NONE);
     assert_eq!(broker.log.groups().count(), 0);
 }
@@ -137,12 +141,12 @@ fn error_reply_matches_the_type_of_call() {
     let partition = request.topics[0].partitions[0].clone();
     request.topics[0].partitions.push(partition);
     let GroupReply::OffsetCommit(response) = GroupCall::OffsetCommit(request).error_reply(error) else {
-        panic!("another answer")
+        panic!("unexpected reply type")
     };
     assert!(response.topics[0].partitions.iter().all(|partition| partition.error_code == error));
     assert_eq!(response.topics[0].partitions.len(), 2);
     let GroupReply::Join(response) = GroupCall::Join(join_request()).error_reply(error) else {
-        panic!("another answer")
+        panic!("unexpected reply type")
     };
     assert_eq!(response.error_code, error);
     let list = GroupCall::List { states_filter: Vec::new(), types_filter: Vec::new() };

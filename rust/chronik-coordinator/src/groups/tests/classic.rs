@@ -13,7 +13,7 @@ fn first_join_creates_group_and_leader_assigns() {
     assert_eq!(joined.protocol_type.as_deref(), Some("consumer"));
     assert_eq!(joined.members.len(), 1);
     assert_eq!(&joined.members[0].metadata[..], b"wants t", "metadata is passed on byte for byte");
-    assert_eq!(broker.batches, 0, "nothing is settled yet");
+    assert_eq!(broker.batches, 0, "nothing is written before the leader syncs");
     let request_id = broker.send_sync(&joined, &[(&joined.member_id, "all")]);
     let synced = broker.take_sync_reply(request_id);
     assert_eq!((synced.error_code, &synced.assignment[..]), (ErrorCode::NONE, &b"all"[..]));
@@ -35,8 +35,12 @@ fn second_member_waits_until_first_member_rejoins() {
     let mut broker = TestBroker::new();
     let (leader, follower) = broker.create_two_member_group();
     assert_eq!((leader.generation_id, follower.generation_id), (2, 2));
-    assert_eq!(leader.leader, leader.member_id, "the leader stays");
-    assert_eq!((leader.members.len(), follower.members.len()), (2, 0), "the leader alone needs the members");
+    assert_eq!(leader.leader, leader.member_id, "the group leader does not change");
+    assert_eq!(
+        (leader.members.len(), follower.members.len()),
+        (2, 0),
+        "only the leader receives the member list"
+    );
     assert_eq!(broker.heartbeat(&leader.member_id, 2), ErrorCode::NONE);
     assert_eq!(broker.heartbeat(&follower.member_id, 2), ErrorCode::NONE);
 }
@@ -55,7 +59,7 @@ fn protocol_is_chosen_by_vote_among_those_all_members_support() {
     let leader =
         broker.join(JoinGroupRequest { member_id: a.to_string(), ..join_with(&["range", "roundrobin"]) });
     assert_eq!(leader.protocol_name.as_deref(), Some("range"), "two votes to one");
-    assert_eq!(&leader.members[0].metadata[..], b"range", "metadata of the protocol chosen");
+    assert_eq!(&leader.members[0].metadata[..], b"range", "the metadata is that of the chosen protocol");
     assert_eq!((broker.take_join_reply(b).generation_id, broker.take_join_reply(c).generation_id), (2, 2));
     let incompatible = broker.join(join_with(&["cooperative"]));
     assert_eq!(incompatible.error_code, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
@@ -129,7 +133,7 @@ fn unused_pending_member_id_expires_and_unblocks_rebalance() {
     let pending = broker.join(join_request());
     assert_eq!(pending.error_code, ErrorCode::MEMBER_ID_REQUIRED);
     let rejoin = broker.send_join(JoinGroupRequest { member_id: first.member_id.clone(), ..join_request() });
-    assert!(broker.take_reply(rejoin).is_none(), "the other one is expected");
+    assert!(broker.take_reply(rejoin).is_none(), "the rebalance waits for the pending member");
     broker.advance(9_999);
     assert!(broker.take_reply(rejoin).is_none());
     broker.advance(1);
@@ -147,7 +151,7 @@ fn member_is_removed_if_it_does_not_rejoin_within_rebalance_timeout() {
         broker.advance(5_999);
         assert_eq!(broker.heartbeat(&follower.member_id, 2), ErrorCode::REBALANCE_IN_PROGRESS);
     }
-    assert!(broker.take_reply(rejoin).is_none(), "it heartbeats and may yet join");
+    assert!(broker.take_reply(rejoin).is_none(), "the rebalance still waits for the follower");
     broker.advance(5);
     let next = broker.take_join_reply(rejoin);
     assert_eq!((next.generation_id, next.members.len()), (3, 1));
@@ -187,7 +191,7 @@ fn initial_rebalance_delay_is_extended_up_to_rebalance_timeout() {
     broker.advance(2_000);
     let (_, second) = broker.send_first_join(join_request());
     broker.advance(1_000);
-    assert!(broker.take_reply(first).is_none(), "somebody came: it waits once more");
+    assert!(broker.take_reply(first).is_none(), "a new member extends the initial delay");
     broker.advance(3_000);
     let (first, second) = (broker.take_join_reply(first), broker.take_join_reply(second));
     assert_eq!((first.generation_id, first.members.len(), second.generation_id), (1, 2, 1));
@@ -201,7 +205,11 @@ fn initial_rebalance_delay_is_extended_up_to_rebalance_timeout() {
         broker.send_first_join(request.clone());
     }
     broker.advance(1);
-    assert_eq!(broker.take_join_reply(first).members.len(), 4, "the most patient one's time is up");
+    assert_eq!(
+        broker.take_join_reply(first).members.len(),
+        4,
+        "the rebalance timeout caps the initial delay"
+    );
 }
 
 #[test]
@@ -229,7 +237,11 @@ fn follower_rejoin_triggers_rebalance_only_if_its_metadata_changed() {
     let mut broker = TestBroker::new();
     let (leader, follower) = broker.create_two_member_group();
     let rejoin = broker.join(JoinGroupRequest { member_id: follower.member_id.clone(), ..join_request() });
-    assert_eq!((rejoin.error_code, rejoin.generation_id), (ErrorCode::NONE, 2), "a lost answer, no storm");
+    assert_eq!(
+        (rejoin.error_code, rejoin.generation_id),
+        (ErrorCode::NONE, 2),
+        "a retried join starts no rebalance"
+    );
     assert_eq!(broker.heartbeat(&leader.member_id, 2), ErrorCode::NONE);
     let changed = JoinGroupRequest {
         member_id: follower.member_id.clone(),
@@ -252,7 +264,7 @@ fn retried_join_gets_same_generation_while_rebalance_completes() {
     let rejoin = broker.join(JoinGroupRequest { member_id: follower.member_id.clone(), ..join_request() });
     assert_eq!(rejoin.generation_id, follower.generation_id);
     let rejoin = broker.join(JoinGroupRequest { member_id: leader.member_id.clone(), ..join_request() });
-    assert_eq!(rejoin.members, leader.members, "the leader gets its members again");
+    assert_eq!(rejoin.members, leader.members, "the leader receives the member list again");
 }
 
 #[test]
@@ -294,14 +306,18 @@ fn group_becomes_empty_when_last_member_leaves() {
     let mut broker = TestBroker::new();
     let (leader, follower) = broker.create_two_member_group();
     assert_eq!(broker.leave("ghost", None), ErrorCode::UNKNOWN_MEMBER_ID);
-    assert_eq!(broker.heartbeat(&follower.member_id, 2), ErrorCode::NONE, "no rebalance for nothing");
+    assert_eq!(
+        broker.heartbeat(&follower.member_id, 2),
+        ErrorCode::NONE,
+        "a failed leave starts no rebalance"
+    );
     assert_eq!(broker.leave(&leader.member_id, None), ErrorCode::NONE);
     let alone = broker.join(JoinGroupRequest { member_id: follower.member_id.clone(), ..join_request() });
     assert_eq!((alone.generation_id, &alone.leader), (3, &follower.member_id));
     assert_eq!(broker.leave(&follower.member_id, None), ErrorCode::NONE);
     assert_eq!(broker.heartbeat(&follower.member_id, 3), ErrorCode::UNKNOWN_MEMBER_ID);
     let next = broker.create_single_member_group();
-    assert_eq!(next.generation_id, 5, "generations go on: 4 was the empty one");
+    assert_eq!(next.generation_id, 5, "generation 4 was the empty group");
 }
 
 #[test]
@@ -328,7 +344,7 @@ fn disconnected_client_does_not_block_rebalance() {
     let first = broker.create_single_member_group();
     broker.send_first_join(join_request());
     let leader_response = broker.join(JoinGroupRequest { member_id: first.member_id, ..join_request() });
-    assert_eq!(leader_response.members.len(), 2, "its member stays until its session ends");
+    assert_eq!(leader_response.members.len(), 2, "the member stays until its session expires");
     let waiting = broker.send_sync(&leader_response, &[]);
     assert_eq!(broker.take_sync_reply(waiting).error_code, ErrorCode::NONE);
     for _ in 0..2 {

@@ -25,9 +25,12 @@ fn first_member_is_assigned_all_partitions_immediately() {
         ..Default::default()
     };
     let response = broker.consumer_heartbeat(request);
-    assert_eq!((response.member_epoch, response.assignment), (1, None), "nothing new");
+    assert_eq!((response.member_epoch, response.assignment), (1, None), "an unchanged assignment is omitted");
     assert_eq!(broker.batches, batches, "a heartbeat that changes nothing writes nothing");
-    assert!(broker.consumer_heartbeat(a.heartbeat()).assignment.is_some(), "a full heartbeat is told all");
+    assert!(
+        broker.consumer_heartbeat(a.heartbeat()).assignment.is_some(),
+        "a full heartbeat gets the assignment"
+    );
 }
 
 #[test]
@@ -37,16 +40,16 @@ fn second_member_waits_until_first_revokes_partitions() {
     let mut b = consumer("b", &["t"]);
     a.send_heartbeat(&mut broker);
     b.send_heartbeat(&mut broker);
-    assert_eq!((b.epoch, &b.owned[..]), (2, &[][..]), "everything is still a's");
+    assert_eq!((b.epoch, &b.owned[..]), (2, &[][..]), "a still owns all partitions");
     assert_eq!(broker.describe_consumers().group_state, "Reconciling");
     let response = broker.consumer_heartbeat(a.heartbeat());
-    assert_eq!(response.member_epoch, 1, "a stays at its epoch until it has given up");
+    assert_eq!(response.member_epoch, 1, "a keeps its epoch until it has revoked the partitions");
     assert_eq!(
         flatten_partitions(&response.assignment.expect("changed").topic_partitions),
         t_partitions(0..2)
     );
     b.send_heartbeat(&mut broker);
-    assert!(b.owned.is_empty(), "a has not said that it gave them up");
+    assert!(b.owned.is_empty(), "a has not acknowledged the revocation");
     a.owned = t_partitions(0..2);
     a.send_heartbeat(&mut broker);
     assert_eq!((a.epoch, &a.owned), (2, &t_partitions(0..2)));
@@ -81,21 +84,25 @@ fn commit_with_older_epoch_is_accepted_for_partition_owned_since_then() {
         if failover {
             broker.fail_over();
         }
-        assert_eq!(broker.commit_with_version(commit_by("a", 1, 1), 9), ErrorCode::NONE, "kept");
+        assert_eq!(
+            broker.commit_with_version(commit_by("a", 1, 1), 9),
+            ErrorCode::NONE,
+            "a kept partition 1"
+        );
         assert_eq!(
             broker.commit_with_version(commit_by("a", 1, 2), 9),
             ErrorCode::STALE_MEMBER_EPOCH,
-            "lost to b"
+            "partition 2 moved to b"
         );
         assert_eq!(
             broker.commit_with_version(commit_by("a", 3, 1), 9),
             ErrorCode::STALE_MEMBER_EPOCH,
-            "nobody has that epoch"
+            "epoch 3 is ahead of the member epoch"
         );
         assert_eq!(
             broker.commit_with_version(commit_by("b", 1, 2), 9),
             ErrorCode::STALE_MEMBER_EPOCH,
-            "b got it at epoch 2"
+            "b was assigned partition 2 at epoch 2"
         );
         assert_eq!(broker.commit_in_transaction(in_transaction(1, 1)), ErrorCode::NONE);
         assert_eq!(broker.commit_in_transaction(in_transaction(1, 2)), ErrorCode::ILLEGAL_GENERATION);
@@ -174,7 +181,7 @@ fn invalid_heartbeats_are_rejected_with_kafka_error_codes() {
     let mut assert_rejected = |request: ConsumerGroupHeartbeatRequest, error: ErrorCode| {
         let response = broker.consumer_heartbeat(request);
         assert_eq!(response.error_code, error);
-        assert!(response.error_message.is_some(), "in words too");
+        assert!(response.error_message.is_some(), "the error has a message");
     };
     let with = |change: fn(&mut ConsumerGroupHeartbeatRequest)| {
         let mut request = join.clone();
@@ -232,7 +239,7 @@ fn wrong_epoch_is_fenced_but_retry_after_lost_response_succeeds() {
     let ghost = ConsumerGroupHeartbeatRequest { member_id: "ghost".to_owned(), ..epoch(2) };
     assert_eq!(broker.consumer_heartbeat(ghost).error_code, ErrorCode::UNKNOWN_MEMBER_ID);
     let mut rejoined = Consumer { epoch: 0, owned: Vec::new(), ..a.clone() };
-    assert_eq!(rejoined.send_heartbeat(&mut broker), ErrorCode::NONE, "who was fenced joins anew");
+    assert_eq!(rejoined.send_heartbeat(&mut broker), ErrorCode::NONE, "a fenced member can rejoin");
     assert_eq!((rejoined.epoch, rejoined.owned), (2, a.owned));
 }
 
@@ -260,7 +267,7 @@ fn coordinator_generates_member_id_in_version_0() {
         ConsumerGroupHeartbeatRequest { member_id: String::new(), ..consumer("", &["t"]).heartbeat() };
     let GroupReply::ConsumerHeartbeat(response) = broker.call(GroupCall::ConsumerHeartbeat(request), 0)
     else {
-        panic!("another answer")
+        panic!("unexpected reply type")
     };
     assert_eq!(response.error_code, ErrorCode::NONE);
     assert_eq!(response.member_id.map(|id| id.len()), Some(36), "a UUID");
@@ -289,7 +296,7 @@ fn static_member_regains_assignment_only_after_instance_id_is_released() {
     let response = broker.consumer_heartbeat(leave(-2, &a));
     assert_eq!((response.error_code, response.member_epoch), (ErrorCode::NONE, -2));
     b.send_heartbeat(&mut broker);
-    assert_eq!(b.owned.len(), 2, "its partitions stay its own");
+    assert_eq!(b.owned.len(), 2, "the partitions of the static member stay reserved");
     assert_eq!(a.send_heartbeat(&mut broker), ErrorCode::FENCED_MEMBER_EPOCH);
     let mut c = static_consumer("c");
     assert_eq!(c.send_heartbeat(&mut broker), ErrorCode::NONE);
@@ -300,11 +307,11 @@ fn static_member_regains_assignment_only_after_instance_id_is_released() {
     b.send_heartbeat(&mut broker);
     broker.advance(5_000);
     b.send_heartbeat(&mut broker);
-    assert_eq!(b.owned.len(), 4, "it did not come back in time");
+    assert_eq!(b.owned.len(), 4, "the session of the static member expired");
     let mut c = static_consumer("c");
     assert_eq!(c.send_heartbeat(&mut broker), ErrorCode::NONE);
     broker.consumer_heartbeat(leave(-1, &c));
-    assert_eq!(broker.describe_consumers().members.len(), 1, "-1 is for good");
+    assert_eq!(broker.describe_consumers().members.len(), 1, "epoch -1 leaves permanently");
 }
 
 #[test]
@@ -345,7 +352,7 @@ fn regex_subscription_matches_full_names_and_picks_up_new_topics() {
         }),
         0,
     ) else {
-        panic!("another answer")
+        panic!("unexpected reply type")
     };
     assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC);
 }
@@ -368,7 +375,7 @@ fn added_partitions_and_deleted_topics_are_detected_at_next_heartbeat() {
     let epoch = a.epoch;
     broker.configure(GroupsConfig { topics: image(&[("t", 1, 8), ("z", 9, 1)], 6), ..broker.config.clone() });
     broker.converge(&mut [&mut a, &mut b]);
-    assert_eq!(a.epoch, epoch, "somebody else's topic changes nothing");
+    assert_eq!(a.epoch, epoch, "an unsubscribed topic does not bump the epoch");
 }
 
 #[test]
@@ -418,7 +425,7 @@ fn offset_commit_and_fetch_validate_member_epoch() {
     assert_eq!(
         broker.commit_in_transaction(in_transaction(0)),
         ErrorCode::ILLEGAL_GENERATION,
-        "a producer can abort on that"
+        "producers treat this error as abortable"
     );
     let mut read = |member: Option<&str>, epoch: i32| {
         let group = OffsetFetchRequestGroup {
@@ -439,7 +446,11 @@ fn offset_commit_and_fetch_validate_member_epoch() {
     assert_eq!(read(Some("a"), 0), ErrorCode::STALE_MEMBER_EPOCH);
     assert_eq!(read(Some("b"), 1), ErrorCode::UNKNOWN_MEMBER_ID);
     broker.consumer_heartbeat(ConsumerGroupHeartbeatRequest { member_epoch: -1, ..a.heartbeat() });
-    assert_eq!(broker.commit_with_version(commit_by("", -1), 9), ErrorCode::NONE, "nobody is left");
+    assert_eq!(
+        broker.commit_with_version(commit_by("", -1), 9),
+        ErrorCode::NONE,
+        "an empty group accepts commits from non-members"
+    );
 }
 
 #[test]
@@ -451,7 +462,7 @@ fn reconciliation_continues_after_failover() {
     a.send_heartbeat(&mut broker);
     broker.fail_over();
     b.send_heartbeat(&mut broker);
-    assert!(b.owned.is_empty(), "a has yet to say that it gave up");
+    assert!(b.owned.is_empty(), "a has not acknowledged the revocation");
     broker.fail_over();
     broker.converge(&mut [&mut a, &mut b]);
     assert_eq!((a.owned, b.owned), (t_partitions(0..2), t_partitions(2..4)));
@@ -462,7 +473,7 @@ fn reconciliation_continues_after_failover() {
     assert_eq!(response.error_code, ErrorCode::INVALID_REQUEST);
     broker.fail_over();
     broker.advance(45_000);
-    assert_eq!(broker.describe_consumers().group_state, "Empty", "silence is noticed by the new leader too");
+    assert_eq!(broker.describe_consumers().group_state, "Empty", "sessions also expire after a failover");
 }
 
 #[test]
@@ -496,7 +507,7 @@ fn group_is_listed_and_can_be_deleted_or_expire_once_empty() {
     assert_eq!(a.epoch, 1);
     broker.consumer_heartbeat(leave);
     broker.advance(600_000);
-    assert_eq!(broker.log.groups().count(), 0, "nothing was left in it");
+    assert_eq!(broker.log.groups().count(), 0, "an empty group without offsets expires");
 }
 
 #[test]

@@ -12,11 +12,19 @@ fn stable_group_survives_failover_and_sessions_restart() {
     assert_eq!(broker.heartbeat(&leader.member_id, 2), ErrorCode::NONE);
     assert_eq!(broker.heartbeat(&follower.member_id, 2), ErrorCode::NONE);
     let request_id = broker.send_sync(&follower, &[]);
-    assert_eq!(&broker.take_sync_reply(request_id).assignment[..], b"F", "the assignment is recorded");
+    assert_eq!(
+        &broker.take_sync_reply(request_id).assignment[..],
+        b"F",
+        "the assignment survives the failover"
+    );
     let rejoined = broker.join(JoinGroupRequest { member_id: follower.member_id.clone(), ..join_request() });
     assert_eq!(rejoined.generation_id, 2);
     broker.advance(10_000);
-    assert_eq!(broker.heartbeat(&leader.member_id, 2), ErrorCode::UNKNOWN_MEMBER_ID, "and no more than that");
+    assert_eq!(
+        broker.heartbeat(&leader.member_id, 2),
+        ErrorCode::UNKNOWN_MEMBER_ID,
+        "the restarted session expires normally"
+    );
 }
 
 #[test]
@@ -90,7 +98,7 @@ fn truncated_snapshot_or_corrupt_header_is_rejected() {
     broker.commit_in_transaction(txn_commit_request(7, 1, 0, 5));
     let snapshot = broker.log.snapshot();
     for length in 0..snapshot.len() {
-        assert!(GroupsState::restore(&snapshot.slice(..length)).is_err(), "cut at {length}");
+        assert!(GroupsState::restore(&snapshot.slice(..length)).is_err(), "truncated at {length}");
     }
     let mut corrupt = snapshot.to_vec();
     corrupt[0] ^= 1;

@@ -54,7 +54,7 @@ fn create_classic_group(broker: &mut TestBroker) -> JoinGroupResponse {
 fn rejoin(broker: &mut TestBroker, member_id: &str, owned: &[i32]) -> (i32, Vec<i32>) {
     let joined = broker.join(JoinGroupRequest { member_id: member_id.to_owned(), ..classic_join(owned) });
     assert_eq!(joined.error_code, ErrorCode::NONE);
-    assert_eq!((&*joined.leader, joined.members.len()), ("", 0), "it never leads");
+    assert_eq!((&*joined.leader, joined.members.len()), ("", 0), "a consumer group has no group leader");
     let request_id = broker.send_sync(&joined, &[]);
     let synced = broker.take_sync_reply(request_id);
     assert_eq!(synced.error_code, ErrorCode::NONE);
@@ -73,14 +73,14 @@ fn classic_group_upgrades_when_consumer_joins_and_downgrades_when_it_leaves() {
     broker.commit(commit_by);
     let mut new = consumer("new", &["t"]);
     assert_eq!(new.send_heartbeat(&mut broker), ErrorCode::NONE);
-    assert_eq!((new.epoch, new.owned.len()), (2, 0), "the classic member has everything still");
-    assert_eq!(broker.fetch(0, false).0, 7, "offsets stay");
+    assert_eq!((new.epoch, new.owned.len()), (2, 0), "the classic member still owns all partitions");
+    assert_eq!(broker.fetch(0, false).0, 7, "offsets survive the upgrade");
     let described = broker.describe_consumers();
     assert_eq!(described.members.iter().map(|member| member.member_type).collect::<Vec<_>>(), [0, 1]);
     assert_eq!(broker.heartbeat(&old.member_id, 1), ErrorCode::REBALANCE_IN_PROGRESS);
 
     let (generation, assigned) = rejoin(&mut broker, &old.member_id, &[0, 1, 2, 3]);
-    assert_eq!((generation, assigned.len()), (1, 2), "first it gives up two");
+    assert_eq!((generation, assigned.len()), (1, 2), "the member must first revoke two partitions");
     assert_eq!(broker.heartbeat(&old.member_id, 1), ErrorCode::REBALANCE_IN_PROGRESS);
     let (generation, kept) = rejoin(&mut broker, &old.member_id, &assigned);
     assert_eq!((generation, &kept), (2, &assigned));
@@ -92,20 +92,28 @@ fn classic_group_upgrades_when_consumer_joins_and_downgrades_when_it_leaves() {
         generation_id_or_member_epoch: epoch,
         ..commit_request(partition, 8)
     };
-    assert_eq!(broker.commit(commit_by(1, 0)), ErrorCode::NONE, "it has had this one since generation 1");
-    assert_eq!(broker.commit(commit_by(1, 3)), ErrorCode::ILLEGAL_GENERATION, "it gave this one up");
+    assert_eq!(
+        broker.commit(commit_by(1, 0)),
+        ErrorCode::NONE,
+        "partition 0 has been owned since generation 1"
+    );
+    assert_eq!(broker.commit(commit_by(1, 3)), ErrorCode::ILLEGAL_GENERATION, "partition 3 was revoked");
     assert_eq!(broker.commit(commit_by(2, 0)), ErrorCode::NONE);
     broker.fail_over();
     assert_eq!(broker.heartbeat(&old.member_id, 2), ErrorCode::NONE);
 
     broker.consumer_heartbeat(ConsumerGroupHeartbeatRequest { member_epoch: -1, ..new.heartbeat() });
-    assert_eq!(broker.describe_consumers().error_code, ErrorCode::GROUP_ID_NOT_FOUND, "it is classic again");
+    assert_eq!(
+        broker.describe_consumers().error_code,
+        ErrorCode::GROUP_ID_NOT_FOUND,
+        "the group was downgraded"
+    );
     assert_eq!(broker.heartbeat(&old.member_id, 2), ErrorCode::REBALANCE_IN_PROGRESS);
     broker.fail_over();
     assert_eq!(
         broker.heartbeat(&old.member_id, 2),
         ErrorCode::REBALANCE_IN_PROGRESS,
-        "another leader knows too"
+        "the pending rebalance survives a failover"
     );
     let joined = broker.join(JoinGroupRequest { member_id: old.member_id.clone(), ..classic_join(&kept) });
     assert_eq!((joined.generation_id, joined.leader, joined.members.len()), (3, old.member_id, 1));
@@ -165,7 +173,7 @@ fn empty_group_changes_type_regardless_of_policy() {
     broker.consumer_heartbeat(ConsumerGroupHeartbeatRequest { member_epoch: -1, ..new.heartbeat() });
     let old = create_classic_group(&mut broker);
     assert_eq!(old.generation_id, 1);
-    assert_eq!(broker.fetch(0, false).0, 7, "the offsets are the group's, whatever it speaks");
+    assert_eq!(broker.fetch(0, false).0, 7, "offsets survive a change of group type");
 }
 
 #[test]
@@ -189,7 +197,7 @@ fn classic_member_of_consumer_group_gets_classic_error_codes() {
     assert_eq!(
         broker.heartbeat("new", 2),
         ErrorCode::UNKNOWN_MEMBER_ID,
-        "that one speaks the newer protocol"
+        "this member uses the consumer protocol"
     );
     assert_eq!(broker.heartbeat(&old.member_id, 5), ErrorCode::ILLEGAL_GENERATION);
     let request_id = broker.send_sync(&JoinGroupResponse { generation_id: 5, ..old.clone() }, &[]);
@@ -239,12 +247,12 @@ fn static_member_can_change_protocol_on_restart() {
     new.base_request.instance_id = Some("s".into());
     assert_eq!(new.send_heartbeat(&mut broker), ErrorCode::NONE);
     assert_eq!(new.owned.len(), 4);
-    assert_eq!(broker.describe_consumers().members.len(), 1, "it is the same member");
+    assert_eq!(broker.describe_consumers().members.len(), 1, "the new member replaces the classic one");
     let mut other = consumer("other", &["t"]);
     broker.converge(&mut [&mut new, &mut other]);
     let restarted = broker.join(with_instance_id(classic_join(&[])));
     assert_eq!(restarted.error_code, ErrorCode::NONE);
     let types: Vec<_> = broker.describe_consumers().members.iter().map(|member| member.member_type).collect();
-    assert_eq!(types.iter().sum::<i8>(), 1, "one of each");
+    assert_eq!(types.iter().sum::<i8>(), 1, "one member of each protocol");
     assert_eq!(new.send_heartbeat(&mut broker), ErrorCode::FENCED_INSTANCE_ID);
 }

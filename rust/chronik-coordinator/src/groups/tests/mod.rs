@@ -109,21 +109,24 @@ impl TestBroker {
     /// Commits and delivers.
     fn apply_output(&mut self, output: Output<GroupReply>) {
         for batch in &output.batches {
-            assert!(!batch.records.is_empty(), "an empty batch");
+            assert!(!batch.records.is_empty(), "the coordinator wrote an empty batch");
             let before = self.log.clone();
             for record in &batch.records {
                 self.log.apply(record, Offset(0), 0, batch.transaction).expect("our own records decode");
             }
-            assert_ne!(before, self.log, "a batch without effect: {batch:?}");
+            assert_ne!(before, self.log, "the batch did not change the state: {batch:?}");
             self.batches += 1;
         }
         let snapshot = self.log.snapshot();
-        assert_eq!(self.machine.state(), &self.log, "the leader believes what the log does not say");
+        assert_eq!(self.machine.state(), &self.log, "the leader's state differs from the replayed log");
         assert_eq!(self.machine.state().snapshot(), snapshot);
         let restored = GroupsState::restore(&snapshot).expect("our own snapshot restores");
         assert_eq!((&restored, restored.snapshot()), (&self.log, snapshot));
         for (request_id, reply) in output.replies {
-            assert!(self.outstanding.remove(&request_id), "answered twice, or never asked: {reply:?}");
+            assert!(
+                self.outstanding.remove(&request_id),
+                "duplicate reply, or reply to an unknown request: {reply:?}"
+            );
             self.replies.insert(request_id, reply);
         }
     }
@@ -147,7 +150,7 @@ impl TestBroker {
     /// Sends a request that is answered at once.
     pub(super) fn call(&mut self, call: GroupCall, version: i16) -> GroupReply {
         let request_id = self.send(call, version);
-        self.take_reply(request_id).expect("answered at once")
+        self.take_reply(request_id).expect("an immediate reply")
     }
 
     /// The answer to a request, if it has come.
@@ -348,7 +351,7 @@ impl TestBroker {
         };
         match self.call(GroupCall::Leave(request), 5) {
             GroupReply::Leave(response) => {
-                assert_eq!(response.error_code, ErrorCode::NONE, "each member has its own");
+                assert_eq!(response.error_code, ErrorCode::NONE, "errors are reported per member");
                 response.members[0].error_code
             }
             other => panic!("{other:?}"),

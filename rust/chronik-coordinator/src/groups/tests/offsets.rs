@@ -43,7 +43,7 @@ fn commit_creates_group_and_fetch_returns_committed_values() {
     let fetched = broker.fetch_partition(GROUP, "t", 2, false);
     assert_eq!((fetched.committed_offset, fetched.committed_leader_epoch), (41, 3));
     assert_eq!(fetched.metadata.as_deref(), Some("note"));
-    assert_eq!(broker.commit(commit_request(2, 40)), ErrorCode::NONE, "going back is allowed");
+    assert_eq!(broker.commit(commit_request(2, 40)), ErrorCode::NONE, "committing a lower offset is allowed");
     assert_eq!(broker.fetch(2, false).0, 40);
     assert_eq!(broker.fetch(1, false), (-1, ErrorCode::NONE));
 }
@@ -60,7 +60,7 @@ fn fetching_all_offsets_returns_partitions_in_order() {
         let GroupReply::OffsetFetch { response, .. } =
             broker.call(GroupCall::OffsetFetch { group, require_stable, metadata_is_current: false }, 8)
         else {
-            panic!("another answer")
+            panic!("unexpected reply type")
         };
         let index_and_offset = |partition: &OffsetFetchResponsePartitions| {
             (partition.partition_index, partition.committed_offset)
@@ -79,7 +79,7 @@ fn metadata_over_4096_characters_fails_only_its_partition() {
     second.committed_metadata = Some("x".repeat(4_097));
     request.topics[0].partitions.push(second);
     let GroupReply::OffsetCommit(response) = broker.call(GroupCall::OffsetCommit(request), 8) else {
-        panic!("another answer")
+        panic!("unexpected reply type")
     };
     let errors: Vec<_> = response.topics[0].partitions.iter().map(|partition| partition.error_code).collect();
     assert_eq!(errors, [ErrorCode::NONE, ErrorCode::OFFSET_METADATA_TOO_LARGE]);
@@ -127,7 +127,7 @@ fn commit_is_allowed_while_preparing_but_not_completing_rebalance() {
     assert_eq!(
         broker.commit(commit_by(1)),
         ErrorCode::NONE,
-        "what was read so far is committed before joining again"
+        "members commit their progress before they rejoin"
     );
     broker.join(JoinGroupRequest { member_id: first.member_id.clone(), ..join_request() });
     assert_eq!(broker.commit(commit_by(2)), ErrorCode::REBALANCE_IN_PROGRESS);
@@ -196,7 +196,7 @@ fn stale_producer_epoch_is_rejected_and_newer_marker_ends_transaction() {
     assert_eq!(
         broker.fetch(0, true).1,
         ErrorCode::UNSTABLE_OFFSET_COMMIT,
-        "that marker was for an older one"
+        "a marker with an older epoch does not end the transaction"
     );
     broker.write_marker(7, 4, false);
     assert_eq!(broker.fetch(0, true), (-1, ErrorCode::NONE));
@@ -248,7 +248,7 @@ fn transactional_commit_validates_member_and_generation_if_present() {
     assert_eq!(
         broker.commit_in_transaction(commit_by("", -1)),
         ErrorCode::NONE,
-        "older producers say nothing"
+        "older producers send no member id"
     );
     assert_eq!(broker.commit_in_transaction(commit_by(&member.member_id, 1)), ErrorCode::NONE);
     assert_eq!(broker.commit_in_transaction(commit_by(&member.member_id, 0)), ErrorCode::ILLEGAL_GENERATION);
@@ -271,7 +271,7 @@ fn offset_delete_is_rejected_while_group_subscribes_to_topic() {
     assert_eq!(
         delete_offset(&mut broker, "u", 0),
         (ErrorCode::NONE, ErrorCode::NONE),
-        "not there, and that is fine"
+        "deleting a missing offset succeeds"
     );
     broker.leave(&joined.member_id, None);
     broker.commit(commit_request(999, 7));
@@ -279,7 +279,7 @@ fn offset_delete_is_rejected_while_group_subscribes_to_topic() {
         delete_offset(&mut broker, "t", 999),
         (ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
     );
-    assert_eq!(broker.fetch(999, false).0, 7, "refused means kept");
+    assert_eq!(broker.fetch(999, false).0, 7, "a rejected deletion keeps the offset");
     assert_eq!(delete_offset(&mut broker, "t", 0), (ErrorCode::NONE, ErrorCode::NONE));
     assert_eq!((broker.fetch(0, false).0, broker.fetch(1, false).0), (-1, 1));
 
@@ -297,12 +297,12 @@ fn standalone_consumer_offsets_expire_from_commit_time() {
     broker.commit(commit_request(1, 1));
     broker.commit_in_transaction(txn_commit_request(7, 0, 0, 9));
     broker.advance(4 * DAY_MS);
-    assert_eq!(broker.fetch(0, false).0, 1, "a transaction may yet change it");
+    assert_eq!(broker.fetch(0, false).0, 1, "an open transaction prevents expiry");
     broker.write_marker(7, 0, false);
     broker.advance(600_000);
     assert_eq!((broker.fetch(0, false).0, broker.fetch(1, false).0), (-1, 1));
     broker.advance(4 * DAY_MS);
-    assert_eq!(broker.log.groups().count(), 0, "nothing is left of the group");
+    assert_eq!(broker.log.groups().count(), 0, "the group expires with its last offset");
 }
 
 #[test]
@@ -380,7 +380,7 @@ fn recreated_topic_does_not_inherit_offsets() {
     broker.advance(1_000);
     assert_eq!(broker.fetch(0, false).0, -1);
     let response = broker.fetch_partition(GROUP, "not in our image", 0, false);
-    assert_eq!(response.committed_offset, 8, "we may know less than whoever committed");
+    assert_eq!(response.committed_offset, 8, "our metadata may lag behind the client's");
 }
 
 /// The offset of the first partition, and whether it is in doubt.

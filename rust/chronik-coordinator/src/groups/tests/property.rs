@@ -229,7 +229,7 @@ impl ClassicSimulation {
             ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::ILLEGAL_GENERATION | ErrorCode::FENCED_INSTANCE_ID => {
                 self.clients[client].member_id.clear();
             }
-            other => panic!("an error no client should see: {other}"),
+            other => panic!("unexpected error: {other}"),
         }
     }
 
@@ -280,7 +280,7 @@ impl ClassicSimulation {
             ErrorCode::NONE => {
                 assert_eq!(
                     generation, self.model.stable_generation,
-                    "a commit from a generation that was replaced"
+                    "accepted a commit from a superseded generation"
                 );
                 self.model.commits += 1;
                 self.model.offsets.insert(partition, self.next_offset);
@@ -410,14 +410,14 @@ impl ConsumerSimulation {
         for client in &self.clients {
             for partition in &client.owned {
                 let other = owners.insert(*partition, &client.id);
-                assert_eq!(other, None, "{partition:?} is {}'s as well", client.id);
+                assert_eq!(other, None, "{partition:?} is also owned by {}", client.id);
             }
         }
         let Some(group) = self.broker.log.consumer(GROUP) else { return };
         let mut owners: BTreeMap<(TopicId, i32), &str> = BTreeMap::new();
         for (id, member) in &group.members {
             for partition in member.assigned.iter().chain(member.revoking.iter()) {
-                assert_eq!(owners.insert(partition, id), None, "{partition:?} is {id}'s as well");
+                assert_eq!(owners.insert(partition, id), None, "{partition:?} is also owned by {id}");
                 assert_eq!(group.owner(partition.0, partition.1), Some(id));
             }
         }

@@ -18,7 +18,7 @@ fn heartbeat(id: &str, epoch: i32, topics: Option<&[&str]>) -> ShareGroupHeartbe
 }
 
 fn assigned_partitions(response: &ShareGroupHeartbeatResponse) -> Vec<(u128, i32)> {
-    let assignment = response.assignment.as_ref().expect("told what it has");
+    let assignment = response.assignment.as_ref().expect("the response has an assignment");
     let lists = &assignment.topic_partitions;
     lists.iter().flat_map(|list| list.partitions.iter().map(|item| (list.topic_id.0, *item))).collect()
 }
@@ -116,8 +116,8 @@ fn partitions_are_initialized_before_members_get_them() {
     let (response, initialize) = broker.share_heartbeat(heartbeat("a", 0, Some(&["t", "does not exist"])));
     assert_eq!((response.error_code, response.member_epoch), (ErrorCode::NONE, 1));
     assert_eq!(response.heartbeat_interval_ms, 5_000);
-    assert_eq!(assigned_partitions(&response), [], "nothing has a state yet");
-    let initialize = initialize.expect("states to begin");
+    assert_eq!(assigned_partitions(&response), [], "no partition is initialized yet");
+    let initialize = initialize.expect("an initialization request");
     assert_eq!((initialize.state_epoch, flatten_topics(&initialize.topics)), (1, t_partitions(0..4)));
     assert_eq!(broker.initialized_partitions(), []);
     let response = broker.report_initialization("a", &initialize, true);
@@ -137,7 +137,11 @@ fn partitions_are_divided_and_shared_when_members_outnumber_them() {
     let b = broker.share_join("b", &["t"]);
     assert_eq!((b.member_epoch, assigned_partitions(&b).len()), (3, 2));
     let (a, _) = broker.share_heartbeat(heartbeat("a", 2, None));
-    assert_eq!((a.member_epoch, assigned_partitions(&a).len()), (3, 2), "nobody waits for anybody");
+    assert_eq!(
+        (a.member_epoch, assigned_partitions(&a).len()),
+        (3, 2),
+        "share groups have no revocation step"
+    );
     for id in ["c", "d", "e"] {
         broker.share_join(id, &["t"]);
     }
@@ -145,7 +149,7 @@ fn partitions_are_divided_and_shared_when_members_outnumber_them() {
     assert_eq!((&*described.group_state, &*described.assignor_name), ("Stable", "simple"));
     assert_eq!(described.members.len(), 5);
     let (e, _) = broker.share_heartbeat(heartbeat("e", 0, Some(&["t"])));
-    assert!(!assigned_partitions(&e).is_empty(), "with more members than partitions they share");
+    assert!(!assigned_partitions(&e).is_empty(), "surplus members share partitions");
 }
 
 #[test]
@@ -154,22 +158,24 @@ fn initialization_is_retried_after_timeout_or_failure() {
     let (_, initialize) = broker.share_heartbeat(heartbeat("a", 0, Some(&["t"])));
     assert!(initialize.is_some());
     let (_, other) = broker.share_heartbeat(heartbeat("b", 0, Some(&["t", "u"])));
-    let other = other.expect("u has no state");
-    assert_eq!(flatten_topics(&other.topics), [(2, 0), (2, 1)], "those of t are under way");
+    let other = other.expect("u is not initialized");
+    assert_eq!(flatten_topics(&other.topics), [(2, 0), (2, 1)], "the initialization of t is in progress");
     broker.advance(29_999);
     let (a, initialize) = broker.share_heartbeat(heartbeat("a", 1, None));
     assert_eq!((a.member_epoch, initialize), (2, None));
     broker.advance(1);
-    let retry = broker.share_heartbeat(heartbeat("a", 2, None)).1.expect("ordered again");
+    let retry = broker.share_heartbeat(heartbeat("a", 2, None)).1.expect("a retry after the timeout");
     assert_eq!(flatten_topics(&retry.topics).len(), 6);
     let failed = broker.report_initialization("a", &retry, false);
     assert_eq!((failed.error_code, assigned_partitions(&failed)), (ErrorCode::NONE, vec![]));
-    let second_retry =
-        broker.share_heartbeat(heartbeat("a", failed.member_epoch, None)).1.expect("at once after a failure");
+    let second_retry = broker
+        .share_heartbeat(heartbeat("a", failed.member_epoch, None))
+        .1
+        .expect("an immediate retry after a failure");
     assert_eq!(
         assigned_partitions(&broker.report_initialization("a", &second_retry, true)).len(),
         2,
-        "half of what both want"
+        "a gets half of t, to which both subscribe"
     );
 }
 
@@ -181,11 +187,11 @@ fn failover_retries_pending_initialization_and_keeps_members() {
     assert!(initialize.is_some());
     broker.fail_over();
     let (b, initialize) = broker.share_heartbeat(heartbeat("b", b.member_epoch, None));
-    assert_eq!(flatten_topics(&initialize.expect("ordered anew").topics), t_partitions(0..4));
+    assert_eq!(flatten_topics(&initialize.expect("a retry after the failover").topics), t_partitions(0..4));
     assert_eq!(b.error_code, ErrorCode::NONE, "the member is known");
     assert_eq!(broker.initialized_partitions(), [(2, 0), (2, 1)]);
     broker.advance(44_999);
-    assert_eq!(broker.describe_share().members.len(), 2, "a full session under the new leader");
+    assert_eq!(broker.describe_share().members.len(), 2, "sessions restart at the failover");
     broker.advance(1);
     assert_eq!(broker.describe_share().members.len(), 0);
     assert_eq!(broker.describe_share().group_state, "Empty");
@@ -203,14 +209,18 @@ fn assignment_follows_created_grown_and_deleted_topics() {
     broker.configure(image(&[("late", 7, 2), ("u", 2, 3)], 5));
     let (response, initialize) = broker.share_heartbeat(heartbeat("a", 2, None));
     let initialize = initialize.expect("new partitions");
-    assert_eq!(flatten_topics(&initialize.topics), [(2, 2), (7, 0), (7, 1)], "of grown topics too");
+    assert_eq!(
+        flatten_topics(&initialize.topics),
+        [(2, 2), (7, 0), (7, 1)],
+        "partitions added to an existing topic are included"
+    );
     let response = broker.report_initialization("a", &initialize, response.error_code.is_none());
     assert_eq!(assigned_partitions(&response), [(2, 0), (2, 1), (2, 2), (7, 0), (7, 1)]);
     broker.configure(image(&[("late", 7, 2)], 9));
     let (response, _) = broker.share_heartbeat(heartbeat("a", response.member_epoch, None));
     assert_eq!(assigned_partitions(&response), [(7, 0), (7, 1)]);
     broker.advance(limits::DELETED_TOPICS_DELAY_MS);
-    assert_eq!(broker.initialized_partitions(), [(7, 0), (7, 1)], "a topic that is gone has no states");
+    assert_eq!(broker.initialized_partitions(), [(7, 0), (7, 1)], "the state of a deleted topic is removed");
 }
 
 #[test]
@@ -251,7 +261,11 @@ fn invalid_heartbeats_are_rejected_with_kafka_error_codes() {
     assert_eq!(broker.share_error(heartbeat("a", 0, Some(&[&long]))), bad);
     assert_eq!(broker.share_error(heartbeat("a", 1, None)), ErrorCode::GROUP_ID_NOT_FOUND);
     assert_eq!(broker.share_error(heartbeat("a", -1, None)), ErrorCode::GROUP_ID_NOT_FOUND);
-    assert_eq!(broker.describe_share().error_code, ErrorCode::GROUP_ID_NOT_FOUND, "none of it made a group");
+    assert_eq!(
+        broker.describe_share().error_code,
+        ErrorCode::GROUP_ID_NOT_FOUND,
+        "rejected heartbeats create no group"
+    );
     broker.share_join("a", &["t"]);
     assert_eq!(broker.share_error(heartbeat("b", 1, None)), ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(broker.share_error(heartbeat("b", -1, None)), ErrorCode::UNKNOWN_MEMBER_ID);
@@ -259,7 +273,7 @@ fn invalid_heartbeats_are_rejected_with_kafka_error_codes() {
     assert_eq!(
         broker.share_heartbeat(heartbeat("a", 1, None)).0.error_code,
         ErrorCode::NONE,
-        "an answer was lost"
+        "the previous epoch is accepted after a lost response"
     );
     broker.share_join("b", &["t"]);
     broker.share_heartbeat(heartbeat("a", 2, None));
@@ -267,7 +281,7 @@ fn invalid_heartbeats_are_rejected_with_kafka_error_codes() {
     assert_eq!(
         broker.share_heartbeat(heartbeat("a", 0, Some(&["t"]))).0.error_code,
         ErrorCode::NONE,
-        "joins again"
+        "a fenced member can rejoin"
     );
 }
 
@@ -331,19 +345,23 @@ fn a_group_is_listed_described_and_deleted() {
     let (left, _) = broker.share_heartbeat(heartbeat("a", -1, None));
     assert_eq!((left.error_code, left.member_epoch), (ErrorCode::NONE, -1));
     broker.advance(8 * 24 * 3_600_000);
-    assert_eq!(broker.describe_share().group_state, "Empty", "it stays until somebody deletes it");
+    assert_eq!(broker.describe_share().group_state, "Empty", "an empty share group does not expire");
     assert_eq!(broker.delete_states(None), Ok([t_partitions(0..4), vec![(2, 0), (2, 1)]].concat()));
     assert_eq!(broker.delete_group(), ErrorCode::NONE);
     assert_eq!(list(&mut broker, &[]), []);
-    assert_eq!(broker.log, GroupsState::default(), "nothing is left of it");
+    assert_eq!(broker.log, GroupsState::default(), "deletion removes all of the group's state");
 }
 
 #[test]
 fn states_can_be_reset_and_deleted_while_group_is_empty() {
     let mut broker = TestBroker::new();
     assert_eq!(broker.reset_states(1, "t", &[]), Ok(0));
-    assert_eq!(broker.describe_share().error_code, ErrorCode::GROUP_ID_NOT_FOUND, "nothing makes no group");
-    assert_eq!(broker.reset_states(1, "t", &[0, 1]), Ok(1), "a group that did not exist is made");
+    assert_eq!(
+        broker.describe_share().error_code,
+        ErrorCode::GROUP_ID_NOT_FOUND,
+        "an empty reset creates no group"
+    );
+    assert_eq!(broker.reset_states(1, "t", &[0, 1]), Ok(1), "a reset creates the group");
     let report = |broker: &mut TestBroker| {
         let topics = vec![ShareTopicPartitions {
             topic_id: TopicId(1),
@@ -360,7 +378,7 @@ fn states_can_be_reset_and_deleted_while_group_is_empty() {
     };
     report(&mut broker);
     assert_eq!(broker.initialized_partitions(), t_partitions(0..2));
-    assert_eq!(broker.reset_states(1, "t", &[1]), Ok(2), "a higher epoch each time");
+    assert_eq!(broker.reset_states(1, "t", &[1]), Ok(2), "each reset bumps the state epoch");
     assert_eq!(broker.initialized_partitions(), t_partitions(0..1));
     report(&mut broker);
     assert_eq!(assigned_partitions(&broker.share_join("a", &["t"])), t_partitions(0..4));
@@ -369,10 +387,17 @@ fn states_can_be_reset_and_deleted_while_group_is_empty() {
     assert_eq!(broker.delete_states(Some(vec![TopicId(2)])), Ok(vec![]));
     assert_eq!(broker.delete_states(Some(vec![TopicId(1)])), Ok(t_partitions(0..4)));
     assert_eq!(broker.initialized_partitions(), []);
-    assert_eq!(broker.delete_states(Some(vec![TopicId(1)])), Ok(t_partitions(0..4)), "it was not reported");
+    assert_eq!(
+        broker.delete_states(Some(vec![TopicId(1)])),
+        Ok(t_partitions(0..4)),
+        "the deletion is repeated until it is reported"
+    );
     let call = GroupCall::ShareStatesDeleted { group_id: GROUP.to_owned(), topics: vec![TopicId(1)] };
     assert_eq!(broker.call(call, 0), GroupReply::ShareDeleteStates(Ok(vec![])));
     assert_eq!(broker.delete_states(Some(vec![TopicId(1)])), Ok(vec![]));
     let (_, initialize) = broker.share_heartbeat(heartbeat("a", 0, Some(&["t"])));
-    assert_eq!(flatten_topics(&initialize.expect("anew").topics), t_partitions(0..4));
+    assert_eq!(
+        flatten_topics(&initialize.expect("deleted state is initialized again").topics),
+        t_partitions(0..4)
+    );
 }

@@ -70,7 +70,10 @@ fn restarted_leader_remains_leader_and_skips_assignment() {
     assert_eq!((&restarted.leader, restarted.members.len()), (&restarted.member_id, 2));
     let request_id = broker.send(GroupCall::Join(static_join("a")), 8);
     let older = broker.take_join_reply(request_id);
-    assert_eq!(older.leader, restarted.member_id, "an older client is told that its former self leads");
+    assert_eq!(
+        older.leader, restarted.member_id,
+        "before version 9, the old member id is reported as the leader"
+    );
     assert!(older.members.is_empty() && !older.skip_assignment);
     assert_eq!(broker.heartbeat(&follower.member_id, 2), ErrorCode::NONE);
     assert_ne!(leader.member_id, restarted.member_id);
@@ -123,7 +126,7 @@ fn static_member_that_misses_rebalance_timeout_stays_in_generation() {
     assert_eq!(
         broker.heartbeat(&b.member_id, 2),
         ErrorCode::REBALANCE_IN_PROGRESS,
-        "a never fetched its part"
+        "a did not sync within the rebalance timeout"
     );
 }
 

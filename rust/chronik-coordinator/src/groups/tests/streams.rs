@@ -133,7 +133,7 @@ impl TestBroker {
     fn streams_error(&mut self, request: StreamsGroupHeartbeatRequest) -> ErrorCode {
         let before = self.batches;
         let (response, topics_to_create) = self.call_streams_heartbeat(request, None);
-        assert_eq!((self.batches, topics_to_create), (before, None), "a refusal changes nothing");
+        assert_eq!((self.batches, topics_to_create), (before, None), "a rejected heartbeat changes nothing");
         assert!(response.error_message.is_some(), "{response:?}");
         response.error_code
     }
@@ -153,7 +153,11 @@ fn tasks_are_assigned_only_after_internal_topics_exist() {
         broker.call_streams_heartbeat(join_heartbeat("a", stateful_topology()), None);
     assert_eq!(response, StreamsGroupHeartbeatResponse::default());
     assert_eq!(topics_to_create, Some(vec![internal_topic("c", 4), internal_topic("r", 4)]));
-    assert_eq!((broker.batches, broker.log.group(GROUP)), (0, None), "nothing happens before they are there");
+    assert_eq!(
+        (broker.batches, broker.log.group(GROUP)),
+        (0, None),
+        "nothing is written before topic creation is attempted"
+    );
     // They cannot be created: the member is told, and has no tasks.
     let (response, topics_to_create) =
         broker.call_streams_heartbeat(join_heartbeat("a", stateful_topology()), Some("c: no room"));
@@ -178,7 +182,11 @@ fn tasks_are_assigned_only_after_internal_topics_exist() {
         ("Stable", 3, 3)
     );
     let subtopologies = described.topology.unwrap().subtopologies.unwrap();
-    assert_eq!(subtopologies[1].state_changelog_topics, [internal_topic("c", 4)], "with the size it has");
+    assert_eq!(
+        subtopologies[1].state_changelog_topics,
+        [internal_topic("c", 4)],
+        "described with its computed partition count"
+    );
     let member = &described.members[0];
     assert_eq!(
         (member.process_id.as_str(), flatten_tasks(Some(&member.assignment.active_tasks))),
@@ -226,17 +234,17 @@ fn task_moves_only_after_previous_owner_revokes_it() {
     assert_eq!(
         (second.member_epoch, flatten_tasks(second.active_tasks.as_ref())),
         (3, vec![]),
-        "all are taken"
+        "a still owns all tasks"
     );
     let revoking = broker.streams_heartbeat(heartbeat_with_tasks(
         "a",
         first.member_epoch,
         first.active_tasks.as_ref().unwrap(),
     ));
-    let kept = revoking.active_tasks.clone().expect("has to give up two");
+    let kept = revoking.active_tasks.clone().expect("a must revoke two tasks");
     assert_eq!((revoking.member_epoch, flatten_tasks(Some(&kept)).len()), (first.member_epoch, 2));
     let waiting = broker.streams_heartbeat(heartbeat("b", 3));
-    assert_eq!(waiting.active_tasks, None, "not given up yet");
+    assert_eq!(waiting.active_tasks, None, "a has not revoked the tasks yet");
     assert_eq!(broker.describe_streams().group_state, "Reconciling");
     let revoked = broker.streams_heartbeat(heartbeat_with_tasks("a", revoking.member_epoch, &kept));
     assert_eq!((revoked.member_epoch, revoked.active_tasks), (3, None));
@@ -267,7 +275,7 @@ fn member_is_removed_on_revocation_or_session_timeout() {
     let response = broker.streams_heartbeat(heartbeat("b", 3));
     assert_eq!(flatten_tasks(response.active_tasks.as_ref()), tasks("0", 0..4));
     broker.advance(60_000);
-    assert_eq!(broker.streams_error(heartbeat("b", 4)), ErrorCode::UNKNOWN_MEMBER_ID, "silent for too long");
+    assert_eq!(broker.streams_error(heartbeat("b", 4)), ErrorCode::UNKNOWN_MEMBER_ID, "the session expired");
     assert_eq!(broker.describe_streams().group_state, "Empty");
 }
 
@@ -295,7 +303,7 @@ fn first_assignment_waits_for_initial_rebalance_delay() {
         all.extend(flatten_tasks(response.active_tasks.as_ref()));
     }
     all.sort();
-    assert_eq!(all, tasks("0", 0..4), "nobody had to give anything up");
+    assert_eq!(all, tasks("0", 0..4), "the first assignment covers all tasks");
 }
 
 #[test]
@@ -320,7 +328,7 @@ fn standby_tasks_are_assigned_to_other_processes() {
     let mut broker =
         TestBroker::with_config(streams_config(&[("group.streams.num.standby.replicas", "1")], true));
     let mut first = broker.streams_heartbeat(join_heartbeat("a", stateful_topology()));
-    assert_eq!(flatten_tasks(first.standby_tasks.as_ref()), [], "nobody else could have them");
+    assert_eq!(flatten_tasks(first.standby_tasks.as_ref()), [], "there is no other process for standbys");
     broker.streams_heartbeat(join_heartbeat("b", stateful_topology()));
     for _ in 0..4 {
         let epoch = first.member_epoch;
@@ -357,17 +365,17 @@ fn endpoints_are_sent_only_if_endpoint_epoch_is_stale() {
         ..join_heartbeat("a", stateless_topology(&["t", "u"]))
     };
     let response = broker.streams_heartbeat(request);
-    let all = response.partitions_by_user_endpoint.expect("news");
+    let all = response.partitions_by_user_endpoint.expect("a new member receives the endpoints");
     assert_eq!((all.len(), &all[0].user_endpoint), (1, &endpoint));
     let partitions: Vec<_> =
         all[0].active_partitions.iter().map(|list| (list.topic.as_str(), list.partitions.clone())).collect();
-    assert_eq!(partitions, [("t", vec![0, 1, 2, 3]), ("u", vec![0, 1])], "u is smaller");
+    assert_eq!(partitions, [("t", vec![0, 1, 2, 3]), ("u", vec![0, 1])], "u has only two partitions");
     let epoch = response.endpoint_information_epoch;
     let known = StreamsGroupHeartbeatRequest { endpoint_information_epoch: epoch, ..heartbeat("a", 2) };
     assert_eq!(broker.streams_heartbeat(known).partitions_by_user_endpoint, None);
     assert!(
         broker.streams_heartbeat(heartbeat("a", 2)).partitions_by_user_endpoint.is_some(),
-        "asks with an old epoch"
+        "a stale endpoint epoch gets the endpoints again"
     );
 }
 
@@ -382,7 +390,7 @@ fn shutdown_request_is_sent_to_members_until_group_is_empty() {
     assert_eq!(status_codes(&broker.streams_heartbeat(heartbeat("b", 3))), [status::SHUTDOWN_APPLICATION]);
     broker.streams_heartbeat(heartbeat("b", -1));
     let response = broker.streams_heartbeat(join_heartbeat("c", stateless_topology(&["t"])));
-    assert_eq!(status_codes(&response), [], "the next start is a new one");
+    assert_eq!(status_codes(&response), [], "the shutdown request is cleared when the group is empty");
 }
 
 #[test]
@@ -456,7 +464,7 @@ fn invalid_heartbeats_are_rejected() {
     assert_eq!(
         broker.streams_error(join_heartbeat("a", stateless_topology(&["t"]))),
         ErrorCode::INVALID_REQUEST,
-        "built differently"
+        "the topology differs from the group's"
     );
     broker.configure(streams_config(&[("group.coordinator.rebalance.protocols", "classic")], true));
     assert_eq!(broker.streams_error(good()), ErrorCode::UNSUPPORTED_VERSION);
@@ -473,12 +481,20 @@ fn member_recovers_from_lost_heartbeat_response() {
     assert_eq!(
         broker.streams_heartbeat(heartbeat_with_tasks("b", 3, &[])).member_epoch,
         4,
-        "it never heard of 4"
+        "the response with epoch 4 was lost"
     );
     let fenced = StreamsGroupHeartbeatRequest { active_tasks: None, ..heartbeat("b", 3) };
-    assert_eq!(broker.streams_error(fenced), ErrorCode::FENCED_MEMBER_EPOCH, "it does not say what it has");
+    assert_eq!(
+        broker.streams_error(fenced),
+        ErrorCode::FENCED_MEMBER_EPOCH,
+        "an old epoch requires the owned tasks"
+    );
     let rejoined = broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
-    assert_eq!(flatten_tasks(rejoined.active_tasks.as_ref()).len(), 4, "told in full to who joins again");
+    assert_eq!(
+        flatten_tasks(rejoined.active_tasks.as_ref()).len(),
+        4,
+        "a rejoining member receives its full assignment"
+    );
 }
 
 #[test]
@@ -509,10 +525,14 @@ fn commit_is_validated_against_assignment_epoch_of_task() {
     assert_eq!(
         broker.commit_with_version(commit("a", 1), 9),
         ErrorCode::STALE_MEMBER_EPOCH,
-        "before it had it"
+        "the task was assigned after epoch 1"
     );
     broker.streams_heartbeat(heartbeat("a", -1));
-    assert_eq!(broker.commit_with_version(commit("", -1), 9), ErrorCode::NONE, "nobody is there");
+    assert_eq!(
+        broker.commit_with_version(commit("", -1), 9),
+        ErrorCode::NONE,
+        "an empty group accepts commits from non-members"
+    );
 }
 
 #[test]
@@ -555,7 +575,7 @@ fn empty_classic_and_streams_groups_can_replace_each_other() {
         JoinGroupRequest { protocols: Vec::new(), ..join() },
     ] {
         assert_ne!(joined(broker.call(GroupCall::Join(invalid_join), 2)).0, ErrorCode::NONE);
-        assert_eq!(listed(&mut broker), ["Empty"], "it makes room for nobody who is refused");
+        assert_eq!(listed(&mut broker), ["Empty"], "a rejected join does not replace the streams group");
     }
     assert_eq!(joined(broker.call(GroupCall::Join(join()), 2)).0, ErrorCode::NONE);
     assert_eq!(listed(&mut broker), Vec::<String>::new());

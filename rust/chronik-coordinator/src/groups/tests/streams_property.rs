@@ -74,7 +74,7 @@ impl StreamsSimulation {
     fn send(&mut self, member: u8, request: StreamsGroupHeartbeatRequest, lost: bool) {
         let call = GroupCall::StreamsHeartbeat { request, creation_errors: None };
         let GroupReply::StreamsHeartbeat { response, topics_to_create } = self.broker.call(call, 0) else {
-            panic!("a heartbeat is answered")
+            panic!("unexpected reply type")
         };
         assert_eq!(topics_to_create, None);
         if lost {
@@ -103,7 +103,7 @@ impl StreamsSimulation {
 
     fn assert_no_duplicate_tasks(&self) {
         let all = self.active_tasks();
-        assert!(all.windows(2).all(|pair| pair[0] != pair[1]), "processed twice: {all:?}");
+        assert!(all.windows(2).all(|pair| pair[0] != pair[1]), "a task is active on two members: {all:?}");
         for process in 0..2_u8 {
             let mut tasks = TaskList::new();
             for (_, client) in self.clients.iter().filter(|(member, _)| *member / 2 == process) {
@@ -111,7 +111,10 @@ impl StreamsSimulation {
                 tasks.extend(flatten_tasks(Some(&client.standby)));
             }
             tasks.sort();
-            assert!(tasks.windows(2).all(|pair| pair[0] != pair[1]), "twice in a process: {tasks:?}");
+            assert!(
+                tasks.windows(2).all(|pair| pair[0] != pair[1]),
+                "a process has two copies of a task: {tasks:?}"
+            );
         }
     }
 }

@@ -100,7 +100,7 @@ fn accepted_records_advance_the_start_offset_once_persisted() {
     );
     let write = share.take_write().expect("the acknowledgement");
     assert_eq!(write, StateWrite { number: 1, start: Offset(5), complete_count: 0, batches: vec![] });
-    assert_eq!(share.start(), Offset(0), "not before it is written");
+    assert_eq!(share.start(), Offset(0), "unchanged until the write succeeds");
     // Said again, or of a record of somebody else, it is refused; what gathers meanwhile has the next number.
     let again = share.ack("one", ack_range(0, 4, AcknowledgeType::Accept), 0);
     assert_eq!(again, Err(ErrorCode::INVALID_RECORD_STATE));
@@ -132,7 +132,7 @@ fn released_records_go_to_the_next_member_with_a_higher_count_up_to_the_limit() 
         .map(|offset| if offset < 2 { AcknowledgeType::Release } else { AcknowledgeType::Accept })
         .collect();
     let acknowledgement = Acknowledgement { first: Offset(0), last: Offset(9), types };
-    share.ack("one", acknowledgement, 0).expect("its own");
+    share.ack("one", acknowledgement, 0).expect("the member holds the records");
     let write = share.flush();
     let batches = [batch(0, 1, DeliveryState::Available, 1), batch(2, 9, DeliveryState::Acknowledged, 1)];
     assert_eq!((write.complete_count, &write.batches[..]), (8, &batches[..]));
@@ -140,16 +140,16 @@ fn released_records_go_to_the_next_member_with_a_higher_count_up_to_the_limit() 
     for count in 2..=5_i16 {
         // From the third delivery on they come one by one.
         for range in if count <= 3 { vec![(0, 1)] } else { vec![(0, 0), (1, 1)] } {
-            let from = share.next_fetch_offset(&RULES).expect("something");
+            let from = share.next_fetch_offset(&RULES).expect("a record is available");
             let got = share.acquire(&request("two", 100), from, &log, &RULES, 0);
             let expected =
                 if count == 3 { vec![acquired(0, 1, 3)] } else { vec![acquired(range.0, range.1, count)] };
             assert_eq!(got, expected);
         }
-        share.ack("two", ack_range(0, 1, AcknowledgeType::Release), 0).expect("its own");
+        share.ack("two", ack_range(0, 1, AcknowledgeType::Release), 0).expect("the member holds the records");
         share.flush();
     }
-    assert_eq!((share.start(), share.in_flight_records()), (Offset(10), 0), "delivered five times: given up");
+    assert_eq!((share.start(), share.in_flight_records()), (Offset(10), 0), "archived after five deliveries");
 }
 
 #[test]
@@ -174,7 +174,7 @@ fn lock_expires_unless_renewed() {
 fn failed_write_returns_records_to_their_member() {
     let mut share = SharePartition::load(Offset(0), &[]);
     share.fetch("one", 10, 0);
-    share.ack("one", ack_range(0, 9, AcknowledgeType::Accept), 0).expect("its own");
+    share.ack("one", ack_range(0, 9, AcknowledgeType::Accept), 0).expect("the member holds the records");
     share.take_write().expect("the acknowledgement");
     // Its time runs on, and has no effect while the write is under way.
     assert!(!share.expire_locks(&RULES, 30_000));
@@ -201,7 +201,7 @@ fn undone_acquisition_does_not_count_as_a_delivery() {
     let mut share = SharePartition::load(Offset(0), &[]);
     let got = share.fetch("one", 10, 0);
     share.undo_acquire("two", &got);
-    assert!(share.has_acquired_records(), "it is another's");
+    assert!(share.has_acquired_records(), "only the holder can undo an acquisition");
     share.undo_acquire("one", &got);
     assert_eq!((share.has_acquired_records(), share.take_write()), (false, None));
     assert_eq!(share.fetch("two", 10, 0), [acquired(0, 9, 1)]);
@@ -255,11 +255,11 @@ fn in_flight_record_limit_is_enforced() {
     assert_eq!(share.fetch("one", 50, 0), [acquired(0, 49, 1)]);
     assert_eq!(share.fetch("one", 50, 0), [acquired(50, 99, 1)]);
     assert_eq!(share.next_fetch_offset(&RULES), None);
-    share.ack("one", ack_range(60, 69, AcknowledgeType::Release), 0).expect("its own");
+    share.ack("one", ack_range(60, 69, AcknowledgeType::Release), 0).expect("the member holds the records");
     share.flush();
     assert_eq!(share.next_fetch_offset(&RULES), Some(Offset(60)));
-    assert_eq!(share.fetch("two", 100, 0), [acquired(60, 69, 2)], "no new ones");
-    share.ack("one", ack_range(0, 9, AcknowledgeType::Accept), 0).expect("its own");
+    assert_eq!(share.fetch("two", 100, 0), [acquired(60, 69, 2)], "no capacity for new records");
+    share.ack("one", ack_range(0, 9, AcknowledgeType::Accept), 0).expect("the member holds the records");
     share.flush();
     assert_eq!(share.fetch("two", 100, 0), [acquired(100, 109, 1)]);
 }
@@ -280,13 +280,15 @@ fn run_count_grows_with_state_changes_and_is_bounded() {
     // The first stays with its member, so that nothing is left behind.
     let too_many = share.acknowledge("one", &[alternating_acks(1, limits::RUNS_MAX as i64)], &rules, 0);
     assert_eq!(too_many, Err(ErrorCode::INVALID_REQUEST));
-    share.acknowledge("one", &[alternating_acks(1, runs - 3)], &rules, 0).expect("few enough");
+    share.acknowledge("one", &[alternating_acks(1, runs - 3)], &rules, 0).expect("within the run limit");
     share.flush();
     assert!(share.next_fetch_offset(&rules).is_some());
-    share.acknowledge("one", &[alternating_acks(runs - 2, 2)], &rules, 0).expect("few enough");
+    share.acknowledge("one", &[alternating_acks(runs - 2, 2)], &rules, 0).expect("within the run limit");
     share.flush();
     assert_eq!((share.run_count() as i64, share.next_fetch_offset(&rules)), (runs + 1, None));
-    share.acknowledge("one", &[ack_range(0, 0, AcknowledgeType::Accept)], &rules, 0).expect("its own");
+    share
+        .acknowledge("one", &[ack_range(0, 0, AcknowledgeType::Accept)], &rules, 0)
+        .expect("the member holds the record");
     share.flush();
     assert_eq!(share.run_count(), 1);
 }
@@ -437,7 +439,7 @@ impl Simulation {
             total > 0
                 || batches_read.iter().all(|batch| !batch.deliverable || self.share.start() > batch.last)
                 || before.in_flight_records() > 0,
-            "something was to be had"
+            "nothing was acquired although records were available"
         );
         for range in ranges {
             for offset in range.first.0..=range.last.0 {
@@ -446,11 +448,17 @@ impl Simulation {
                     batches_read.iter().any(|batch| batch.deliverable && within(batch)),
                     "{offset} is a record"
                 );
-                assert!(!self.model.confirmed.contains(&offset), "{offset} is done and was handed out again");
-                assert!(!self.model.acknowledging.contains_key(&offset), "{offset} is being settled");
+                assert!(
+                    !self.model.confirmed.contains(&offset),
+                    "{offset} was redelivered after its acknowledgement"
+                );
+                assert!(
+                    !self.model.acknowledging.contains_key(&offset),
+                    "{offset} has a pending acknowledgement"
+                );
                 let previous_lock =
                     self.model.locks.insert(offset, (member, self.now_ms + TIGHT_RULES.lock_duration_ms));
-                assert_eq!(previous_lock, None, "{offset} is somebody's");
+                assert_eq!(previous_lock, None, "{offset} is already locked");
                 let count = self.model.delivery_counts.entry(offset).or_insert(range.delivery_count - 1);
                 *count += 1;
                 assert_eq!(*count, range.delivery_count);
@@ -490,7 +498,7 @@ impl Simulation {
             let done = delivery::complete_count(&self.persisted.1, start);
             assert!(
                 start > write.start || done >= write.complete_count,
-                "the state says as much as the write"
+                "the persisted state covers the write's complete count"
             );
         }
         self.share.on_write_complete(success_reported);
@@ -502,7 +510,8 @@ impl Simulation {
             .map(|entry| *entry.0)
             .collect();
         for offset in settled {
-            let (_, is_final, member, until_ms) = self.model.acknowledging.remove(&offset).expect("there");
+            let (_, is_final, member, until_ms) =
+                self.model.acknowledging.remove(&offset).expect("the offset is pending");
             match (success_reported, is_final) {
                 (true, true) => {
                     self.model.confirmed.insert(offset);
@@ -526,7 +535,10 @@ impl Simulation {
             assert!(!range.is_empty());
             let expected_first = previous.as_ref().map_or(self.share.start().0, |(end, _)| *end);
             assert_eq!(range.start, expected_first, "no gap and no overlap");
-            assert!(previous.as_ref().is_none_or(|(_, before)| before != run), "equal neighbours are one");
+            assert!(
+                previous.as_ref().is_none_or(|(_, before)| before != run),
+                "equal adjacent runs are merged"
+            );
             if let RecordState::Acquired(lock) = &run.state {
                 let member = MEMBERS.iter().position(|name| **name == *lock.member).expect("a member");
                 locks.extend(range.clone().map(|offset| (offset, (member, lock.expires_ms))));
@@ -546,7 +558,7 @@ impl Simulation {
         let first = self.share.window.runs().next();
         assert!(
             first.is_none_or(|(_, run)| !matches!(run.state, RecordState::Complete(_))),
-            "the start is not done"
+            "the first run is incomplete"
         );
         // Whatever a member was told is done is so in the coordinator's state.
         for offset in &self.model.confirmed {
@@ -555,7 +567,7 @@ impl Simulation {
                     state_batch.state.is_final()
                         && (state_batch.first.0..=state_batch.last.0).contains(offset)
                 });
-            assert!(done, "{offset} was promised and is not written down");
+            assert!(done, "{offset} was confirmed but is not persisted");
         }
     }
 }
@@ -581,12 +593,12 @@ proptest! {
             simulation.fetch(0, 100, false, 100);
             for offset in simulation.model.locks.keys().copied().collect::<Vec<_>>() {
                 let (member, _) = simulation.model.locks[&offset];
-                simulation.acknowledge(member, usize::try_from(offset).expect("small"), 1, 1);
+                simulation.acknowledge(member, usize::try_from(offset).expect("the offset is not negative"), 1, 1);
             }
             simulation.step(&Event::Write);
             simulation.step(&Event::Written(true));
         }
-        prop_assert!(simulation.share.start().0 >= end, "every record comes to an end");
+        prop_assert!(simulation.share.start().0 >= end, "every record is completed");
         prop_assert_eq!(simulation.persisted.0, simulation.share.start());
     }
 }

@@ -581,12 +581,12 @@ mod tests {
         content.write_at(0, b"XY");
         append(&mut content, b"efgh");
         content.fail_sync();
-        assert_eq!(read_all(&content), b"XYcdefgh", "it is seen for as long as there is power");
+        assert_eq!(read_all(&content), b"XYcdefgh", "the bytes stay readable until a power cut");
         content.write_at(4, b"ef");
         append(&mut content, b"ij");
         content.sync();
         content.crash_drop();
-        assert_eq!(read_all(&content), b"abcdef\0\0ij", "the second sync wrote what was new");
+        assert_eq!(read_all(&content), b"abcdef\0\0ij", "the second sync persists only later writes");
     }
 
     #[test]

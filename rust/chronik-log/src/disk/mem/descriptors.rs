@@ -84,9 +84,9 @@ mod tests {
         disk.limit_open_files(Some(1));
         assert!(disk.open("p", "one").is_err());
         disk.kill();
-        let reopened = disk.open("p", "one").expect("the next process begins with none");
+        let reopened = disk.open("p", "one").expect("a new process starts with no open files");
         drop(first);
-        assert!(disk.open("p", "one").is_err(), "a file of the last process was not this one's");
+        assert!(disk.open("p", "one").is_err(), "closing a stale handle must not free a descriptor");
         disk.limit_open_files(None);
         drop((reopened, disk.open("p", "one").unwrap()));
         assert_eq!(disk.rejected_opens(), 5);

@@ -120,7 +120,7 @@ impl FaultInjector {
 
     pub(super) fn inject(&self, plan: FaultPlan) {
         self.change_state(|state| {
-            assert!(state.plans.len() < FAULT_PLANS_MAX, "a disk takes {FAULT_PLANS_MAX} fault plans");
+            assert!(state.plans.len() < FAULT_PLANS_MAX, "at most {FAULT_PLANS_MAX} fault plans are allowed");
             state.plans.extend((plan.times > 0).then_some(plan));
         });
     }

@@ -133,11 +133,11 @@ mod tests {
         first.set_usage(0, 60);
         second.set_usage(0, 60);
         assert!(first.may_read(true, &context) && first.may_read(true, &context));
-        assert!(!second.may_read(true, &context), "one at a time");
+        assert!(!second.may_read(true, &context), "only one connection is exempt");
         first.set_usage(70, 0);
-        assert!(second.may_read(true, &context), "the frame is there, the next one may go on");
+        assert!(second.may_read(true, &context), "the exemption moves on when the frame is complete");
         drop(second);
         first.set_usage(70, 60);
-        assert!(first.may_read(true, &context), "an exception ends with its connection");
+        assert!(first.may_read(true, &context), "the exemption ends when its connection closes");
     }
 }

@@ -195,9 +195,9 @@ mod tests {
         let stream: Vec<u8> = payloads.iter().flat_map(|payload| framed(payload)).collect();
         for chunk_size in [1, 3, 1_000, 5_000, 70_000, stream.len()] {
             let got = frames(&stream, chunk_size);
-            assert_eq!(got.len(), payloads.len(), "pieces of {chunk_size}");
+            assert_eq!(got.len(), payloads.len(), "chunks of {chunk_size}");
             for (frame, payload) in got.iter().zip(&payloads) {
-                assert!(frame == payload, "frame of {} in pieces of {chunk_size}", payload.len());
+                assert!(frame == payload, "frame of {} in chunks of {chunk_size}", payload.len());
             }
         }
     }

@@ -171,7 +171,7 @@ mod tests {
         assert_eq!(senders.len(), 3);
         let (_, last) = senders.pop().unwrap();
         last.send(response(3)).unwrap();
-        assert!(drain(&mut pipeline).is_empty(), "the third answer waits for the first");
+        assert!(drain(&mut pipeline).is_empty(), "the third response waits for the first");
         for (byte, sender) in senders {
             sender.send(response(byte)).unwrap();
         }

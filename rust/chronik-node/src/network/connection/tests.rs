@@ -110,7 +110,7 @@ fn responses_keep_request_order_behind_a_parked_request() {
             client.send(frame).await;
         }
         settle().await;
-        assert_eq!(*echo.executed.borrow(), b"w", "nothing overtakes a request that is no produce");
+        assert_eq!(*echo.executed.borrow(), b"w", "a non-Produce request blocks later requests");
         echo.release.notify_one();
         assert_eq!(client.receive().await, b"wait");
         assert_eq!(client.receive().await, b"b");
@@ -130,7 +130,7 @@ fn disconnect_cancels_parked_requests() {
         drop(client.pipe);
         assert!(matches!(client.ended.await, Ok(DisconnectReason::ByClient)));
         assert_eq!(echo.parked.get(), 0);
-        assert_eq!(*echo.executed.borrow(), b"wp", "a produce received before the end is carried out");
+        assert_eq!(*echo.executed.borrow(), b"wp", "a Produce received before the disconnect is executed");
     });
 }
 
@@ -264,7 +264,7 @@ fn partial_frames_count_toward_the_budget_and_time_out() {
         tokio::time::sleep(Duration::from_secs(10)).await;
         assert!(
             accepted_bytes.get() <= 2 * FRAME,
-            "{} bytes of half frames were taken in",
+            "{} bytes of partial frames were read",
             accepted_bytes.get()
         );
         let mut client = connect_with_budget(&echo, 1 << 10, &budget);

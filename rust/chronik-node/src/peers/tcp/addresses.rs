@@ -98,7 +98,7 @@ mod tests {
         assert_eq!(peer.on_connected("proxy:1"), None);
         peer.record(AddressSource::OtherNodes, "own:1");
         peer.record(AddressSource::PeerItself, "own:1");
-        assert_eq!(in_order(&peer), ["proxy:1", "own:1"], "it has not moved");
+        assert_eq!(in_order(&peer), ["proxy:1", "own:1"], "the peer has not moved");
     }
 
     #[test]

@@ -364,7 +364,10 @@ mod tests {
     fn cluster_ids_must_match_once_both_nodes_know_theirs() {
         let with = |from, to, id: &str| Handshake { cluster_id: hash_identifier(id), ..handshake(from, to) };
         assert!(with(1, 2, "a").validate(&with(2, 1, "a")).is_ok());
-        assert!(with(1, 2, "a").validate(&handshake(2, 1)).is_ok(), "it has not heard the id yet");
+        assert!(
+            with(1, 2, "a").validate(&handshake(2, 1)).is_ok(),
+            "the peer does not know the cluster ID yet"
+        );
         assert!(handshake(1, 2).validate(&with(2, 1, "a")).is_ok());
         assert!(with(1, 2, "a").validate(&with(2, 1, "b")).is_err());
     }

@@ -242,7 +242,7 @@ mod tests {
             }
             assert_eq!(node.peers.inbound_open.get(), 1);
             node.peers.close_inbound(PEER);
-            assert!(is_closed(&mut previous).await, "a dead peer is not heard");
+            assert!(is_closed(&mut previous).await, "the connection of a dead peer is closed");
             node.scope.end().await;
         });
     }
@@ -275,7 +275,7 @@ mod tests {
             let node = TestNode::start(BTreeMap::new()).await;
             let (_, mut without_address) =
                 node.connect_as_peer(Handshake { address: String::new(), ..peer_handshake(5) }).await;
-            assert!(is_closed(&mut without_address).await, "nobody could answer it");
+            assert!(is_closed(&mut without_address).await, "an unknown node without an address is rejected");
             let peer_listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = peer_listener.local_addr().unwrap().to_string();
             let (_, stream) =
@@ -306,8 +306,8 @@ mod tests {
             assert!(!theirs.removed);
             wait_until(|| node.peers.known.borrow()[&PEER].incarnation.get() == Some(5)).await;
             node.peers.on_peer_removed(PEER);
-            assert!(is_closed(&mut stream).await, "it is not heard any more");
-            assert!(node.peers.known.borrow().is_empty(), "nor called");
+            assert!(is_closed(&mut stream).await, "the removed peer's connection is closed");
+            assert!(node.peers.known.borrow().is_empty(), "the removed peer is no longer dialed");
             let (theirs, mut stream) = node.connect_as_peer(peer_handshake(5)).await;
             assert!(theirs.removed && is_closed(&mut stream).await);
             let (theirs, _stream) = node.connect_as_peer(peer_handshake(6)).await;

@@ -183,7 +183,7 @@ mod tests {
                     poll_fn(|context| Poll::Ready(outbound.poll_due(context, linger_timer.as_mut()))).await;
                 assert_eq!(first.is_pending(), send_mode == SendMode::Linger && is_busy);
                 let due = poll_fn(|context| outbound.poll_due(context, linger_timer.as_mut()));
-                tokio::time::timeout(TEST_TIMEOUT, due).await.expect("the pause ends");
+                tokio::time::timeout(TEST_TIMEOUT, due).await.expect("the linger timer should fire");
             });
         }
     }

@@ -215,7 +215,11 @@ mod tests {
         assert!(pending >= write_bytes && pending < 2 * write_bytes, "{pending} bytes");
         assert!(queue.push(heartbeat(), Immediate));
         queue.fill(&mut FrameWriter::default());
-        assert_eq!((queue.urgent.len(), queue.normal.len()), (0, 5), "it left with the next write");
+        assert_eq!(
+            (queue.urgent.len(), queue.normal.len()),
+            (0, 5),
+            "the heartbeat is part of the next write"
+        );
     }
 
     #[test]

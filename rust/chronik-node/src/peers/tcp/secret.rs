@@ -145,7 +145,7 @@ mod tests {
             let mut unauthenticated = tokio::net::TcpStream::connect(required_node.address).await.unwrap();
             peer_handshake(7).send(&mut unauthenticated).await.unwrap();
             let read_result = unauthenticated.read(&mut [0]).await;
-            assert!(matches!(read_result, Ok(0) | Err(_)), "a stranger gets no answer");
+            assert!(matches!(read_result, Ok(0) | Err(_)), "an unauthenticated peer gets no response");
             required_node.scope.end().await;
         });
     }

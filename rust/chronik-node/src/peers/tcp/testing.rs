@@ -111,7 +111,7 @@ pub(super) async fn accept_as_peer(listener: &TcpListener, incarnation: u64) -> 
         peer_handshake(incarnation).send(&mut stream).await.unwrap();
         stream
     };
-    tokio::time::timeout(TEST_TIMEOUT, accepted).await.expect("the node calls")
+    tokio::time::timeout(TEST_TIMEOUT, accepted).await.expect("the node should dial the peer")
 }
 
 pub(super) fn run(test: impl Future<Output = ()>) {
@@ -134,5 +134,5 @@ pub(super) async fn wait_until(condition: impl Fn() -> bool) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
-    tokio::time::timeout(TEST_TIMEOUT, until).await.expect("not in time");
+    tokio::time::timeout(TEST_TIMEOUT, until).await.expect("timed out waiting for the condition");
 }

@@ -293,11 +293,11 @@ impl RaftMember {
         message.set_msg_type(MessageType::MsgPropose);
         message.from = self.raw.raft.id;
         message.set_entries(entries.into());
-        self.raw.raft.step(message).expect("a leader without a transfer takes proposals");
+        self.raw.raft.step(message).expect("Raft accepts proposals on a leader with no transfer in progress");
         assert_eq!(
             self.last_index().0,
             first + count - 1,
-            "raft gave the proposals other indexes than expected"
+            "Raft assigned unexpected indexes to the proposals"
         );
     }
 

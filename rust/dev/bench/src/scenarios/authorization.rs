@@ -44,7 +44,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     for _ in 0..settings.rounds {
         let begin = Instant::now();
         if (count_allowed(Operation::Read), count_allowed(Operation::Write)) != (ACLS_MAX, 0) {
-            return Err(BenchError::Unexpected("the decisions are not those of the entries".into()));
+            return Err(BenchError::Unexpected("the authorization decisions do not match the ACLs".into()));
         }
         rounds_ns.push(begin.elapsed().as_nanos() as f64 / (2 * ACLS_MAX) as f64);
     }

@@ -71,7 +71,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
             target: format!("≥ {MB_PER_S_MIN} MB/s"),
             status: TargetStatus::from_met(speed.median >= MB_PER_S_MIN),
             ..row(
-                "compaction, records of 1 KiB, a quarter stays, at all 3 nodes",
+                "compaction, records of 1 KiB, 25 % retained, on all 3 nodes",
                 format!("{:.0} MB/s ({:.0}-{:.0})", speed.median, speed.low, speed.high),
             )
         },
@@ -141,7 +141,7 @@ fn receive_ack(client: &mut Client, frame: &ProduceFrame) -> Result<(), BenchErr
     if frame.is_success(client.receive_frame()?) {
         return Ok(());
     }
-    Err(BenchError::Unexpected("a produce was answered with an error".into()))
+    Err(BenchError::Unexpected("a Produce request failed".into()))
 }
 
 /// A batch whose records have keys drawn from all there are.

@@ -77,7 +77,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let spread = Spread::of(rounds.iter().copied());
     let spread = spread.ok_or_else(|| BenchError::Unexpected("no round was measured".into()))?;
     Ok(vec![Row {
-        limit: format!("{heartbeats} heartbeats of each"),
+        limit: format!("{heartbeats} heartbeats per member"),
         target: format!("≤ {REBALANCE_MS_MAX} ms"),
         status: TargetStatus::from_met(spread.median <= REBALANCE_MS_MAX),
         cpu: cpu.format_cores(),
@@ -106,7 +106,7 @@ fn converge(members: &mut [Member]) -> Result<usize, BenchError> {
         }
     }
     Err(BenchError::Unexpected(format!(
-        "the group did not come together in {HEARTBEATS_MAX} heartbeats of each member"
+        "the group was not stable after {HEARTBEATS_MAX} heartbeats per member"
     )))
 }
 

@@ -38,7 +38,7 @@ impl TailFetcher {
         producer.send_frame(&frame.bytes)?;
         let response = producer.receive_frame()?;
         let end = frame.base_offset(response).filter(|_| frame.is_success(response)).map(|offset| offset + 1);
-        let end = end.ok_or_else(|| BenchError::Unexpected("a produce was answered with an error".into()))?;
+        let end = end.ok_or_else(|| BenchError::Unexpected("a Produce request failed".into()))?;
         let client = Client::connect(replicas.follower(0)?)?;
         let mut fetch = FetchFrame::new(&client, &topic, 0, end)?;
         fetch.request.max_wait_ms = 0;
@@ -64,7 +64,7 @@ impl TailFetcher {
             }
             std::thread::sleep(std::time::Duration::from_millis(5));
         }
-        Err(BenchError::Unexpected(format!("the follower never showed the end {end}")))
+        Err(BenchError::Unexpected(format!("the follower never reported the high watermark {end}")))
     }
 
     fn run_round(&mut self, count: u64) -> Result<Latencies, BenchError> {
@@ -73,9 +73,9 @@ impl TailFetcher {
             client.send_frame(request)?;
             match client.receive_frame()?.get(error_code_position..error_code_position + 2) {
                 Some([0, 0]) => Ok(()),
-                other => {
-                    Err(BenchError::Unexpected(format!("a fetch at the tail was answered with {other:?}")))
-                }
+                other => Err(BenchError::Unexpected(format!(
+                    "a fetch at the tail failed with error code bytes {other:?}"
+                ))),
             }
         })
     }
@@ -109,7 +109,7 @@ pub fn run(settings: &Settings, transport: &str) -> Result<Vec<Row>, BenchError>
     if gated_rounds < fetches || ungated_rounds >= fetches {
         return Err(BenchError::Unexpected(format!(
             "{gated_rounds} gate rounds for {fetches} gated fetches and {ungated_rounds} for as many ungated ones: \
-             the comparison does not compare what it says"
+             the comparison is invalid"
         )));
     }
     let added = Spread::of(rounds.iter().map(|(gated, ungated, _)| gated - ungated));

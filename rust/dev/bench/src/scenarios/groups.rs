@@ -83,7 +83,7 @@ fn measure_rebalance(settings: &Settings, server: &ChildServer) -> Result<Row, B
         cpu: cpu.format_cores(),
         marks: cpu.marks(),
         ..Row::new(
-            &format!("rebalance of {MEMBERS} members, until all have their part"),
+            &format!("rebalance of {MEMBERS} members, until all have their assignment"),
             format!("{:.1} ms ({:.1}-{:.1})", median(rounds)?, spread.low, spread.high),
         )
     })
@@ -122,7 +122,9 @@ impl Group {
         }
         for GroupMember { member, client } in &mut known {
             if member.receive_heartbeat(client)? {
-                return Err(BenchError::Unexpected("a member was not told of the rebalance".into()));
+                return Err(BenchError::Unexpected(
+                    "a heartbeat did not return REBALANCE_IN_PROGRESS".into(),
+                ));
             }
             member.send_join(client)?;
         }
@@ -137,7 +139,7 @@ impl Group {
         let mut assignments = BTreeMap::new();
         for (index, GroupMember { member, client }) in self.members.iter_mut().enumerate() {
             let Some(joined) = member.receive_join(client)? else {
-                return Err(BenchError::Unexpected("a member lost its name".into()));
+                return Err(BenchError::Unexpected("a rejoining member received MEMBER_ID_REQUIRED".into()));
             };
             if joined.leader == member.id {
                 assignments.insert(
@@ -149,13 +151,13 @@ impl Group {
         let generation = self.members.first().map(|member| member.member.generation);
         for (index, GroupMember { member, client }) in self.members.iter_mut().enumerate() {
             if Some(member.generation) != generation {
-                return Err(BenchError::Unexpected("the group came together in two generations".into()));
+                return Err(BenchError::Unexpected("the members joined different generations".into()));
             }
             member.send_sync(client, assignments.remove(&index).unwrap_or_default())?;
         }
         for GroupMember { member, client } in &mut self.members {
             if member.receive_sync(client)? != member.id.as_bytes() {
-                return Err(BenchError::Unexpected("a member got another's part".into()));
+                return Err(BenchError::Unexpected("a member received the wrong assignment".into()));
             }
         }
         Ok(())
@@ -180,7 +182,7 @@ fn obtain_member_id(member: &mut ClassicMember, client: &mut Client) -> Result<(
         match member.receive_join(client) {
             Ok(None) => return Ok(()),
             Ok(Some(_)) => {
-                return Err(BenchError::Unexpected("a member joined without having been named".into()));
+                return Err(BenchError::Unexpected("a new member joined without MEMBER_ID_REQUIRED".into()));
             }
             Err(BenchError::ErrorResponse { code, .. })
                 if coordinators::is_retriable(code) && Instant::now() < deadline =>
@@ -220,7 +222,10 @@ fn measure_many_groups(server: &ChildServer) -> Result<Vec<Row>, BenchError> {
             members.iter().try_for_each(|member| member.send_heartbeat(client))?;
             for member in members {
                 if !member.receive_heartbeat(client)? {
-                    return Err(BenchError::Unexpected(format!("group {} fell apart", member.group)));
+                    return Err(BenchError::Unexpected(format!(
+                        "group {} is rebalancing unexpectedly",
+                        member.group
+                    )));
                 }
             }
         }
@@ -243,7 +248,7 @@ fn measure_many_groups(server: &ChildServer) -> Result<Vec<Row>, BenchError> {
         },
         Row {
             cpu: heartbeat_cpu.format_cores(),
-            ..row(format!("{GROUPS} groups live, a heartbeat"), format!("{heartbeat_us:.1} µs"))
+            ..row(format!("{GROUPS} stable groups, time per heartbeat"), format!("{heartbeat_us:.1} µs"))
         },
     ])
 }
@@ -262,7 +267,10 @@ fn join_sync_and_commit(client: &mut Client, members: &mut [ClassicMember]) -> R
     members.iter().try_for_each(|member| member.send_join(client))?;
     for member in members.iter_mut() {
         if member.receive_join(client)?.is_none() {
-            return Err(BenchError::Unexpected(format!("group {} took no member", member.group)));
+            return Err(BenchError::Unexpected(format!(
+                "group {} did not accept its member id",
+                member.group
+            )));
         }
     }
     for member in members.iter() {

@@ -81,7 +81,7 @@ fn run(settings: &Settings, case: &IdleCase) -> Result<Vec<Row>, BenchError> {
         row(
             &format!("idle, 3 nodes, {partitions} partitions RF 3, memory above an empty process"),
             format!(
-                "{extra_mib:.1} MiB, {:.1} KiB a replica",
+                "{extra_mib:.1} MiB, {:.1} KiB per replica",
                 extra_mib * 1024.0 / f64::from(partitions * 3)
             ),
             case.memory_mib_max.map(|limit| format!("≤ {limit} MiB")),

@@ -20,7 +20,7 @@ use crate::requests::{ProduceFrame, batch};
 use crate::topics;
 
 const KFAKE_SOURCE_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/peers/kfake");
-const TITLE: &str = "chronik beside kfake";
+const TITLE: &str = "chronik compared with kfake";
 const REQUESTS_PER_ROUND: u64 = 3_000;
 const CONNECTIONS: usize = 64;
 const MANY_REQUESTS_PER_ROUND: u64 = 30_000;
@@ -95,13 +95,21 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         })
     };
     Ok(vec![
-        row("produce 100 B, RF 3, 1 connection, p50, beside kfake", "µs", &single, "≤ 1", |ratio| {
-            ratio <= 1.0
-        })?,
-        row("produce 100 B, RF 3, 64 connections, beside kfake", "acks/s", &many, "≥ 1.5", |ratio| {
-            ratio >= 1.5
-        })?,
-        row("1 MiB batches, RF 1, beside kfake", "MB/s", &large, "≥ 2", |ratio| ratio >= 2.0)?,
+        row(
+            "produce 100 B, RF 3, 1 connection, p50, compared with kfake",
+            "µs",
+            &single,
+            "≤ 1",
+            |ratio| ratio <= 1.0,
+        )?,
+        row(
+            "produce 100 B, RF 3, 64 connections, compared with kfake",
+            "acks/s",
+            &many,
+            "≥ 1.5",
+            |ratio| ratio >= 1.5,
+        )?,
+        row("1 MiB batches, RF 1, compared with kfake", "MB/s", &large, "≥ 2", |ratio| ratio >= 2.0)?,
     ])
 }
 

@@ -41,7 +41,7 @@ pub(super) fn produce(client: &mut Client, frame: &ProduceFrame) -> Result<(), B
     if frame.is_success(response) {
         return Ok(());
     }
-    Err(BenchError::Unexpected("a produce was answered with an error".into()))
+    Err(BenchError::Unexpected("a Produce request failed".into()))
 }
 
 /// Produces of 100 B with acks=all at replication factor 3 on one connection: closed loop and open loop.
@@ -101,7 +101,7 @@ pub fn produce_rows(settings: &Settings, transport: &str) -> Result<Vec<Row>, Be
 fn cpu_row(title: &str, cpu_us: f64, echo_cpu_us: f64, cpu: CpuUsage) -> Row {
     let baseline_us = 3.0 * echo_cpu_us;
     Row {
-        title: format!("{title}, processor time"),
+        title: format!("{title}, CPU time"),
         measured: format!("{cpu_us:.0} µs"),
         limit: format!("3 echoes {baseline_us:.0} µs"),
         ratio: format!("{:.2}", cpu_us / baseline_us),

@@ -52,9 +52,9 @@ impl CpuPlacement {
     /// How a row says it.
     pub fn label(self) -> &'static str {
         match self {
-            CpuPlacement::Separate => "a core each",
+            CpuPlacement::Separate => "separate cores",
             CpuPlacement::Shared => "one core",
-            CpuPlacement::Free => "not bound",
+            CpuPlacement::Free => "not pinned",
         }
     }
 }

@@ -104,7 +104,7 @@ pub fn measure_metrics(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let usage = clock.usage();
     let cpu_s = usage.server_cores * began.elapsed().as_secs_f64() / scrapes as f64;
     if !text.contains("chronik_group_lag_records{") {
-        return Err(BenchError::Unexpected("the metrics have no lag of the group".into()));
+        return Err(BenchError::Unexpected("the metrics do not include the group's lag".into()));
     }
     let cores = cpu_s / SCRAPE_INTERVAL_S;
     let title = format!("a scrape every {SCRAPE_INTERVAL_S} s, {PARTITIONS} partitions with lag");

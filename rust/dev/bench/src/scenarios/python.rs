@@ -24,7 +24,7 @@ const WHEEL_MB_MAX: f64 = 20.0;
 
 /// Cluster start in Python beside the mock's, each as its own user sees it, and the `REACTION_TIMES`.
 pub fn startup(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let title = "Cluster(3).start() in Python beside confluent-kafka's mock, p50";
+    let title = "Cluster(3).start() in Python compared with confluent-kafka's mock, p50";
     let target = "≤ 1";
     let Some(python) = find_python() else {
         return Ok(vec![Row::skipped(title, target, "no .venv/bin/python and no python3")]);

@@ -163,7 +163,7 @@ fn wait_until_throttled(
     while readers.throttled.load(Ordering::Relaxed) < running.len() as u64 {
         if Instant::now() > deadline || running.iter().any(ScopedJoinHandle::is_finished) {
             return Err(BenchError::Unexpected(format!(
-                "the nodes did not reach their limit within {THROTTLE_TIMEOUT:?}: too slow a machine, or too busy"
+                "the nodes did not reach their limit within {THROTTLE_TIMEOUT:?}: the machine is too slow or too busy"
             )));
         }
         thread::sleep(THROTTLE_POLL_INTERVAL);
@@ -204,7 +204,7 @@ fn validate_rates(leader_only: &Rates, rack_aware: &Rates) -> Result<(), BenchEr
     {
         return Err(BenchError::Unexpected(format!(
             "with a limit of {limit} MB/s the nodes sent {:.1?} to readers at the leader and {:.1?} to readers in \
-             racks: the comparison does not compare what it says",
+             racks: the comparison is invalid",
             leader_only.sent, rack_aware.sent
         )));
     }
@@ -223,8 +223,8 @@ impl Readers {
             fetch.set_offset(offset);
             let response = client.call(fetch.version, &fetch.request)?;
             let partition = response.responses.first().and_then(|topic| topic.partitions.first());
-            let partition =
-                partition.ok_or_else(|| BenchError::Unexpected("an answer without a partition".into()))?;
+            let partition = partition
+                .ok_or_else(|| BenchError::Unexpected("the Fetch response has no partition".into()))?;
             if partition.error_code != ErrorCode::NONE {
                 return Err(BenchError::ErrorResponse { what: "Fetch".into(), code: partition.error_code });
             }
@@ -233,7 +233,7 @@ impl Readers {
                 continue;
             }
             if partition.records.len() != self.batch_bytes {
-                let text = format!("{} bytes came instead of one batch", partition.records.len());
+                let text = format!("received {} bytes instead of one batch", partition.records.len());
                 return Err(BenchError::Unexpected(text));
             }
             self.received.fetch_add(self.batch_bytes as u64, Ordering::Relaxed);

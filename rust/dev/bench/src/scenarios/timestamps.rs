@@ -77,7 +77,8 @@ fn check_offset_lookup(client: &mut Client, timestamp: i64, expected: i64) -> Re
     let request = ListOffsetsRequest { topics: vec![topic], ..ListOffsetsRequest::default() };
     let response = client.call(client.negotiate_version::<ListOffsetsRequest>(VERSION_MAX)?, &request)?;
     let found = response.topics.iter().flat_map(|topic| &topic.partitions).next();
-    let found = found.ok_or_else(|| BenchError::Unexpected("an answer without a partition".into()))?;
+    let found =
+        found.ok_or_else(|| BenchError::Unexpected("the ListOffsets response has no partition".into()))?;
     match found.error_code {
         ErrorCode::NONE if found.offset == expected => Ok(()),
         ErrorCode::NONE => Err(BenchError::Unexpected(format!(

@@ -223,6 +223,6 @@ fn check_first_result(what: &str, mut codes: impl Iterator<Item = ErrorCode>) ->
     match codes.next() {
         Some(ErrorCode::NONE) => Ok(()),
         Some(code) => Err(response_error(what, code)),
-        None => Err(BenchError::Unexpected(format!("an answer to {what} says nothing"))),
+        None => Err(BenchError::Unexpected(format!("the {what} response has no result"))),
     }
 }

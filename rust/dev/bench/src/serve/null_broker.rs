@@ -69,7 +69,7 @@ pub(super) fn run() -> Result<(), BenchError> {
 }
 
 async fn serve_connection(mut stream: TcpStream, port: u16, batch: Bytes) -> Result<(), BenchError> {
-    stream.set_nodelay(true).map_err(BenchError::io("setting no delay"))?;
+    stream.set_nodelay(true).map_err(BenchError::io("setting TCP_NODELAY"))?;
     let mut input = BytesMut::with_capacity(READ_BYTES);
     let mut discard = 0;
     loop {
@@ -81,7 +81,7 @@ async fn serve_connection(mut stream: TcpStream, port: u16, batch: Bytes) -> Res
         {
             discard = unread_bytes;
             for chunk in response {
-                stream.write_all(&chunk).await.map_err(BenchError::io("answering"))?;
+                stream.write_all(&chunk).await.map_err(BenchError::io("sending a response"))?;
             }
             continue;
         }
@@ -193,7 +193,7 @@ fn handle_request(
             )
         }
         ApiKey::Fetch => encode_response(header, &fetch_response(decode_request(reader, version)?, batch)),
-        other => Err(BenchError::Unexpected(format!("null broker: no {other} here"))),
+        other => Err(BenchError::Unexpected(format!("null broker: {other} is not supported"))),
     }
 }
 

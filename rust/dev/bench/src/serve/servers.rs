@@ -27,7 +27,7 @@ pub(super) fn run() -> Result<(), BenchError> {
         peers.iter().map(start).collect::<Result<Vec<_>, _>>().map_err(with_context("starting a node"))?;
     for server in &servers {
         if !server.wait_ready(READY_TIMEOUT).map_err(with_context("waiting for a node"))? {
-            return Err(BenchError::Unexpected("the nodes did not find each other".into()));
+            return Err(BenchError::Unexpected("timed out waiting for the nodes to form a cluster".into()));
         }
     }
     announce_ready(&format!("address={}", servers[0].kafka_address()));

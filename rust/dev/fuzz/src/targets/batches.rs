@@ -30,14 +30,14 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     with_memory_limit("a records field", allowed, || {
         let batches = split_batches(bytes.clone()).filter_map(Result::ok);
         let split: usize = batches.map(|batch| batch.bytes().len()).sum();
-        assert!(split <= bytes.len(), "more came out than there is");
+        assert!(split <= bytes.len(), "the batches are larger than the input");
     });
     let Ok(batch) =
         with_memory_limit("a batch", allowed, || validate_produced(&bytes, &BatchLimits::default()))
     else {
         return FuzzOutcome::Rejected;
     };
-    assert_eq!(bytes.get(MAGIC_AT).copied(), Some(MAGIC as u8), "formats 0 and 1 are refused");
+    assert_eq!(bytes.get(MAGIC_AT).copied(), Some(MAGIC as u8), "formats 0 and 1 must be rejected");
     assert_eq!(batch.bytes(), &bytes);
     check_stamping(&batch);
     with_memory_limit("records", allowed, || check_records(&batch))
@@ -47,7 +47,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
 fn check_stamping(batch: &BatchView) {
     let mut bytes = into_unique(batch.bytes().clone());
     stamp(&mut bytes, Offset(1 << 40), LeaderEpoch(9));
-    let stamped = BatchView::parse(bytes.freeze()).expect("a stamped batch is a batch");
+    let stamped = BatchView::parse(bytes.freeze()).expect("a stamped batch parses");
     stamped.verify_checksum().expect("the checksum does not cover what brokers write");
     assert_eq!(stamped.header().base_offset, Offset(1 << 40));
     assert_eq!(stamped.header().record_count, batch.header().record_count);

@@ -18,7 +18,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         (message_type.canonicalize)(bytes.clone(), version)
     });
     let Some(canonical) = canonical else { return FuzzOutcome::Rejected };
-    let again = (message_type.canonicalize)(canonical.clone(), version).expect("what we write we read");
+    let again = (message_type.canonicalize)(canonical.clone(), version).expect("our own encoding decodes");
     assert_eq!(again, canonical, "{} version {version}", message_type.name);
     if let Some(reference) = (message_type.reference_round_trip)(&canonical, version) {
         assert_eq!(reference, canonical, "{} version {version}", message_type.name);

@@ -38,10 +38,9 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
 
 fn check_round_trip(codec: Compression, value: &[u8]) {
     let batch = BatchBuilder::new().compression(codec).record(1, None, Some(value)).build();
-    let batch =
-        BatchView::parse(batch.expect("a small batch can be written")).expect("what we write we read");
-    let mut records = batch.records().expect("what we compress we decompress");
-    let record = records.next().expect("there is one record").expect("what we write we read");
+    let batch = BatchView::parse(batch.expect("a small batch can be written")).expect("our own batch parses");
+    let mut records = batch.records().expect("our own batch decompresses");
+    let record = records.next().expect("there is one record").expect("our own record decodes");
     assert_eq!(record.value.as_deref(), Some(value), "{codec}");
 }
 

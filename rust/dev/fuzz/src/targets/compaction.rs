@@ -55,14 +55,14 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let early = CompactionPlan { up_to: end(first), tombstones_below: Offset(0), file_bytes: 400 };
     let late_end = end(second).max(early.up_to);
     let late = CompactionPlan { up_to: late_end, tombstones_below: early.up_to, file_bytes: 400 };
-    compact(&mut log, early, &written).expect("an undamaged log can be compacted");
+    compact(&mut log, early, &written).expect("an intact log can be compacted");
     check_compacted_log(&log, early, &written);
     let corrupted = maybe_corrupt_file(&mut input, &disk);
     match compact(&mut log, late, &written) {
         Ok(()) if corrupted => return FuzzOutcome::Accepted,
         Ok(()) => {}
         Err(error) => {
-            assert!(corrupted && matches!(error, LogError::Corrupt { .. }), "not: {error}");
+            assert!(corrupted && matches!(error, LogError::Corrupt { .. }), "unexpected error: {error}");
             return FuzzOutcome::Rejected;
         }
     }
@@ -72,7 +72,8 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     drop(log);
     disk.kill();
     let log = PartitionLog::open(Arc::new(disk.clone()), DIR, config).expect("a compacted log opens");
-    let again = log.read(log.log_start(), log.log_end(), usize::MAX, true).expect("and can be read");
+    let again =
+        log.read(log.log_start(), log.log_end(), usize::MAX, true).expect("a reopened log can be read");
     assert_eq!(read, again);
     FuzzOutcome::Accepted
 }
@@ -84,9 +85,9 @@ fn write_log(input: &mut Input<'_>, log: &mut PartitionLog) -> WrittenLog {
         let base = log.log_end();
         let batch = build_batch(input, base, &mut written);
         let entry = Entry::new(index, Term(1 + index.0 / 8), EntryKind::Batch, batch.clone());
-        log.append(&[entry]).expect("there is room");
+        log.append(&[entry]).expect("the disk has free space");
         let hard = HardState { term: Term(9), vote: 1, commit: index };
-        log.set_hard_state(hard, true).expect("there is room");
+        log.set_hard_state(hard, true).expect("the disk has free space");
         written.batch_ends.push(log.log_end());
         match BatchView::parse(batch).and_then(|view| view.records()) {
             Ok(records) => {
@@ -100,7 +101,7 @@ fn write_log(input: &mut Input<'_>, log: &mut PartitionLog) -> WrittenLog {
             Err(_) => written.unreadable = true,
         }
         if let Some(boundary) = log.next_snapshot_boundary(index.prev()) {
-            log.save_snapshot(&snapshot_at(log, boundary)).expect("there is room");
+            log.save_snapshot(&snapshot_at(log, boundary)).expect("the disk has free space");
             log.run_snapshot_jobs().expect("the disk works");
         }
     }
@@ -171,7 +172,7 @@ fn compact(log: &mut PartitionLog, plan: CompactionPlan, written: &WrittenLog) -
             return Ok(());
         }
     }
-    panic!("the compaction does not end");
+    panic!("the compaction does not finish");
 }
 
 /// A reader from the beginning gets to the end, meets nothing that was not written, and misses no key that lives.
@@ -179,12 +180,12 @@ fn check_compacted_log(log: &PartitionLog, plan: CompactionPlan, written: &Writt
     let mut from = log.log_start();
     let mut remaining: BTreeMap<i64, Record> = BTreeMap::new();
     while from < log.log_end() {
-        let read = log.read(from, log.log_end(), 300, true).expect("an undamaged log can be read");
-        assert!(read.next_offset > from, "a reader at {from} moves on");
+        let read = log.read(from, log.log_end(), 300, true).expect("an intact log can be read");
+        assert!(read.next_offset > from, "a read at {from} made no progress");
         from = read.next_offset;
         for batch in read.batches {
-            let view = BatchView::parse(batch).expect("whole batches");
-            view.verify_checksum().expect("with a checksum that fits");
+            let view = BatchView::parse(batch).expect("a read returns complete batches");
+            view.verify_checksum().expect("the checksum is valid");
             let records = view.records().into_iter().flatten().flatten();
             remaining.extend(records.map(|record| (record.offset.0, record)));
         }
@@ -193,7 +194,7 @@ fn check_compacted_log(log: &PartitionLog, plan: CompactionPlan, written: &Writt
         return;
     }
     for (offset, record) in &remaining {
-        assert_eq!(written.records.get(offset), Some(record), "nobody wrote that");
+        assert_eq!(written.records.get(offset), Some(record), "the log has a record that was not written");
     }
     let aborted =
         |offset: i64| written.aborted.iter().any(|range| range.first.0 <= offset && offset <= range.last.0);

@@ -47,7 +47,11 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         holds_data: &|_| false,
     };
     let (settings, findings) = Settings::resolve(&inputs);
-    assert_eq!(settings.is_some(), findings.errors.is_empty(), "settings or mistakes: {findings:?}");
+    assert_eq!(
+        settings.is_some(),
+        findings.errors.is_empty(),
+        "expected either settings or errors: {findings:?}"
+    );
     let error_report = format_errors(&findings);
     for finding in findings.errors.iter().chain(&findings.warnings).chain(&findings.notes) {
         assert!(!finding.to_string().is_empty());
@@ -56,7 +60,11 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         assert!(!error_report.is_empty());
         return FuzzOutcome::Rejected;
     };
-    assert_eq!(Settings::resolve(&inputs).0.as_ref(), Some(&settings), "the same inputs give other settings");
+    assert_eq!(
+        Settings::resolve(&inputs).0.as_ref(),
+        Some(&settings),
+        "the same inputs give different settings"
+    );
     assert!(settings_table(&settings).lines().count() > 10);
     assert!((1..=settings.peers.len().max(1)).contains(&settings.replication_factor.value));
     assert!((1..=settings.replication_factor.value).contains(&settings.min_insync_replicas.value));

@@ -29,10 +29,10 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     }
     check_snapshot_round_trip(&controller);
     if let Ok(reply) = CommandReply::decode(&Bytes::copy_from_slice(data)) {
-        assert_eq!(reply.encode().as_deref(), Ok(data), "a reply has one encoding");
+        assert_eq!(reply.encode().as_deref(), Ok(data), "the reply encoding is not canonical");
     }
     if let Ok(restored) = Controller::restore(&Bytes::copy_from_slice(data)) {
-        assert_eq!(restored.snapshot(), data, "a state has one encoding");
+        assert_eq!(restored.snapshot(), data, "the snapshot encoding is not canonical");
     }
     FuzzOutcome::accepted_if(accepted)
 }
@@ -44,7 +44,7 @@ fn apply(controller: &mut Controller, bytes: &Bytes, offset: Offset) -> bool {
         assert_eq!(controller.image(), before);
         return false;
     };
-    assert_eq!(command.encode().as_ref(), Ok(bytes), "a command has one encoding");
+    assert_eq!(command.encode().as_ref(), Ok(bytes), "the command encoding is not canonical");
     let cached_reply = controller.reply(command.id).cloned();
     let dry_run_reply = controller.dry_run(&command.action);
     let mut replica = controller.clone();
@@ -52,8 +52,10 @@ fn apply(controller: &mut Controller, bytes: &Bytes, offset: Offset) -> bool {
     assert_eq!(replica.apply_bytes(bytes, offset), Ok(reply.clone()), "two replicas differ");
     assert_eq!(&replica, controller, "two replicas differ");
     match cached_reply {
-        Some(cached_reply) => assert_eq!(reply, cached_reply, "a command is applied once"),
-        None => assert_eq!(reply.body, dry_run_reply.body, "what is checked is what happens"),
+        Some(cached_reply) => {
+            assert_eq!(reply, cached_reply, "a duplicate command must get the cached reply")
+        }
+        None => assert_eq!(reply.body, dry_run_reply.body, "the dry run must match the real reply"),
     }
     let bytes = reply.encode().expect("a reply to a bounded command is bounded");
     assert_eq!(CommandReply::decode(&bytes), Ok(reply));
@@ -63,7 +65,7 @@ fn apply(controller: &mut Controller, bytes: &Bytes, offset: Offset) -> bool {
 /// Snapshots are compared byte by byte, and a restored replica must go on as the others do.
 fn check_snapshot_round_trip(controller: &Controller) {
     let snapshot = controller.snapshot();
-    let restored = Controller::restore(&snapshot).expect("an own snapshot restores");
+    let restored = Controller::restore(&snapshot).expect("our own snapshot restores");
     assert_eq!(&restored, controller);
     assert_eq!(restored.snapshot(), snapshot);
 }

@@ -48,7 +48,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         };
     }
     for_each_api!(of_api);
-    panic!("{api} is in the table and has no message")
+    panic!("{api} is in the API table but has no message type")
 }
 
 fn read_tags<'a>(input: &mut Input<'a>) -> Vec<&'a [u8]> {
@@ -87,11 +87,11 @@ fn check_request<R: Request>(version: i16, additions: &Additions<'_>) -> FuzzOut
                 assert!(matches!(error.kind, DecodeErrorKind::TooManyTaggedFields { .. }), "{error}");
                 return FuzzOutcome::Rejected;
             }
-            header => header.expect("tagged fields that nobody knows are skipped"),
+            header => header.expect("unknown tagged fields are skipped"),
         };
-        assert!(!additions.too_many, "the header has more tagged fields than it may");
+        assert!(!additions.too_many, "a header with too many tagged fields was accepted");
         assert_eq!((header.api, header.version, header.correlation_id), (R::KEY, version, 77));
-        let request = decode_request::<R>(reader, version).expect("what follows the body is not looked at");
+        let request = decode_request::<R>(reader, version).expect("bytes after the body are ignored");
         assert_eq!(encode_body(&request, version), plain, "{} version {version}", R::NAME);
         FuzzOutcome::Accepted
     })

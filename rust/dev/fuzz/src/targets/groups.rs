@@ -52,7 +52,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     check_snapshot_round_trip(&state);
     run_coordinator(&state);
     if let Ok(restored) = GroupsState::restore(&Bytes::copy_from_slice(data)) {
-        assert_eq!(restored.snapshot(), data, "a state has one encoding");
+        assert_eq!(restored.snapshot(), data, "the snapshot encoding is not canonical");
         run_coordinator(&restored);
     }
     FuzzOutcome::accepted_if(accepted)
@@ -87,7 +87,7 @@ fn apply(state: &mut GroupsState, input: &mut Input<'_>, offset: Offset) -> bool
 /// Snapshots are compared byte by byte, and a restored replica must go on as the others do.
 fn check_snapshot_round_trip(state: &GroupsState) {
     let snapshot = state.snapshot();
-    let restored = GroupsState::restore(&snapshot).expect("an own snapshot restores");
+    let restored = GroupsState::restore(&snapshot).expect("our own snapshot restores");
     assert_eq!(&restored, state);
     assert_eq!(restored.snapshot(), snapshot);
 }

@@ -79,8 +79,8 @@ fn check_history(data: &[u8]) -> FuzzOutcome {
         return FuzzOutcome::Rejected;
     };
     let mut written = Vec::new();
-    history.write(&mut written).expect("memory takes all");
-    let again = History::read(written.as_slice()).expect("what we write we read");
+    history.write(&mut written).expect("writing to memory cannot fail");
+    let again = History::read(written.as_slice()).expect("our own output parses");
     assert_eq!(again, history);
     let verdict = with_memory_limit("a verdict", allowed, || check(&history));
     assert_eq!(verdict.is_clean(), verdict.total() == 0);

@@ -25,9 +25,9 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         match exchange.step(message, users) {
             Ok(SaslStep::Challenge(_) | SaslStep::ErrorChallenge(..)) => {}
             Ok(SaslStep::Done { user, .. }) => {
-                assert_eq!(user, USER, "{mechanism:?} has let in somebody that does not exist");
+                assert_eq!(user, USER, "{mechanism:?} authenticated an unknown user");
                 let has_password = message.ends_with(PASSWORD.as_bytes());
-                assert!(has_password || mechanism != Mechanism::Plain, "let in without the password");
+                assert!(has_password || mechanism != Mechanism::Plain, "authenticated without the password");
                 return FuzzOutcome::Accepted;
             }
             Err(error) => {

@@ -23,7 +23,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         return FuzzOutcome::Rejected;
     };
     let written = Bytes::from(message.encode().concat());
-    let again = PeerMessage::decode(written.clone()).expect("what we write we read");
+    let again = PeerMessage::decode(written.clone()).expect("our own encoding decodes");
     match (&message, &again) {
         (PeerMessage::Replica(key, message), PeerMessage::Replica(same_key, same)) => {
             assert_eq!((key, message), (same_key, same));

@@ -47,7 +47,7 @@ fn check_body(header: &RequestHeader, reader: Reader, frame_bytes: usize) -> boo
         };
     }
     for_each_api!(of_api);
-    panic!("{} is in the table and has no message", header.api)
+    panic!("{} is in the API table but has no message type", header.api)
 }
 
 fn check_typed_body<R: Request>(header: &RequestHeader, reader: Reader, frame_bytes: usize) -> bool {
@@ -55,11 +55,12 @@ fn check_typed_body<R: Request>(header: &RequestHeader, reader: Reader, frame_by
     let decoded = with_decode_memory_limit(R::NAME, frame_bytes, || decode_request::<R>(reader, version));
     let Ok(request) = decoded else { return false };
     let client_id = header.client_id.as_deref();
-    let chunks = request_frame(version, header.correlation_id, client_id, &request).expect("it was decoded");
+    let chunks = request_frame(version, header.correlation_id, client_id, &request)
+        .expect("a decoded request encodes");
     // Behind the length.
     let mut again = Reader::new(Bytes::from(chunks.concat()).slice(4..));
     assert_eq!(RequestHeader::read(&mut again).as_ref(), Ok(header));
-    let same = decode_request::<R>(again, version).expect("what we write we read");
+    let same = decode_request::<R>(again, version).expect("our own encoding decodes");
     assert_eq!(encode_body(&same, version), encode_body(&request, version), "{} version {version}", R::NAME);
     true
 }
@@ -72,7 +73,7 @@ fn check_header_error(error: HeaderError) {
             let chunks =
                 unsupported_version_chunks(correlation_id, Vec::new()).expect("an empty table encodes");
             let response = decode_response::<ApiVersionsRequest>(Bytes::from(chunks.concat()), 0);
-            let (echoed, response) = response.expect("version 0 reads it");
+            let (echoed, response) = response.expect("the response decodes as version 0");
             assert_eq!((echoed, response.error_code.0), (correlation_id, 35));
         }
         HeaderError::UnsupportedVersion { api, version, .. } => {

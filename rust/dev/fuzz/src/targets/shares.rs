@@ -40,7 +40,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     assert_eq!(ShareStates::restore(&snapshot), Ok(state.clone()));
     run_requests(state, data);
     if let Ok(restored) = ShareStates::restore(&Bytes::copy_from_slice(data)) {
-        assert_eq!(restored.snapshot(), data, "a state has one encoding");
+        assert_eq!(restored.snapshot(), data, "the snapshot encoding is not canonical");
         run_requests(restored, data);
     }
     FuzzOutcome::accepted_if(accepted)
@@ -95,7 +95,7 @@ fn run_requests(state: ShareStates, data: &[u8]) {
         let call = generate_call(&mut input);
         let output = send(&mut machine, call);
         for record in output.batches.iter().flat_map(|batch| &batch.records) {
-            log.apply(record, Offset(0), 0, None).expect("what a coordinator writes can be read");
+            log.apply(record, Offset(0), 0, None).expect("the coordinator's own records decode");
         }
         assert_eq!(&log, machine.state());
         for (_, reply) in output.replies {
@@ -152,7 +152,9 @@ fn exercise_partition(mut share: SharePartition) {
         for range in ranges {
             let kind = [AcknowledgeType::Accept, AcknowledgeType::Release][round as usize % 2];
             let acknowledgement = Acknowledgement { first: range.first, last: range.last, types: vec![kind] };
-            share.acknowledge("m", &[acknowledgement], &RULES, round).expect("its own");
+            share
+                .acknowledge("m", &[acknowledgement], &RULES, round)
+                .expect("the member holds these records");
         }
         assert!(share.start() <= share.end());
         if share.take_write().is_some() {

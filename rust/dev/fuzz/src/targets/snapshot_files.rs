@@ -44,7 +44,10 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         Ok(snapshot) => {
             snapshot.save(&path).expect("a snapshot that was read can be saved");
             let saved = fs::read(&path).expect("the file is there");
-            Snapshot::read(&path).expect("a saved snapshot can be read").save(&path).expect("and saved");
+            Snapshot::read(&path)
+                .expect("a saved snapshot can be read")
+                .save(&path)
+                .expect("it can be saved again");
             assert!(saved == fs::read(&path).expect("the file is there"), "saving again changes the file");
             FuzzOutcome::Accepted
         }

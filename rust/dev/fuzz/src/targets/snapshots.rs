@@ -59,7 +59,7 @@ fn start_replica(mut input: Input<'_>) -> FuzzOutcome {
     let disk = MemDisk::new();
     write_log(&disk, conf_state, machine.clone());
     let restored = Rc::new(RefCell::new(None));
-    let started = with_memory_limit("a start on a snapshot", allowed, || {
+    let started = with_memory_limit("starting from a snapshot", allowed, || {
         let mut host = Host::new(
             HostConfig::for_test(NodeId(1)),
             Arc::new(disk.clone()),
@@ -77,7 +77,7 @@ fn start_replica(mut input: Input<'_>) -> FuzzOutcome {
             assert!(replica.high_watermark() >= Offset(0));
             if let Some(state) = restored.borrow_mut().take() {
                 let controller = Controller::restore(&state).expect("it was restored a moment ago");
-                assert_eq!(controller.snapshot(), state, "a state has one encoding");
+                assert_eq!(controller.snapshot(), state, "the snapshot encoding is not canonical");
             }
             FuzzOutcome::Accepted
         }
@@ -85,7 +85,7 @@ fn start_replica(mut input: Input<'_>) -> FuzzOutcome {
             // A panic inside would have become a specification that cannot work.
             let is_expected =
                 matches!(error, ReplicaError::Snapshot { .. } | ReplicaError::StateMachine { .. });
-            assert!(is_expected, "a snapshot that is none is refused as that, not: {error}");
+            assert!(is_expected, "expected a snapshot or state machine error, got: {error}");
             FuzzOutcome::Rejected
         }
     }
@@ -96,9 +96,9 @@ fn write_log(disk: &MemDisk, conf_state: Bytes, state_machine: Bytes) {
     let config = Arc::new(LogConfig::default());
     let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, config).expect("an empty disk opens");
     let noop = |index| Entry::new(Index(index), Term(1), EntryKind::Noop, Bytes::new());
-    log.append(&[noop(1), noop(2)]).expect("there is room");
+    log.append(&[noop(1), noop(2)]).expect("the disk has free space");
     let hard = HardState { term: Term(1), vote: 0, commit: Index(2) };
-    log.set_hard_state(hard, true).expect("there is room");
+    log.set_hard_state(hard, true).expect("the disk has free space");
     let snapshot = Snapshot {
         index: Index(1),
         term: Term(1),
@@ -108,7 +108,7 @@ fn write_log(disk: &MemDisk, conf_state: Bytes, state_machine: Bytes) {
         state_machine,
         prefix: Bytes::new(),
     };
-    log.save_snapshot(&snapshot).expect("there is room");
+    log.save_snapshot(&snapshot).expect("the disk has free space");
     log.run_snapshot_jobs().expect("the disk works");
     log.sync_now().expect("the disk works");
 }

@@ -39,7 +39,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     check_snapshot_round_trip(&state);
     run_coordinator(&state);
     if let Ok(restored) = TransactionsState::restore(&Bytes::copy_from_slice(data)) {
-        assert_eq!(restored.snapshot(), data, "a state has one encoding");
+        assert_eq!(restored.snapshot(), data, "the snapshot encoding is not canonical");
         run_coordinator(&restored);
         accepted = true;
     }
@@ -66,7 +66,7 @@ fn apply(state: &mut TransactionsState, input: &mut Input<'_>, offset: Offset) -
 /// Snapshots are compared byte by byte, and a restored replica must go on as the others do.
 fn check_snapshot_round_trip(state: &TransactionsState) {
     let snapshot = state.snapshot();
-    let restored = TransactionsState::restore(&snapshot).expect("an own snapshot restores");
+    let restored = TransactionsState::restore(&snapshot).expect("our own snapshot restores");
     assert_eq!(&restored, state);
 }
 
@@ -82,7 +82,7 @@ fn run_coordinator(state: &TransactionsState) {
         let now = inputs(day * DAY_MS);
         apply_batches(&mut follower, &machine.on_time(now).batches);
         for markers in machine.take_markers() {
-            assert!(!markers.partitions.is_empty(), "an order names partitions");
+            assert!(!markers.partitions.is_empty(), "a marker request has no partitions");
             request_id += 1;
             let output = machine.handle(RequestId(request_id), markers_written(markers), now);
             apply_batches(&mut follower, &output.batches);
@@ -90,7 +90,7 @@ fn run_coordinator(state: &TransactionsState) {
     }
     let is_open = |status: TransactionStatus| status == TransactionStatus::Ongoing || status.is_prepared();
     let open = follower.iter().filter(|(_, transaction)| is_open(transaction.status())).count();
-    assert_eq!(open, 0, "what is over its time is decided, and what is decided is complete");
+    assert_eq!(open, 0, "a transaction is still ongoing or prepared");
 }
 
 fn markers_written(markers: MarkerRequest) -> TransactionRequest {
@@ -104,7 +104,7 @@ fn markers_written(markers: MarkerRequest) -> TransactionRequest {
 
 fn apply_batches(follower: &mut TransactionsState, batches: &[CoordinatorBatch]) {
     for record in batches.iter().flat_map(|batch| &batch.records) {
-        follower.apply(record, Offset(0), 0, None).expect("what a machine writes can be read");
+        follower.apply(record, Offset(0), 0, None).expect("the coordinator's own records decode");
     }
 }
 

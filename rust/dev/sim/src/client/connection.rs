@@ -41,15 +41,15 @@ impl Connection {
         version: i16,
         request: &R,
     ) -> Result<Option<R::Response>, CallError> {
-        let chunks =
-            request_frame(version, 7, Some(&self.client_id), request).expect("a request of our own encodes");
+        let chunks = request_frame(version, 7, Some(&self.client_id), request)
+            .expect("the client's request can be encoded");
         let frame = Bytes::from(chunks.concat()).slice(4..);
         let result = self.env.call(self.id.get(), node, pinned, frame, timeout_us).await;
         match result {
             Ok(None) => Ok(None),
             Ok(Some(frame)) => {
                 let (_, response) =
-                    decode_response::<R>(frame, version).expect("an answer of the broker decodes");
+                    decode_response::<R>(frame, version).expect("the broker's response can be decoded");
                 Ok(Some(response))
             }
             Err(error) => {

@@ -246,7 +246,7 @@ pub(crate) async fn check_copies(
         }
     }
     for (copy, times) in copies.iter().filter(|(_, times)| **times > 1) {
-        client.report_violation(&format!("{copy} is there {times} times"));
+        client.report_violation(&format!("{copy} was written {times} times"));
     }
     for (partition, node) in first_replicas(false) {
         let position = loop {
@@ -258,7 +258,7 @@ pub(crate) async fn check_copies(
         for (offset, _) in read_all(&client, partition, node).await {
             if offset < position && !copies.contains_key(&copy_value(partition, offset)) {
                 client.report_violation(&format!(
-                    "record {offset} of {} was not copied, and the position is {position}",
+                    "record {offset} of {} was not copied, although the committed offset is {position}",
                     partition.key
                 ));
             }

@@ -117,7 +117,7 @@ async fn send_until_acknowledged(
                         || code == ErrorCode::INVALID_PRODUCER_EPOCH =>
                 {
                     client.report_violation(&format!(
-                        "a batch in order was refused with {code} on {}",
+                        "an in-sequence batch was rejected with {code} on {}",
                         partition.key
                     ));
                     return false;

@@ -33,7 +33,7 @@ pub(super) fn produce_request(
     batch: BatchBuilder,
     timeout_ms: i32,
 ) -> ProduceRequest {
-    let records = Some(batch.build().expect("a batch of a few records builds"));
+    let records = Some(batch.build().expect("a small batch can be built"));
     ProduceRequest {
         acks: -1,
         timeout_ms,
@@ -117,14 +117,14 @@ pub(super) fn visible_records(data: &PartitionData, offset: i64) -> (Vec<Record>
     let mut next = None;
     let mut aborted = AbortedFilter::new(data);
     for batch in split_batches(data.records.to_bytes()) {
-        let batch = batch.expect("an answer holds whole batches");
-        batch.verify_checksum().expect("an answer holds the bytes that were sent");
+        let batch = batch.expect("a response contains only complete batches");
+        batch.verify_checksum().expect("a fetched batch has a valid checksum");
         next = Some(batch.header().next_offset().0);
         if aborted.should_skip(&batch) {
             continue;
         }
-        for record in batch.records().expect("batches here are not compressed") {
-            let record = record.expect("records of our own decode");
+        for record in batch.records().expect("simulated batches are not compressed") {
+            let record = record.expect("a fetched record can be decoded");
             let value = record.value.as_deref().unwrap_or_default();
             let record_offset = record.offset.0;
             if record_offset >= offset {

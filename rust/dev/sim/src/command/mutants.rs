@@ -33,7 +33,7 @@ pub(super) fn parse_mutant(name: Option<&str>) -> Result<Option<Mutant>, String>
     name.map(|name| {
         Mutant::by_name(name).ok_or_else(|| {
             let known: Vec<_> = Mutant::ALL.iter().map(|mutant| mutant.name()).collect();
-            format!("there is no mutant {name:?}; known are {}", known.join(", "))
+            format!("unknown mutant {name:?}; expected one of {}", known.join(", "))
         })
     })
     .transpose()
@@ -55,7 +55,7 @@ impl Mutants {
         }
         let clean_failures = self.run_clean_schedules();
         println!(
-            "{} of {} mutants killed, {clean_failures} of {} clean schedules accused, {:.0} s",
+            "{} of {} mutants killed, {clean_failures} of {} clean schedules failed, {:.0} s",
             Mutant::ALL.iter().filter(is_selected).count() - survivors.len(),
             Mutant::ALL.iter().filter(is_selected).count(),
             self.clean,
@@ -99,7 +99,7 @@ impl Mutants {
             || (),
             |outcome, _| {
                 if !outcome.findings.is_empty() {
-                    println!("clean seed {} ACCUSED:", outcome.plan.seed);
+                    println!("clean seed {} FAILED:", outcome.plan.seed);
                     print_findings(outcome);
                 }
             },

@@ -65,7 +65,7 @@ impl Replay {
             outcome.trace_events,
             outcome.stops,
             if outcome.findings.is_empty() {
-                "nothing found".to_owned()
+                "no findings".to_owned()
             } else {
                 format!("{} findings", outcome.findings.len())
             },

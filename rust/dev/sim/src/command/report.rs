@@ -51,7 +51,7 @@ pub(super) fn print_coverage(totals: &Totals, min_count: u64) -> bool {
     }
     let missing = chronik_sim::uncovered_paths(&totals.counters, min_count);
     for (path, count) in &missing {
-        println!("NOT COVERED: {} was taken {count} times, at least {min_count} are wanted", path.meaning);
+        println!("NOT COVERED: {} was taken {count} times, at least {min_count} are required", path.meaning);
     }
     missing.is_empty()
 }
@@ -63,7 +63,7 @@ pub(super) fn save_plan(plan: &Plan, folder: &Path, rule: &str) -> Result<PathBu
         .map_err(|error| format!("cannot write the plan of seed {}: {error}", plan.seed))?;
     fs::create_dir_all(folder)
         .and_then(|()| fs::write(&path, text))
-        .map_err(|error| format!("cannot keep the plan as {}: {error}", path.display()))?;
+        .map_err(|error| format!("cannot save the plan as {}: {error}", path.display()))?;
     Ok(path)
 }
 
@@ -74,18 +74,18 @@ pub(super) fn save_history(outcome: &Outcome, path: &Path) -> Result<(), String>
         outcome.history.write(&mut file)?;
         std::io::Write::flush(&mut file)
     };
-    write().map_err(|error| format!("cannot keep the history as {}: {error}", path.display()))
+    write().map_err(|error| format!("cannot save the history as {}: {error}", path.display()))
 }
 
 /// Runs a plan once more, and keeps the page of its timeline.
 pub(super) fn save_timeline(plan: &Plan, path: &Path) -> Result<(), String> {
     let Some(page) = run(plan, OutputMode::Timeline).timeline else {
-        println!("seed {}: a run that panics leaves no timeline", plan.seed);
+        println!("seed {}: no timeline, because the run panicked", plan.seed);
         return Ok(());
     };
     fs::write(path, page)
-        .map_err(|error| format!("cannot keep the timeline as {}: {error}", path.display()))?;
-    println!("seed {}: its timeline is {}", plan.seed, path.display());
+        .map_err(|error| format!("cannot save the timeline as {}: {error}", path.display()))?;
+    println!("seed {}: timeline saved as {}", plan.seed, path.display());
     Ok(())
 }
 
@@ -93,5 +93,5 @@ pub(super) fn save_timeline(plan: &Plan, path: &Path) -> Result<(), String> {
 pub(super) fn read_plan(path: &Path) -> Result<Plan, String> {
     let text =
         fs::read_to_string(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    toml::from_str(&text).map_err(|error| format!("{} is no plan: {error}", path.display()))
+    toml::from_str(&text).map_err(|error| format!("{} is not a valid plan: {error}", path.display()))
 }

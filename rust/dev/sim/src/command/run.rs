@@ -99,7 +99,7 @@ impl Run {
         save_history(outcome, &path.with_extension("jsonl"))?;
         save_timeline(&plan, &path.with_extension("html"))?;
         println!(
-            "seed {}: {rule} also with {} of {} faults and {} of {} ms; see it with\n  cargo run --release -p chronik-sim -- replay --plan {}",
+            "seed {}: {rule} reproduces with {} of {} faults and {} of {} ms; replay it with\n  cargo run --release -p chronik-sim -- replay --plan {}",
             plan.seed,
             plan.faults.len(),
             outcome.plan.faults.len(),
@@ -127,7 +127,7 @@ impl Run {
                 passed = false;
             }
         }
-        println!("{} kept schedules ran first", paths.len());
+        println!("{} regression schedules ran", paths.len());
         Ok(passed)
     }
 }

@@ -38,7 +38,7 @@ impl Trace {
     }
 
     /// A line of the story.
-    #[allow(clippy::print_stdout, reason = "the story is the output of `replay`")]
+    #[allow(clippy::print_stdout, reason = "these lines are the output of `replay`")]
     pub(crate) fn print_event(&self, now_us: u64, line: impl FnOnce() -> String) {
         if matches!(self.output_mode, OutputMode::Events | OutputMode::EventsAndOperations) {
             println!("{:>10.3} ms  {}", now_us as f64 / 1_000.0, line());

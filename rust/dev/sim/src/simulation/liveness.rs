@@ -11,7 +11,7 @@ pub(super) fn unfinished_work(servers: &Servers, now_us: u64) -> Option<String> 
     for (key, assignment) in image.topics().flat_map(|topic| topic.keyed_partitions()) {
         let unfinished = if assignment.is_reassigning() {
             // A move to a node that has lost its disk waits for an operator.
-            (!servers.is_any_disk_lost()).then(|| format!("the move {assignment:?} has not finished"))
+            (!servers.is_any_disk_lost()).then(|| format!("the reassignment {assignment:?} has not finished"))
         } else {
             incomplete_isr(servers, key).or_else(|| compaction_backlog(servers, key, now_us))
         };

@@ -121,7 +121,7 @@ impl MembershipChanges {
                 .map(|replica| (replica.term(), replica.member(), replica.membership()))
         });
         Some(format!(
-            "{:?}, {:?}; the members shall be {target} and are {:?}",
+            "{:?}, {:?}; the target members are {target}, the current ones {:?}",
             change.goal,
             change.attempt.get(),
             leaders.max_by_key(|(term, ..)| *term)
@@ -292,7 +292,7 @@ impl MembershipChanges {
                 {
                     servers.update_each(&[id], |server| server.disk.set_corrupt(false));
                     self.coverage.record_path("disks_readmitted");
-                    self.env.print_event(|| format!("node {id} is admitted again"));
+                    self.env.print_event(|| format!("node {id} is readmitted"));
                     return false;
                 }
                 if !accepted && is_known {

@@ -9,14 +9,13 @@ pub(super) fn describe_problems(servers: &Servers) -> Vec<String> {
     let keys = servers.partitions().into_iter().chain([PartitionKey::META]);
     let leaderless = keys.filter(|key| servers.leader(*key).is_none());
     let mut descriptions: Vec<String> = leaderless
-        .map(|key| format!("; nobody leads {key:?}: {}", describe_replicas(servers, key)))
+        .map(|key| format!("; no leader for {key:?}: {}", describe_replicas(servers, key)))
         .collect();
     let newest = servers.newest_image().map(|image| image.offset);
     let behind = servers.running().filter(|(_, node)| Some(node.broker.node().image().offset) < newest);
-    descriptions.extend(
-        behind
-            .map(|(id, _)| format!("; behind: {}", describe_node_metadata(servers, id, PartitionKey::META))),
-    );
+    descriptions.extend(behind.map(|(id, _)| {
+        format!("; stale metadata: {}", describe_node_metadata(servers, id, PartitionKey::META))
+    }));
     descriptions
 }
 
@@ -27,9 +26,9 @@ pub(super) fn describe_replicas(servers: &Servers, key: PartitionKey) -> String 
     let descriptions = running.map(|(id, server, node)| {
         let host = node.host.borrow();
         let corrupt = server.disk.is_corrupt();
-        let Some(replica) = host.replica(key) else { return format!("node {id} has none") };
+        let Some(replica) = host.replica(key) else { return format!("node {id} has no replica") };
         format!(
-            "node {id} ({:?}, leads: {}, asleep: {}, damaged: {corrupt}) knows {:?}",
+            "node {id} ({:?}, leads: {}, hibernating: {}, corrupt: {corrupt}) has {:?}",
             replica.term(),
             replica.is_leader(),
             replica.is_hibernating(),
@@ -42,12 +41,12 @@ pub(super) fn describe_replicas(servers: &Servers, key: PartitionKey) -> String 
 /// How far a node is with the metadata, and what that says of a partition.
 pub(super) fn describe_node_metadata(servers: &Servers, id: NodeId, key: PartitionKey) -> String {
     let Some(running) = servers.node(id) else {
-        return format!("node {id} does not run");
+        return format!("node {id} is not running");
     };
     let node = running.broker.node();
     let image = node.image();
     format!(
-        "node {id} is registered: {}, has the metadata up to {}, which says {:?}; {}",
+        "node {id} is registered: {}, has the metadata up to {}, with the assignment {:?}; {}",
         node.membership.is_registered(),
         image.offset,
         image.assignment(key),

@@ -154,7 +154,7 @@ impl Servers {
     pub(super) fn stop_if_power_cut(&mut self, id: NodeId) -> bool {
         let powerless = self.get_mut(id).filter(|server| server.disk.files().is_power_cut());
         let Some(policy) = powerless.and_then(|server| server.disk.take_power_cut()) else { return false };
-        self.env.print_event(|| format!("node {id} loses its power"));
+        self.env.print_event(|| format!("node {id} loses power"));
         self.auditor.on_power_cut(id);
         self.stop(id, policy)
     }

@@ -28,7 +28,7 @@ fn assert_deterministic(seeds: u64) {
         );
         traces.insert(first.trace_hash);
     }
-    assert_eq!(traces.len() as u64, seeds, "every seed does something else");
+    assert_eq!(traces.len() as u64, seeds, "different seeds must produce different traces");
 }
 
 #[test]

@@ -23,7 +23,7 @@ fn assert_schedules_pass(seeds: u64) -> Totals {
     let totals = campaign.run(|| (), |_, _| ());
     assert!(totals.failures.is_empty(), "{}", totals.failures.values().map(describe).collect::<String>());
     assert_eq!(totals.schedules, seeds);
-    assert!(totals.acknowledged > seeds * 50, "clients were served: {}", totals.acknowledged);
+    assert!(totals.acknowledged > seeds * 50, "too few acknowledged batches: {}", totals.acknowledged);
     totals
 }
 
@@ -36,7 +36,7 @@ fn six_schedules_pass() {
 #[ignore = "long; `make test-all` runs it"]
 fn short_campaign_passes_and_covers_rare_paths() {
     let totals = assert_schedules_pass(24);
-    assert!(totals.faults.len() > 8, "faults took effect: {:?}", totals.faults);
+    assert!(totals.faults.len() > 8, "too few kinds of faults took effect: {:?}", totals.faults);
     for path in [
         "elections_won",
         "read_gate_retries",
@@ -54,11 +54,11 @@ fn short_campaign_passes_and_covers_rare_paths() {
 fn regression_schedules_pass() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("regressions");
     let paths: Vec<_> = std::fs::read_dir(folder)
-        .expect("the folder is there")
+        .expect("the regressions directory exists")
         .map(|entry| entry.expect("an entry").path())
         .filter(|path| path.extension().is_some_and(|extension| extension == "toml"))
         .collect();
-    assert!(!paths.is_empty(), "regressions are kept");
+    assert!(!paths.is_empty(), "no regression plans found");
     std::thread::scope(|threads| {
         for path in &paths {
             threads.spawn(move || {
@@ -80,11 +80,8 @@ fn checker_finds_stale_reads_when_read_gate_is_disabled() {
             run(&plan, OutputMode::Quiet).findings.first().map(|finding| finding.rule.clone())
         })
         .collect();
-    assert!(rules.len() >= 8, "most schedules notice: {rules:?}");
+    assert!(rules.len() >= 8, "too few schedules found a stale read: {rules:?}");
     // OFFSET_OUT_OF_RANGE for a position that another replica has is as wrong as an old end.
     let stale_read_rules = ["stale-read", "false-empty", "end-went-back", "wrong-code"];
-    assert!(
-        rules.iter().all(|rule| stale_read_rules.contains(&&**rule)),
-        "and they see lies about the end: {rules:?}"
-    );
+    assert!(rules.iter().all(|rule| stale_read_rules.contains(&&**rule)), "unexpected rules: {rules:?}");
 }

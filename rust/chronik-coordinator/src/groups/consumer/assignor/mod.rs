@@ -170,7 +170,7 @@ mod tests {
             for (id, subscription) in &mut input.members {
                 subscription.previous_target = targets[id].clone();
             }
-            prop_assert_eq!(uniform::assign(&input), targets, "nothing moves without a reason");
+            prop_assert_eq!(uniform::assign(&input), targets, "a second run must move no partition");
         }
     }
 }

@@ -155,7 +155,10 @@ mod tests {
         let targets = assign(&input);
         assert_eq!(targets.values().map(Partitions::len).collect::<Vec<_>>(), [2, 2, 2]);
         for id in ["a", "b"] {
-            assert!(targets[id].is_subset(&input.members[id].previous_target), "{id} got nothing new");
+            assert!(
+                targets[id].is_subset(&input.members[id].previous_target),
+                "{id} must not gain a partition"
+            );
         }
     }
 

@@ -106,11 +106,11 @@ fn send_and_check(node: &mut Node, frame: Bytes) -> bool {
             true
         }
         Ok(None) => {
-            assert_eq!(header.map(|header| header.api), Ok(ApiKey::Produce), "only acks=0 has no answer");
+            assert_eq!(header.map(|header| header.api), Ok(ApiKey::Produce), "only acks=0 has no response");
             true
         }
         Err(CloseReason::CannotRespond(reason)) => {
-            assert!(!reason.contains("encoded"), "an answer that cannot be encoded");
+            assert!(!reason.contains("encoded"), "a response could not be encoded");
             false
         }
         Err(_) => false,
@@ -130,7 +130,7 @@ fn assert_response_decodes(header: &RequestHeader, response: Bytes) {
         };
     }
     for_each_api!(of_api);
-    panic!("{} is in the table and has no message", header.api)
+    panic!("{} is in the API table but has no message type", header.api)
 }
 
 /// Whatever came before, a new topic can be written to and read from, and no replica has stopped.

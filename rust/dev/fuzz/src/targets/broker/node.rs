@@ -91,8 +91,8 @@ impl Node {
     pub(super) fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         let frame = request_frame(version, 7, None, request).expect("a small request encodes");
         let response = self.send_frame(Bytes::from(frame.concat()).slice(4..));
-        let response = response.expect("the connection stays open").expect("there is an answer");
-        decode_response::<R>(Bytes::from(response.concat()), version).expect("the answer decodes").1
+        let response = response.expect("the connection stays open").expect("the request has a response");
+        decode_response::<R>(Bytes::from(response.concat()), version).expect("the response decodes").1
     }
 
     /// # Panics
@@ -117,7 +117,7 @@ impl Node {
             }
             let progressed = self.run_until_idle();
             if !progressed {
-                assert!(self.time.now_ms.get() < deadline_ms, "a request was not answered in bounded time");
+                assert!(self.time.now_ms.get() < deadline_ms, "a request did not complete in bounded time");
                 self.advance_time(if steps < FINE_STEPS { FINE_STEP_MS } else { COARSE_STEP_MS });
                 steps += 1;
             }
@@ -140,7 +140,7 @@ impl Node {
             }
             progressed = true;
         }
-        panic!("the node does not come to rest");
+        panic!("the node never becomes idle");
     }
 
     fn run_once(&mut self) -> bool {
@@ -155,7 +155,7 @@ impl Node {
         if self.host.borrow().is_dirty() {
             progressed = true;
             let output = self.host.borrow_mut().turn(self.time.now_ms.get());
-            assert!(output.messages.is_empty(), "a cluster of one has nobody to talk to");
+            assert!(output.messages.is_empty(), "a single node must not send peer messages");
             self.broker.announce_leader_changes();
         }
         progressed || self.time.has_tasks()

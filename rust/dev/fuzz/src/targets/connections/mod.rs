@@ -40,8 +40,9 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let runtime = runtime.expect("a runtime without sockets needs no more than memory");
     if input.byte() & 1 == 1 {
         let bytes = input.rest();
-        let handshake =
-            with_memory_limit("a hello", CONNECTION_BYTES, || runtime.block_on(read_peer_handshake(bytes)));
+        let handshake = with_memory_limit("a peer handshake", CONNECTION_BYTES, || {
+            runtime.block_on(read_peer_handshake(bytes))
+        });
         return FuzzOutcome::accepted_if(handshake.is_ok());
     }
     let (reading, writing) = (Pace::from_input(&mut input), Pace::from_input(&mut input));
@@ -136,16 +137,16 @@ impl ExpectedOutcome {
     }
 
     fn check(&self, end: &str, started: &[Bytes], written: &[u8]) {
-        assert!(self.frames.starts_with(started), "requests started that nobody sent, or in another order");
-        assert!(self.responses.starts_with(written), "answers that nobody asked for, or in another order");
+        assert!(self.frames.starts_with(started), "unexpected or reordered requests");
+        assert!(self.responses.starts_with(written), "unexpected or reordered responses");
         if let Some(error) = self.frame_error {
             // Whether a request that closes was answered before the bad length was seen depends on the pace.
             assert!(end == error.to_string() || self.closes, "{end}, not {error}");
             return;
         }
-        assert_eq!(written.len(), self.responses.len(), "answers are missing; ended: {end}");
+        assert_eq!(written.len(), self.responses.len(), "responses are missing; ended: {end}");
         let expected = if self.closes {
-            "told to"
+            "closed by the script"
         } else if self.partial {
             "timed out after"
         } else {
@@ -171,7 +172,10 @@ impl EchoService {
         let class = request_class(&frame);
         let others_are_produces = self.running.borrow().iter().all(|other| *other == RequestClass::Produce);
         let alone = self.running.borrow().is_empty();
-        assert!(alone || (class == RequestClass::Produce && others_are_produces), "a request was overtaken");
+        assert!(
+            alone || (class == RequestClass::Produce && others_are_produces),
+            "only Produce requests may run concurrently"
+        );
         self.started.borrow_mut().push(frame.clone());
         self.running.borrow_mut().push(class);
         let running = Rc::clone(&self.running);
@@ -187,9 +191,9 @@ impl EchoService {
             })
             .await;
             let position = running.borrow().iter().position(|other| *other == class);
-            running.borrow_mut().remove(position.expect("it runs"));
+            running.borrow_mut().remove(position.expect("the request is running"));
             match frame.first() {
-                Some(&CLOSE) => Err(CloseReason::CannotRespond("told to")),
+                Some(&CLOSE) => Err(CloseReason::CannotRespond("closed by the script")),
                 Some(&NO_RESPONSE) => Ok(None),
                 _ => Ok(Some(vec![frame])),
             }

@@ -65,8 +65,8 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         Ok(log) => check_recovered_log(log, &disk, &config, &written, &corrupted),
         Err(error) => {
             let expected = matches!(error, LogError::Corrupt { .. });
-            assert!(expected, "a damaged log says that it is corrupt, not: {error}");
-            assert!(corrupted.any(), "a power cut alone does not spoil a log: {error}");
+            assert!(expected, "expected a corruption error, got: {error}");
+            assert!(corrupted.any(), "a power loss alone must not corrupt a log: {error}");
             FuzzOutcome::Rejected
         }
     }
@@ -99,13 +99,13 @@ fn write_log(input: &mut Input<'_>, disk: &MemDisk, config: &Arc<LogConfig>) -> 
     for position in 0..input.below(ENTRIES_MAX) as u64 {
         let index = Index(position + 1);
         let entry = build_entry(input, index, &log);
-        log.append(std::slice::from_ref(&entry)).expect("there is room");
+        log.append(std::slice::from_ref(&entry)).expect("the disk has free space");
         written.entries.push(Entry { base_offset: entry_offset(&log, index), ..entry });
         let action = input.byte();
         if action & 0b1 != 0 {
             let commit = Index(index.0.min(1 + u64::from(action)));
             let hard = HardState { term: Term(2), vote: 1, commit };
-            log.set_hard_state(hard, true).expect("there is room");
+            log.set_hard_state(hard, true).expect("the disk has free space");
             pending_recorded = written.synced;
         }
         if action & 0b110 == 0b110 {
@@ -122,7 +122,7 @@ fn write_log(input: &mut Input<'_>, disk: &MemDisk, config: &Arc<LogConfig>) -> 
 }
 
 fn open_log(disk: &MemDisk, config: &Arc<LogConfig>) -> PartitionLog {
-    PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(config)).expect("an undamaged log opens")
+    PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(config)).expect("an intact log opens")
 }
 
 fn build_entry(input: &mut Input<'_>, index: Index, log: &PartitionLog) -> Entry {
@@ -142,13 +142,13 @@ fn build_entry(input: &mut Input<'_>, index: Index, log: &PartitionLog) -> Entry
 }
 
 fn entry_offset(log: &PartitionLog, index: Index) -> Offset {
-    log.offset_after_index(index.prev()).expect("the entry before is there")
+    log.offset_after_index(index.prev()).expect("the previous entry exists")
 }
 
 /// What a replica does about old records: log start to the middle, a snapshot at a boundary, old segments away.
 fn apply_retention(log: &mut PartitionLog, synced: Index) {
     let middle = Offset((log.log_start().0 + log.log_end().0) / 2);
-    log.set_log_start(middle).expect("there is room");
+    log.set_log_start(middle).expect("the disk has free space");
     if let Some(index) = log.next_snapshot_boundary(log.first_index().prev()).filter(|index| *index <= synced)
     {
         let snapshot = Snapshot {
@@ -160,7 +160,7 @@ fn apply_retention(log: &mut PartitionLog, synced: Index) {
             state_machine: Bytes::from_static(b"state"),
             prefix: Bytes::new(),
         };
-        log.save_snapshot(&snapshot).expect("there is room");
+        log.save_snapshot(&snapshot).expect("the disk has free space");
     }
     log.drop_segments_below_log_start().expect("the disk works");
     log.run_snapshot_jobs().expect("the disk works");
@@ -183,7 +183,7 @@ fn check_recovered_log(
     }
     let entries = entries.expect("what was recovered can be read");
     records.expect("what was recovered can be read");
-    assert!(last <= written.last(), "{last} is more than was written");
+    assert!(last <= written.last(), "recovered index {last} was never written");
     for entry in &entries {
         assert_eq!(Some(entry), written.entries.get(entry.index.0 as usize - 1));
     }

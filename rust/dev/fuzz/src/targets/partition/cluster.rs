@@ -115,7 +115,7 @@ impl Cluster {
             settings: TopicSettings::default(),
             state_machine: None,
         };
-        host.create_replica(spec).expect("what a crash leaves can be opened");
+        host.create_replica(spec).expect("the log opens after a crash");
         target.host = Some(host);
     }
 
@@ -280,7 +280,7 @@ impl Cluster {
                 return;
             }
         }
-        panic!("the cluster does not come to rest");
+        panic!("the cluster never becomes idle");
     }
 
     /// Lets time pass, settling after each tick.
@@ -323,7 +323,7 @@ impl Cluster {
             progressed = true;
         }
         let stopped = host.replica(KEY).and_then(|replica| replica.stop_reason());
-        assert_eq!(stopped, None, "a replica stopped, and no disk failed");
+        assert_eq!(stopped, None, "a replica stopped without a disk failure");
         self.complete_reads(node);
         progressed
     }
@@ -349,7 +349,7 @@ impl Cluster {
     /// Gives a message to its node, through the codec.
     fn deliver(&mut self, envelope: InFlightMessage) {
         let bytes = Bytes::from(envelope.message.encode().concat());
-        let message = ReplicaMessage::decode(bytes).expect("own messages decode");
+        let message = ReplicaMessage::decode(bytes).expect("our own messages decode");
         if let Some(host) = &mut self.nodes[envelope.to].host {
             host.on_message(node_id(envelope.from), KEY, message);
         }
@@ -384,7 +384,7 @@ impl Cluster {
     pub(super) fn describe(&self) -> String {
         let views = self.nodes.iter().map(|node| node.host.as_ref().map(|host| host.view(KEY)));
         format!(
-            "{} produces, {} reads open; {:?}",
+            "{} produces, {} reads pending; {:?}",
             self.produces.len(),
             self.reads.len(),
             views.collect::<Vec<_>>()
@@ -453,7 +453,7 @@ fn to_outcome(result: Result<chronik_replica::Appended, AppendError>) -> AppendO
     match result {
         Ok(appended) => AppendOutcome::Acknowledged(appended.base_offset.0),
         Err(AppendError::TimedOut | AppendError::NotEnoughReplicasAfterAppend) => AppendOutcome::Unknown,
-        Err(AppendError::InvalidBatch) => panic!("a batch of ours was called invalid"),
+        Err(AppendError::InvalidBatch) => panic!("a valid batch was rejected as invalid"),
         Err(_) => AppendOutcome::Rejected,
     }
 }
@@ -475,15 +475,15 @@ fn encode_batch(batch: Batch) -> BytesMut {
 
 fn decode_records(bytes: Bytes) -> Vec<(i64, u32)> {
     let batch = BatchView::parse(bytes).expect("the log holds batches");
-    batch.verify_checksum().expect("nobody changed the batch");
+    batch.verify_checksum().expect("the checksum is valid");
     let is_control = batch.header().attributes.is_control();
-    let records = batch.records().expect("the batch is plain");
+    let records = batch.records().expect("the batch is uncompressed");
     let number = |value: &[u8]| match value.first_chunk() {
         Some(number) if !is_control => u32::from_be_bytes(*number),
         _ => MARKER,
     };
     records
-        .map(|record| record.expect("the batch is ours"))
+        .map(|record| record.expect("our own records decode"))
         .map(|record| (record.offset.0, number(&record.value.unwrap_or_default())))
         .collect()
 }

@@ -138,7 +138,7 @@ fn heal_and_check(cluster: &mut Cluster, model: &mut Model) {
     cluster.heal();
     let deadline_ms = cluster.now_ms() + RECOVERY_TIMEOUT_MS;
     while !cluster.has_converged() {
-        assert!(cluster.now_ms() < deadline_ms, "healed, and still not done: {}", cluster.describe());
+        assert!(cluster.now_ms() < deadline_ms, "no convergence after healing: {}", cluster.describe());
         cluster.advance_ticks(1);
         collect_results(cluster, model);
     }
@@ -166,7 +166,11 @@ fn end_all_transactions(cluster: &mut Cluster, model: &mut Model, deadline_ms: u
             }
             cluster.advance_ticks(1);
             collect_results(cluster, model);
-            assert!(cluster.now_ms() < deadline_ms, "healed, and ends nothing: {}", cluster.describe());
+            assert!(
+                cluster.now_ms() < deadline_ms,
+                "no marker is written after healing: {}",
+                cluster.describe()
+            );
             end = model.transactions.last_end(producer).unwrap_or(end);
         }
     }
@@ -184,7 +188,7 @@ fn produce_until_acknowledged(cluster: &mut Cluster, model: &mut Model, deadline
                 return;
             }
         }
-        assert!(cluster.now_ms() < deadline_ms, "healed, and takes no batch: {}", cluster.describe());
+        assert!(cluster.now_ms() < deadline_ms, "no batch is accepted after healing: {}", cluster.describe());
         cluster.advance_ticks(4);
     }
 }
@@ -236,17 +240,17 @@ mod tests {
         let mut cluster = Cluster::new(NODES, 2_000, Faults::default());
         let mut model = Model::default();
         cluster.advance_ticks(30);
-        let leader = cluster.leader().expect("a quiet partition has a leader");
+        let leader = cluster.leader().expect("a healthy partition has a leader");
         let mut records = 0;
         for (producer, commit) in [(0, true), (1, false), (2, true)] {
-            let batch = model.next_transactional_batch(producer, 2).expect("no end is under way");
+            let batch = model.next_transactional_batch(producer, 2).expect("no marker is pending");
             cluster.produce(leader, batch);
             cluster.run_until_idle();
             collect_results(&mut cluster, &mut model);
             assert_eq!(
                 cluster.read_local(1, model.observed_offsets()).committed.len(),
                 records,
-                "it is open"
+                "the records of an open transaction are hidden"
             );
             let end = model.transactions.decide(producer, commit);
             cluster.write_marker(leader, end);

@@ -120,7 +120,10 @@ impl Model {
         let sent = &mut self.sent[number as usize];
         match outcome {
             AppendOutcome::Acknowledged(offset) => {
-                assert!(sent.offset.is_none_or(|known| known == offset), "{sent:?} is now at {offset}, too");
+                assert!(
+                    sent.offset.is_none_or(|known| known == offset),
+                    "{sent:?} was also acknowledged at {offset}"
+                );
                 sent.offset = Some(offset);
                 self.observed.end = self.observed.end.max(offset + sent.batch.count as i64);
             }
@@ -152,10 +155,17 @@ impl Model {
         self.observed.stable = self.observed.stable.max(read.stable);
         for (offset, number) in &read.committed {
             let is_allowed = self.transaction_decision(*number).is_none_or(|commit| commit == Some(true));
-            assert!(is_allowed, "batch {number} at {offset} is shown, and its transaction is not committed");
+            assert!(
+                is_allowed,
+                "batch {number} at {offset} is visible, but its transaction is not committed"
+            );
         }
         let offsets: Vec<i64> = read.content.iter().map(|(offset, _)| *offset).collect();
-        assert_eq!(offsets, (read.log_start..read.end).collect::<Vec<_>>(), "a gap, or more than the end");
+        assert_eq!(
+            offsets,
+            (read.log_start..read.end).collect::<Vec<_>>(),
+            "the offsets have a gap or exceed the high watermark"
+        );
         self.observed.end = self.observed.end.max(read.end);
         self.observed.log_start = self.observed.log_start.max(read.log_start);
         for (offset, number) in &read.content {
@@ -178,7 +188,7 @@ impl Model {
         };
         let expected: LogContent =
             read.content.iter().copied().filter(|(_, number)| is_visible(*number)).collect();
-        assert_eq!(read.committed, expected, "what was committed is not what is shown");
+        assert_eq!(read.committed, expected, "the visible records differ from the committed ones");
     }
 
     /// The content that all replicas agree on in the end.
@@ -199,8 +209,8 @@ impl Model {
                 at += run;
                 continue;
             }
-            assert_eq!(run, batch.count, "batch {number} at {offset} is not whole, or there twice");
-            assert!(rejections < attempts, "batch {number} was refused and is at {offset}");
+            assert_eq!(run, batch.count, "batch {number} at {offset} is incomplete or duplicated");
+            assert!(rejections < attempts, "batch {number} was rejected but is at {offset}");
             assert!(
                 acknowledged_at.is_none_or(|acknowledged_at| acknowledged_at == *offset),
                 "batch {number} is at {offset}, not {acknowledged_at:?}"

@@ -59,7 +59,7 @@ impl UserWrites {
     /// Either may be seen first, the refusal or the record.
     fn check_value(&self, client: &Client, value: &Text) {
         if self.rejected.borrow().contains(value) && self.stored.borrow().contains(value) {
-            client.report_violation(&format!("{value} was refused and is in the log"));
+            client.report_violation(&format!("{value} was rejected but is in the log"));
         }
     }
 }
@@ -111,7 +111,7 @@ impl UserSession<'_> {
             client.workload.observations.record_path("logins_refused");
             if *user != User::Changing {
                 client.report_violation(&format!(
-                    "node {node} refuses a password that has never changed: {code}"
+                    "node {node} rejected a password that has never changed: {code}"
                 ));
             }
             return None;
@@ -144,7 +144,7 @@ impl UserSession<'_> {
             };
             if is_wrong {
                 client.report_violation(&format!(
-                    "node {node} answers {user:?} with {code} for {}",
+                    "node {node} responded to {user:?} with {code} for {}",
                     topic.name
                 ));
             }

@@ -22,7 +22,7 @@ pub(super) fn check_failure_detection(
         is_considered_dead |= !node.broker.node().view(|view| view.is_alive(blackholed));
         if node.has_missed_peer_timeout(blackholed, since_us, now_us) {
             violation =
-                Some(format!("node {id} takes node {blackholed} for alive, silent since {since_us} us"));
+                Some(format!("node {id} considers node {blackholed} alive, blackholed since {since_us} us"));
         }
     }
     if is_considered_dead {
