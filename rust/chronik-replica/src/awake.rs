@@ -1,7 +1,8 @@
-//! The replicas of a host that want ticks, and which of them get the next one.
+//! Tracks which replicas of a host are awake (not hibernating), and which of them receive the next tick.
 //!
-//! While a node is away or comes back, all groups that it belongs to are awake. Heartbeats and campaigns of thousands
-//! that nobody uses would take the processor from the few that clients wait for, so their time runs more slowly.
+//! When a node goes down or comes back, all groups that it belongs to wake up. The heartbeats and elections
+//! of thousands of unused groups would take CPU time from the few groups that clients are waiting for. Idle
+//! replicas therefore skip ticks while many replicas are awake, which slows down their Raft timers.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use chronik_wire::types::PartitionKey;
 use crate::config::HostConfig;
 use crate::limits;
 
-/// Replicas that want ticks, each with the number of them that it is to miss first.
+/// The replicas that need ticks, each with the number of ticks to skip before it receives the next one.
 #[derive(Debug, Default)]
 pub(crate) struct AwakeReplicas(BTreeMap<PartitionKey, usize>);
 
@@ -31,7 +32,7 @@ impl AwakeReplicas {
         self.0.remove(&key);
     }
 
-    /// A tick came: who gets it.
+    /// Counts one tick of the host and returns the replicas that receive it.
     pub(crate) fn take_due(&mut self) -> Vec<PartitionKey> {
         let mut due = Vec::new();
         for (key, ticks_to_skip) in &mut self.0 {
@@ -43,13 +44,15 @@ impl AwakeReplicas {
         due
     }
 
-    /// Of how many ticks an idle replica gets one. Its heartbeats must still be in time for a member that gets all.
+    /// Returns `n` such that an idle replica receives every `n`th tick. The result is capped so that the
+    /// heartbeats of an idle leader still arrive within the election timeout of a follower that receives
+    /// every tick.
     pub(crate) fn idle_tick_interval(&self, config: &HostConfig) -> usize {
         let max_interval = config.election_ticks.saturating_sub(1) / config.heartbeat_ticks.max(1);
         self.0.len().div_ceil(limits::IDLE_REPLICAS_PER_TICK_MAX).min(max_interval).max(1)
     }
 
-    /// A replica that has had its tick is idle, and misses the next ones if it is one of many.
+    /// Makes an idle replica that has just been ticked skip the following ticks, if many replicas are awake.
     pub(crate) fn slow_down(&mut self, key: PartitionKey, config: &HostConfig) {
         let interval = self.idle_tick_interval(config);
         self.0.entry(key).and_modify(|ticks_to_skip| *ticks_to_skip = interval - 1);

@@ -1,36 +1,36 @@
-//! What replication needs of a record batch. The layout itself is `chronik-wire`'s.
+//! Extracts the fields of a record batch that replication needs. `chronik-wire` defines the batch format.
 //!
-//! Base offset and leader epoch lie outside the batch's CRC, so the leader sets them in place. Everything else
-//! belongs to the producer and is never touched.
+//! The base offset and the leader epoch are not covered by the batch's CRC, so the leader sets them in place.
+//! All other bytes stay as the producer sent them.
 
 use bytes::Bytes;
 use chronik_wire::batch::{BatchHeader, BatchView, ControlMarker, EndTransaction};
 
 use crate::producers::{ProducerBatch, SequenceRange, TransactionMarker};
 
-/// What a batch says.
+/// The fields of a record batch that determine its offsets and its effect on producer state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BatchFields {
-    /// Offset of the last record, counted from the first.
+    /// Offset of the last record, relative to the base offset.
     pub(crate) last_offset_delta: i32,
-    /// Largest timestamp, in milliseconds.
+    /// Largest record timestamp, in milliseconds.
     pub(crate) timestamp_ms: i64,
-    /// What it says about its producer.
     pub(crate) effect: ProducerEffect,
 }
 
-/// What a batch changes in what is known of its producer.
+/// How a batch changes the partition's producer state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ProducerEffect {
-    /// Nothing: it has no producer that counts.
+    /// No change. The batch is neither idempotent nor transactional, or it is a control batch other than a
+    /// transaction marker.
     Nothing,
     /// Records of an idempotent or transactional producer.
     Records(ProducerBatch),
-    /// The end of a transaction.
+    /// A commit or abort marker.
     TransactionEnd(TransactionMarker),
 }
 
-/// Reads bytes that must be exactly one batch; `None` if they are not.
+/// Parses the fields of a batch. Returns `None` unless the bytes are exactly one batch with a valid header.
 pub(crate) fn parse_fields(batch: &[u8]) -> Option<BatchFields> {
     let header = BatchHeader::parse(batch).ok()?;
     if header.size_bytes() != batch.len() || header.last_offset_delta < 0 {
@@ -53,7 +53,8 @@ fn data_batch_effect(header: &BatchHeader) -> ProducerEffect {
     ProducerEffect::Records(ProducerBatch { producer, epoch, sequences, transactional })
 }
 
-/// A control batch of any other kind ends nothing. It is small: a copy costs nothing.
+/// Returns the effect of a control batch; only a transaction marker has one. Control batches are small, so
+/// the copy is cheap.
 fn control_batch_effect(batch: &[u8]) -> ProducerEffect {
     let view = BatchView::parse(Bytes::copy_from_slice(batch)).ok();
     match view.and_then(|view| EndTransaction::read(&view)) {

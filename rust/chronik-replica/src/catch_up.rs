@@ -1,7 +1,30 @@
-//! Followers that are sent entries from the disk: only so many at a time, and the others wait for their turn.
+//! Limits how many lagging followers the leaders of one host catch up from disk at the same time.
 //!
-//! Raft sends a window of appends to whoever lags. With thousands of groups behind at once, after a disk was lost, none
-//! would get anywhere. A group with nothing to do but wait for its follower's turn sleeps meanwhile.
+//! Raft sends a full window of appends to every follower that lags. After a disk is replaced, thousands of
+//! groups lag at once. Their windows together would overflow the send queue to that node, and no follower
+//! would make progress. A follower therefore needs one of the host's *catch-up slots* before its leader reads
+//! entries for it from disk. Entries that are still cached in memory are sent without a slot.
+//!
+//! For example, when node 3 returns with an empty disk:
+//!
+//! 1. Its replicas respond to their leaders, and Raft wants to read the entries that they lack. Before a
+//!    leader passes a response to Raft, it checks [`CatchUp::may_read`] (see
+//!    `replica/raft_member/replication`).
+//! 2. The first [`CATCH_UP_FOLLOWERS_MAX`](limits::CATCH_UP_FOLLOWERS_MAX) followers each get a slot. They
+//!    share one [window](CatchUp::window) of appends in flight.
+//! 3. For the other followers, the storage reports the log as temporarily unavailable, and they join the
+//!    waiting set.
+//! 4. A follower releases its slot when it has the whole log. While others are waiting, it also loses the
+//!    slot after [`CATCH_UP_SLOT_MS`](limits::CATCH_UP_SLOT_MS), or if nothing was read for it for
+//!    [`CATCH_UP_IDLE_TIMEOUT_MS`](limits::CATCH_UP_IDLE_TIMEOUT_MS).
+//! 5. In every turn and on every tick, the host grants the free slots to waiting followers, round-robin.
+//!    Their leaders resume sending without waiting for another response.
+//!
+//! A waiting follower that sends a ReadIndex request gets the next free slot, because a client is waiting to
+//! read there. The metadata group does not need a free slot. A group may hibernate while an [unadmitted
+//! replica](crate::VoterStatus::Learner) waits for a slot; granting the slot wakes the leader.
+//!
+//! Tests: `tests/catch_up.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,27 +32,29 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::limits;
 
-/// A follower, and the group that it lags in.
+/// Identifies a lagging follower by its partition and node.
 type LaggingFollower = (PartitionKey, NodeId);
 
-/// When a follower's turn began, and when it was last sent entries.
+/// A follower's catch-up slot: when it was granted, and when entries were last read for the follower.
 #[derive(Clone, Copy, Debug)]
 struct CatchUpSlot {
     granted_ms: u64,
     last_read_ms: u64,
 }
 
-/// Whose turn it is, among the followers of all groups led on a host, and who waits.
+/// The catch-up slots of a host and the followers that wait for one, across all groups that the host leads.
 #[derive(Debug, Default)]
 pub(crate) struct CatchUp {
     slots: BTreeMap<LaggingFollower, CatchUpSlot>,
     waiting: BTreeSet<LaggingFollower>,
-    /// Who is next, or was.
+    /// Where the round-robin search for the next waiting follower starts: the follower that was last granted
+    /// a slot or prioritized.
     cursor: Option<LaggingFollower>,
 }
 
 impl CatchUp {
-    /// Whether entries may be read from the disk for this follower. The cluster's metadata never waits.
+    /// Whether the leader may read entries from disk for this follower now. A follower without a slot may
+    /// take a free one only if no other follower is waiting. The metadata group may always take one.
     pub(crate) fn may_read(&self, key: PartitionKey, follower: NodeId, now_ms: u64) -> bool {
         match self.slots.get(&(key, follower)) {
             Some(slot) => self.waiting.is_empty() || now_ms < slot.granted_ms + limits::CATCH_UP_SLOT_MS,
@@ -37,13 +62,14 @@ impl CatchUp {
         }
     }
 
-    /// Appends that a follower may have in flight while they come from the disk. Such followers share one window:
-    /// a window each is more than the queue to their node takes.
+    /// Returns the maximum number of appends in flight to a follower that catches up from disk. These
+    /// followers share one window, because a full window for each would overflow the send queue to their
+    /// node.
     pub(crate) fn window(&self) -> usize {
         limits::APPEND_MESSAGES_IN_FLIGHT_MAX.div_ceil(self.slots.len().max(1))
     }
 
-    /// Entries were read for it.
+    /// Records that entries were read from disk for the follower, which takes a slot if it has none.
     pub(crate) fn on_read(&mut self, key: PartitionKey, follower: NodeId, now_ms: u64) {
         let slot = self
             .slots
@@ -52,36 +78,40 @@ impl CatchUp {
         slot.last_read_ms = now_ms;
     }
 
-    /// It wanted entries, and it was not its turn, or is no longer.
+    /// Records that a disk read for the follower was denied. The follower loses its slot, if it has one, and
+    /// joins the waiting set.
     pub(crate) fn on_read_denied(&mut self, key: PartitionKey, follower: NodeId) {
         self.slots.remove(&(key, follower));
         self.waiting.insert((key, follower));
     }
 
-    /// It holds everything, or is not to be sent any more.
+    /// Releases the follower's slot or removes it from the waiting set, because it has caught up or needs no
+    /// more entries from disk.
     pub(crate) fn release(&mut self, key: PartitionKey, follower: NodeId) {
         self.slots.remove(&(key, follower));
         self.waiting.remove(&(key, follower));
     }
 
-    /// Whether it waits for its turn, and will be sent entries without asking again.
+    /// Whether the follower is waiting for a slot. Once it gets one, the leader sends it entries without
+    /// waiting for a message from it.
     pub(crate) fn is_waiting(&self, key: PartitionKey, follower: NodeId) -> bool {
         self.waiting.contains(&(key, follower))
     }
 
-    /// Whether anybody waits.
+    /// Whether any follower is waiting for a slot.
     pub(crate) fn has_waiting_followers(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// Somebody reads at this follower: if it waits, it is next.
+    /// Gives the next free slot to this follower if it is waiting. Called when a client wants to read from
+    /// the follower.
     pub(crate) fn prioritize(&mut self, key: PartitionKey, follower: NodeId) {
         if self.is_waiting(key, follower) {
             self.cursor = Some((key, follower));
         }
     }
 
-    /// The group is led elsewhere, or gone.
+    /// Removes all followers of a group that this host no longer leads.
     pub(crate) fn forget(&mut self, key: PartitionKey) {
         self.slots.retain(|(other, _), _| *other != key);
         let range = (key, NodeId(i32::MIN))..=(key, NodeId(i32::MAX));
@@ -91,13 +121,15 @@ impl CatchUp {
         }
     }
 
-    /// The node is down. Its groups hear of it when it comes back.
+    /// Removes all followers on a node that is down. Their leaders are notified when the node comes back, and
+    /// then start again.
     pub(crate) fn forget_node(&mut self, node: NodeId) {
         self.slots.retain(|(_, other), _| *other != node);
         self.waiting.retain(|(_, other)| *other != node);
     }
 
-    /// Gives the next one its turn, if there is room. Those who are silent for too long lose theirs.
+    /// Grants a free slot to the next waiting follower and returns that follower. If all slots are taken,
+    /// first revokes those that have been unused for too long.
     pub(crate) fn grant_next_slot(&mut self, now_ms: u64) -> Option<LaggingFollower> {
         if self.waiting.is_empty() {
             return None;
@@ -134,7 +166,7 @@ mod tests {
         PartitionKey { partition: PartitionIndex(partition), ..PartitionKey::META }
     }
 
-    /// As raft asks: entries are read if they may be.
+    /// Simulates a read by Raft for the follower of `partition`. Returns whether the read was allowed.
     fn try_read(catch_up: &mut CatchUp, partition: i32, now_ms: u64) -> bool {
         let is_allowed = catch_up.may_read(key(partition), FOLLOWER, now_ms);
         if is_allowed {

@@ -1,10 +1,13 @@
-//! The running checksum of a replica's applied entries.
+//! Maintains the running checksum of a replica's applied entries. Replicas compare it to detect logs that
+//! have diverged (see `replica/divergence`).
 //!
-//! It is a function of the applied entries only, and is stored in snapshots, so retention and compaction do not affect
-//! it. Each entry contributes its term and the CRC that the log already has for it; no payload is read again.
+//! The checksum depends only on the applied entries and is stored in snapshots, so retention and compaction
+//! do not affect it. Each entry contributes its term, its kind and the CRC that the log already has for it;
+//! no payload is read again.
 //!
-//! A snapshot written at level 1 has no checksum. It is then unknown until the next
-//! [`RestartChecksum`](crate::entry::Control::RestartChecksum) entry, at which all replicas begin again from zero.
+//! A snapshot written at cluster level 1 has no checksum. The checksum is then unknown until the next
+//! [`RestartChecksum`](crate::entry::Control::RestartChecksum) entry, at which all replicas restart it from
+//! zero.
 
 use std::collections::VecDeque;
 
@@ -15,28 +18,29 @@ use crate::limits;
 /// The checksum of a log up to and including one entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Checkpoint {
-    /// The entry, which is committed.
+    /// Index of the last entry covered. That entry is committed.
     pub index: Index,
-    /// The checksum.
     pub checksum: u64,
 }
 
-/// The checksum at the applied index, and at some indexes before it.
+/// The log checksum at the applied index and at a limited number of earlier indexes.
 #[derive(Debug)]
 pub(crate) struct LogChecksum {
     applied: Index,
     current: Option<u64>,
-    /// The checksums at the indexes just before `applied`, oldest first. A replica can be ahead of a peer's checkpoint.
+    /// The checksums at the indexes just before `applied`, oldest first. They are needed because this replica
+    /// may have applied past the index of a peer's checkpoint.
     recent: VecDeque<u64>,
 }
 
 impl LogChecksum {
-    /// The checksum of a log without entries.
+    /// Returns the checksum of a log without entries.
     pub(crate) fn empty() -> LogChecksum {
         LogChecksum::restored(Index::ZERO, Some(0))
     }
 
-    /// The checksum that the snapshot at `applied` holds.
+    /// Restores the checksum from a snapshot taken at `applied`. `current` is `None` if the snapshot has no
+    /// checksum.
     pub(crate) fn restored(applied: Index, current: Option<u64>) -> LogChecksum {
         LogChecksum { applied, current, recent: VecDeque::new() }
     }
@@ -53,17 +57,17 @@ impl LogChecksum {
         self.current = Some(mix(mix(previous, entry.term.0), contents));
     }
 
-    /// Begins again from zero, with the entry that was added last.
+    /// Resets the checksum at the applied index to zero.
     pub(crate) fn restart(&mut self) {
         self.current = Some(0);
     }
 
-    /// The checksum at the applied index, if it is known.
+    /// Returns the checksum at the applied index, if it is known.
     pub(crate) fn current(&self) -> Option<u64> {
         self.current
     }
 
-    /// The checksum at `index`, if that entry is applied and recent.
+    /// Returns the checksum at `index`, if that entry was applied recently enough for it to be known.
     pub(crate) fn at(&self, index: Index) -> Option<u64> {
         match usize::try_from(self.applied.0.checked_sub(index.0)?).ok()? {
             0 => self.current,
@@ -71,7 +75,7 @@ impl LogChecksum {
         }
     }
 
-    /// The checkpoint at `index`, or at the applied index if that is lower.
+    /// Returns the checkpoint at `index`, or at the applied index if that is lower.
     pub(crate) fn checkpoint(&self, index: Index) -> Option<Checkpoint> {
         let index = index.min(self.applied);
         self.at(index).map(|checksum| Checkpoint { index, checksum })
@@ -83,8 +87,9 @@ impl LogChecksum {
     }
 }
 
-/// A bijection of `state` for any `input`, so equal later entries never cancel a difference. Snapshots store the result:
-/// changing this function requires a new cluster level.
+/// Mixes `input` into `state`. For a fixed `input` this is a bijection of `state`, so equal later entries
+/// never cancel an earlier difference. Snapshots store the result, so changing this function requires a new
+/// cluster level.
 fn mix(state: u64, input: u64) -> u64 {
     (state ^ input).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29)
 }

@@ -1,7 +1,8 @@
-//! What the replicated state knows about compaction: the plan in force, and when the next one may drop tombstones.
+//! The replicated part of log compaction: the current compaction plan, and the timing of tombstone removal.
 //!
-//! A plan is decided by a leader and applied as an entry; when each replica carries it out is its own affair, since the
-//! result does not depend on it. The state says what is to be carried out, the log how far this replica is.
+//! The leader proposes a plan as a control entry, so all replicas apply the same plan at the same index. Each
+//! replica then executes it in the background at its own pace; the result does not depend on when it does.
+//! This state records what must be compacted, and each replica's log records what has been compacted.
 
 use bytes::BytesMut;
 use chronik_log::compaction::{CompactionPlan, CompactionRules};
@@ -11,14 +12,15 @@ use chronik_wire::types::Offset;
 
 use crate::limits;
 
-/// Everything below an offset was compacted by a plan of that time.
+/// Starts the `delete.retention.ms` period of the tombstones below the offset `below`: a plan from wall-clock
+/// time `since_ms` covered them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct TombstoneMark {
     below: Offset,
     since_ms: i64,
 }
 
-/// Part of the replicated state.
+/// The current compaction plan and the tombstone mark. Part of the replicated state, and stored in snapshots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CompactionState {
     current_plan: Option<CompactionPlan>,
@@ -26,13 +28,13 @@ pub(crate) struct CompactionState {
 }
 
 impl CompactionState {
-    /// The plan in force.
+    /// Returns the most recently applied plan, if any.
     pub(crate) fn current_plan(&self) -> Option<CompactionPlan> {
         self.current_plan
     }
 
-    /// Applies a decision, whose leader's clock said `now_ms`. One that does not reach as far as its predecessor is an
-    /// echo.
+    /// Applies a plan that the leader proposed at wall-clock time `now_ms`. A plan that repeats the current
+    /// one, or covers less, is stale and is ignored.
     pub(crate) fn apply(&mut self, plan: CompactionPlan, now_ms: i64) {
         let is_stale = |current: CompactionPlan| {
             plan.up_to < current.up_to || plan.tombstones_below < current.tombstones_below || plan == current
@@ -46,8 +48,9 @@ impl CompactionState {
         }
     }
 
-    /// Tombstones below this offset were compacted long enough ago for everybody to have read them. They stay at least
-    /// `delete_retention_ms`, and as long again if the next plan comes late.
+    /// Returns the offset below which tombstones may be removed, because consumers have had
+    /// `delete_retention_ms` to read them since they were first compacted. Only one mark is tracked at a
+    /// time, so tombstones that are compacted after the current mark can be kept about twice as long.
     fn tombstones_below(&self, now_ms: i64, rules: &CompactionRules) -> Offset {
         let current_limit = self.current_plan.map_or(Offset::ZERO, |plan| plan.tombstones_below);
         let limit_ms = i64::try_from(rules.delete_retention_ms).unwrap_or(i64::MAX);
@@ -55,8 +58,9 @@ impl CompactionState {
         expired_mark.map_or(current_limit, |mark| current_limit.max(mark.below))
     }
 
-    /// The plan to propose now, if there is reason for one. `limit`: where transactions may still be open, or members
-    /// do not hold the log yet.
+    /// Returns the plan that the leader should propose now, if there are more records to compact or
+    /// tombstones to remove. The plan does not reach beyond `limit`, above which transactions may still be
+    /// open or ISR members may lack entries.
     pub(crate) fn next_plan(
         &self,
         log: &PartitionLog,
@@ -93,7 +97,7 @@ impl CompactionState {
         current.filter(removes_tombstones).map(|plan| CompactionPlan { tombstones_below, ..plan })
     }
 
-    /// Whether this replica's log has carried out the plan in force.
+    /// Whether this replica's log has been compacted according to the current plan.
     pub(crate) fn is_plan_executed(&self, log: &PartitionLog) -> bool {
         let covers = |compacted: CompactedInfo, plan: &CompactionPlan| {
             compacted.up_to >= plan.up_to && compacted.tombstones_below >= plan.tombstones_below
@@ -125,7 +129,7 @@ impl CompactionState {
     }
 }
 
-/// Appends a plan's fields.
+/// Appends the encoded plan to `out`.
 pub(crate) fn encode_plan(plan: &CompactionPlan, out: &mut BytesMut) {
     put_varlong(out, plan.up_to.0);
     put_varlong(out, plan.tombstones_below.0);

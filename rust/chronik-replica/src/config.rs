@@ -1,4 +1,5 @@
-//! What a host and a replica are told at birth: timing, durability, voters, topic settings, test faults.
+//! The configuration of a host and its replicas: timing, durability, voters, topic settings and injected
+//! faults. Also defines the [`StateMachine`] trait.
 
 use std::sync::Arc;
 
@@ -9,92 +10,99 @@ use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
 use crate::limits;
 
-/// When entries count as persisted. The order of a turn is the same in all modes.
+/// Determines when written entries count as persisted. The steps of a turn have the same order in all modes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncMode {
-    /// Synced inside the turn: for disks whose sync is instant.
+    /// Logs are synced inside the turn. For disks whose sync is instant, such as the in-memory disk.
     Inline,
-    /// A [`SyncJob`](crate::SyncJob) leaves the turn and comes back by `on_synced`: for files with fsync.
+    /// A turn returns a [`SyncJob`](crate::SyncJob), which the I/O layer runs and reports with `on_synced`.
+    /// For files with durability `fsync`.
     Deferred,
-    /// Persisted once written: durability `os`.
+    /// Entries count as persisted once they are written. For durability `os`.
     Never,
 }
 
 impl SyncMode {
-    /// The log settings that fit this mode: it alone says whether a log syncs, now and when settings change. A log
-    /// that waits for a sync that never comes keeps every file it closes open; one that stops syncing strands the
-    /// promises that wait for the next sync.
+    /// Returns `log` with its `fsync` flag set to match this mode. The mode alone decides whether a log
+    /// syncs, also when the log settings change later. A log that expected syncs but got none would keep the
+    /// files of all closed segments open. A log that stopped syncing would never release the votes and
+    /// acknowledgements that wait for the next sync.
     pub(crate) fn log_config(self, log: Arc<LogConfig>) -> Arc<LogConfig> {
         let fsync = self != SyncMode::Never;
         if log.fsync == fsync { log } else { Arc::new(LogConfig { fsync, ..LogConfig::clone(&log) }) }
     }
 }
 
-/// Whether the read gate is in force.
+/// Whether the read gate is enabled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum GateMode {
-    /// Every claim about the end of the log passes a barrier.
+    /// Every read that depends on the end of the log waits at the read gate.
     #[default]
     On,
-    /// Requests pass at once. Exists so that tests can show that they fail without the gate.
+    /// Requests pass immediately, so reads can be stale. Exists to show that a test detects stale reads.
     Off,
 }
 
-/// Faults a test can plant. The default plants none.
+/// Faults that a test can inject. The default injects none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Faults {
-    /// The read gate.
     pub gate: GateMode,
 }
 
-/// What the promises of a node's disk are worth to the groups it has replicas of.
+/// Whether the votes and acknowledgements of a replica count toward a quorum. This depends on the history of
+/// its disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum VoterStatus {
-    /// The disk holds everything this node ever promised: its votes and acknowledgements count.
+    /// The disk has every vote and acknowledgement that was ever given under this identity, so new ones
+    /// count.
     #[default]
     Voter,
-    /// The disk may be younger than promises made under this node's id. It follows and serves reads; it never votes or
-    /// campaigns, and nothing it says counts towards a quorum: a vote of its former incarnation may still be under way,
-    /// and an acknowledgement of this one would let a leader commit what the candidate of that vote does not hold.
+    /// An unadmitted replica: its disk may lack votes and acknowledgements that were given under this node's
+    /// id, for example because the disk was replaced. The replica follows the leader and serves reads, but
+    /// never votes or campaigns, and its responses count toward no quorum.
+    ///
+    /// A vote given from the previous disk may still be in flight. If this replica's acknowledgements
+    /// counted, a leader could commit entries that the candidate of that vote does not have.
     Learner,
 }
 
-/// Settings of all replicas of one node on one shard.
+/// Settings shared by all replicas of one node on one shard.
 #[derive(Clone, Debug)]
 pub struct HostConfig {
-    /// This node.
     pub node: NodeId,
-    /// A random number drawn when the process started; makes read contexts unique over restarts.
+    /// A random number drawn when the process starts. It keeps ReadIndex request ids and contexts unique
+    /// across restarts.
     pub incarnation: u64,
-    /// Seed of the election timeouts.
+    /// Seed from which the election timeouts are derived.
     pub seed: u64,
-    /// Interval of `on_tick` in milliseconds.
+    /// Interval between calls of `on_tick`, in milliseconds.
     pub tick_ms: u64,
-    /// Ticks without a leader before an election; the actual wait is up to twice as long.
+    /// Minimum number of ticks without a message from a leader before an election. The randomized timeout is
+    /// up to twice as long.
     pub election_ticks: usize,
     /// Ticks between a leader's heartbeats; less than `election_ticks`.
     pub heartbeat_ticks: usize,
-    /// Longest time a request waits in the read gate, in milliseconds.
+    /// Maximum time that a request waits at the read gate, in milliseconds.
     pub gate_cap_ms: u64,
-    /// Quiet ticks after which a group stops ticking; 0 keeps groups awake for ever.
+    /// Number of ticks without activity after which a group hibernates; 0 disables hibernation.
     pub hibernate_after_ticks: usize,
-    /// When entries count as persisted.
     pub sync: SyncMode,
-    /// Free space below which appends are refused, in bytes: what is left is for raft's own records.
+    /// Free disk space below which produce requests are rejected, in bytes. The remainder is reserved for
+    /// Raft's own writes and for the metadata and coordinator partitions.
     pub disk_reserve_bytes: u64,
-    /// Bytes of recent entries that the logs of this shard keep in memory together.
+    /// Maximum total size of the recent entries that the logs of this shard cache in memory, in bytes.
     pub tail_bytes_max: usize,
     /// Size of the chunks in which a larger snapshot is transferred, in bytes; at most
     /// [`limits::SNAPSHOT_CHUNK_BYTES_MAX`].
     pub snapshot_chunk_bytes: usize,
-    /// Largest snapshot that is sent at level 1, which has no chunks, in bytes.
+    /// Largest snapshot that is sent at cluster level 1, where snapshots cannot be chunked, in bytes.
     pub snapshot_message_bytes_max: usize,
-    /// Planted faults.
     pub faults: Faults,
 }
 
 impl HostConfig {
-    /// Fast timing for tests: tick 10 ms, election after 150-300 ms, heartbeat 30 ms, synced inside the turn.
+    /// Returns a configuration with fast timing for tests: 10 ms ticks, a 150-300 ms election timeout, 30 ms
+    /// heartbeats and inline syncs.
     pub fn for_test(node: NodeId) -> HostConfig {
         HostConfig {
             node,
@@ -114,38 +122,39 @@ impl HostConfig {
         }
     }
 
-    /// Shortest time without a leader before an election, in milliseconds.
+    /// Returns the minimum election timeout, in milliseconds.
     pub(crate) fn election_timeout_ms(&self) -> u64 {
         self.election_ticks as u64 * self.tick_ms
     }
 
-    /// How long a round may stay unanswered before it is sent again, and how long a refused one rests.
+    /// Returns how long the read gate waits for a ReadIndex response before its first retry, which is also
+    /// its backoff after a rejection. This is two heartbeat intervals, within fixed bounds.
     pub(crate) fn round_timeout_ms(&self) -> u64 {
         let heartbeats_ms = 2 * self.tick_ms * self.heartbeat_ticks as u64;
         heartbeats_ms.clamp(limits::ROUND_TIMEOUT_MS_MIN, limits::ROUND_TIMEOUT_MS_MAX)
     }
 }
 
-/// Topic settings a replica acts on; replaceable while it runs.
+/// The topic settings that affect a replica. They can be replaced while it runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicSettings {
-    /// Members that must have persisted an `acks=all` batch, and must be in sync before it is appended; all of them in
-    /// a group that has fewer.
+    /// `min.insync.replicas`: the ISR size required to append an `acks=all` batch, and the number of members
+    /// that must persist the batch before it is acknowledged. It is capped at the size of the group.
     pub min_insync_replicas: usize,
-    /// How long a member may lag before it leaves the in-sync set, in milliseconds.
+    /// How long a member may lag before it leaves the ISR, in milliseconds.
     pub replica_lag_max_ms: u64,
-    /// Age at which records may be dropped, in milliseconds; `None` keeps them.
+    /// Age at which records may be deleted, in milliseconds; `None` for no limit.
     pub retention_ms: Option<u64>,
-    /// Size above which old records may be dropped, in bytes; `None` keeps them.
+    /// Log size above which old records may be deleted, in bytes; `None` for no limit.
     pub retention_bytes: Option<u64>,
-    /// The log is compacted by these rules; `None` leaves it as it is.
+    /// The compaction settings; `None` if the topic is not compacted.
     pub compaction: Option<CompactionRules>,
-    /// How long an unused producer id is remembered, in milliseconds.
+    /// How long the state of an unused producer id is kept, in milliseconds.
     pub producer_expiry_ms: u64,
 }
 
 impl Default for TopicSettings {
-    /// Kafka's defaults.
+    /// Returns Kafka's defaults.
     fn default() -> Self {
         TopicSettings {
             min_insync_replicas: 1,
@@ -158,52 +167,55 @@ impl Default for TopicSettings {
     }
 }
 
-/// A replicated state machine on a partition. Applied batches reach it in order, exactly once per incarnation; it must
-/// be deterministic. Producer (idempotence) state is built in and not a machine.
+/// A state machine that is replicated on a partition, such as the metadata controller or a coordinator. It
+/// receives committed batches in log order, exactly once per incarnation, and must be deterministic. Producer
+/// (idempotence) state is built into the replica and does not use this trait.
 pub trait StateMachine {
-    /// Applies one committed batch, whose first record has `base_offset`: records, and also the control batches that
-    /// end transactions.
+    /// Applies one committed batch whose first record has `base_offset`. This includes the control batches
+    /// that end transactions.
     ///
     /// # Errors
-    /// The batch does not decode. The replica then stops and takes no further snapshot: another replica may have
-    /// applied the batch, so skipping it would make their states differ.
+    /// The batch cannot be decoded. The replica then stops and takes no further snapshot: another replica may
+    /// have applied the batch, so skipping it would make their states differ.
     fn apply(&mut self, batch: &Bytes, base_offset: Offset, index: Index) -> Result<(), StateMachineError>;
-    /// The whole state, so that `restore` on another replica continues identically.
+    /// Serializes the whole state. After `restore` of these bytes, another replica must behave identically.
     fn snapshot(&self) -> Bytes;
-    /// Replaces the whole state.
+    /// Replaces the whole state with a snapshot.
     ///
     /// # Errors
-    /// The bytes are not a snapshot of this machine; the replica then stops.
+    /// The bytes are not a snapshot of this state machine. The replica then stops.
     fn restore(&mut self, snapshot: &Bytes) -> Result<(), StateMachineError>;
 }
 
-/// Why a machine could not decode a batch or a snapshot. The bytes have passed their checksum, so this is not
-/// corruption, and a copy from another replica would not help.
+/// Why a state machine could not decode a batch or a snapshot. The bytes have passed their checksum, so this
+/// is not corruption, and a copy from another replica would not help.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}; start this node with the release that wrote the data, or a later one")]
 pub struct StateMachineError(pub String);
 
-/// Everything a replica is created from.
+/// The parameters for creating or opening a replica.
 pub struct ReplicaSpec {
-    /// The partition, which names the raft group.
+    /// The partition, which also identifies the Raft group.
     pub key: PartitionKey,
-    /// The voters that the group began with; the same on every node, for ever. Who belongs to it now is in the log.
+    /// The initial voters of the group. The list is the same on every node and never changes; later
+    /// membership changes are in the log.
     pub voters: Vec<NodeId>,
-    /// Which member on this node the replica is: 0 for one that the group began with.
+    /// The [generation](crate::MemberId::generation) of the member that this replica is; 0 for an initial
+    /// member.
     pub generation: u32,
-    /// The member that this node's disk would be if its group took it in place of a lost one. Only for a group whose
-    /// members follow from their disks; there the replica becomes that member once the group calls it so.
+    /// The generation that this replica takes on if the group admits its disk as the replacement of a lost
+    /// one. Set only for the metadata group, whose generations are derived from disk ids. The replica
+    /// switches to it once a message or a membership change refers to it by that generation.
     pub successor: Option<u32>,
-    /// What the promises of this replica are worth; `None` for what those of the node are.
+    /// Whether this replica's votes and acknowledgements count; `None` uses the status of the node.
     pub voter_status: Option<VoterStatus>,
-    /// The voter that campaigns at once when its log is empty.
+    /// The voter that campaigns as soon as its replica is opened, so that a new group gets a leader without
+    /// waiting for an election timeout.
     pub designated: NodeId,
-    /// Directory on the disk.
+    /// The log's directory on the node's disk.
     pub dir: String,
-    /// Log settings.
     pub log: Arc<LogConfig>,
-    /// Topic settings.
     pub settings: TopicSettings,
-    /// A replicated state machine, where there is one.
+    /// The state machine of a metadata or coordinator partition; `None` for an ordinary topic.
     pub state_machine: Option<Box<dyn StateMachine>>,
 }

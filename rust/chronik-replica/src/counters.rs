@@ -1,26 +1,25 @@
-//! Counters of one node's replicas: the proof that a path was taken, read by tests and metrics.
+//! Event counters of one node's replicas. Metrics export them, and tests use them to verify that a code path
+//! was taken.
 //!
-//! Counters are shared by all shards of a node and only ever rise. Nothing here decides anything.
+//! The counters are shared by all shards of a node and only increase. They never influence the behaviour of a
+//! replica.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A number that only rises.
+/// A monotonic counter that can be shared between threads.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 
 impl Counter {
-    /// Adds one.
     pub fn increment(&self) {
         self.add(1);
     }
 
-    /// Adds `count`.
     pub fn add(&self, count: u64) {
         self.0.fetch_add(count, Ordering::Relaxed);
     }
 
-    /// The present value.
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -28,14 +27,14 @@ impl Counter {
 
 macro_rules! counters {
     ($($(#[$meta:meta])* $name:ident),* $(,)?) => {
-        /// What the replicas of one node have done since the process started.
+        /// Counts the events of one node's replicas since the process started.
         #[derive(Debug, Default)]
         pub struct ReplicaCounters {
             $($(#[$meta])* pub $name: Counter,)*
         }
 
         impl ReplicaCounters {
-            /// Every counter by name.
+            /// Returns the value of every counter, by name.
             pub fn to_map(&self) -> BTreeMap<String, u64> {
                 BTreeMap::from([$((stringify!($name).to_owned(), self.$name.get()),)*])
             }
@@ -44,59 +43,61 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Barrier rounds this node started for its own waiters, at leaders and followers.
+    /// ReadIndex rounds that this node started for its own read gates, as leader or follower.
     read_gate_rounds,
-    /// Requests that entered the gate and could not pass at once.
+    /// Requests that entered the read gate and could not pass immediately.
     read_gate_waits,
-    /// Requests that passed the gate.
+    /// Requests that passed the read gate.
     read_gate_passes,
-    /// Requests that ran out of time in the gate.
+    /// Requests that timed out at the read gate, or found it full.
     read_gate_timeouts,
-    /// Rounds that failed or got lost and whose waiters moved to another round.
+    /// ReadIndex rounds that were rejected, timed out or were cancelled by a leader change. Their requests
+    /// move to the next round.
     read_gate_retries,
-    /// Requests that were let through without a barrier because a test switched the gate off.
+    /// Requests that passed without a ReadIndex round because a test disabled the read gate.
     read_gate_bypasses,
-    /// Barrier answers with an unknown id or context, which are ignored.
+    /// ReadIndex responses that were ignored because their request id or context is not in flight.
     barrier_answers_ignored,
-    /// Barrier requests of other nodes that this node answered as leader with an index.
+    /// ReadIndex requests from other nodes to which this node, as leader, responded with a commit index.
     barriers_served,
-    /// Barrier requests of other nodes that this node refused.
+    /// ReadIndex requests from other nodes that this node rejected.
     barriers_refused,
-    /// Barrier requests that waited for the leader's own term to commit.
+    /// ReadIndex requests that had to wait until the leader committed an entry of its own term.
     barriers_parked,
-    /// Read contexts handed to raft.
+    /// Calls of Raft's `read_index`, one per read context.
     read_index_calls,
     /// Batches proposed.
     appends_proposed,
-    /// Batches refused or failed.
+    /// Batches that were rejected or failed.
     appends_failed,
-    /// Repeated idempotent batches that got their original offset.
+    /// Duplicate batches of idempotent producers, which get the offset of the original.
     duplicate_batches,
-    /// Repeated markers of transactions that had ended.
+    /// Duplicate markers for transactions that had already ended.
     duplicate_markers,
-    /// Appends answered with an open fate: not known to be committed in time, or when leadership was lost.
+    /// Appends that failed with an unknown outcome: they were not known to be committed by their deadline, or
+    /// after leadership was lost.
     appends_timed_out,
-    /// Appends that were committed, but in time on fewer members than `min.insync.replicas`.
+    /// Appends that were committed, but not confirmed on `min.insync.replicas` members in time.
     appends_short,
-    /// Proposed batches in whose place a new leader committed something else.
+    /// Proposed batches that were overwritten by the entries of a new leader.
     appends_replaced,
-    /// Batches, waiting or proposed, whose leader here found itself deposed.
+    /// Batches that were queued or proposed when their replica lost leadership.
     appends_at_deposed_leader,
-    /// Readers in the gate of a leader that found itself deposed.
+    /// Requests that were waiting at the read gate when their replica lost leadership.
     reads_at_deposed_leader,
-    /// Entries applied.
+    /// Raft entries applied.
     entries_applied,
-    /// Elections won here.
+    /// Elections won by this node.
     elections_won,
-    /// Leaderships lost here.
+    /// Times a replica on this node lost leadership.
     leaderships_lost,
-    /// Elections started here.
+    /// Elections started by this node.
     campaigns,
-    /// Ticks that partitions did not get, because too many of them waited for a turn.
+    /// Ticks that a host skipped because too many of its replicas were still waiting for a turn.
     ticks_skipped,
-    /// Leaderships handed over on request.
+    /// Leadership transfers started by this node.
     leader_transfers,
-    /// Times the entries of another leader replaced the end of a log here.
+    /// Times the end of a log was truncated and replaced by the entries of another leader.
     log_truncations,
     /// Raft snapshots sent.
     snapshots_sent,
@@ -104,68 +105,70 @@ counters! {
     snapshots_installed,
     /// Chunks of Raft snapshots sent.
     snapshot_chunks_sent,
-    /// Times a follower requested chunks of a snapshot again, because they did not arrive.
+    /// Times a follower requested snapshot chunks again because they did not arrive.
     snapshot_chunk_retries,
     /// Snapshots that were not stored or not sent because of their size.
     snapshots_too_large,
-    /// Compactions that took their place in a log here.
+    /// Compactions that completed and were installed in their log.
     compactions,
-    /// Pieces of a compacted log sent to members that begin with it.
+    /// Chunks of a log's compacted prefix sent to followers that need it to install a snapshot.
     prefix_pieces_sent,
-    /// Replicas opened, with what their logs hold read.
+    /// Replicas opened after the recovery of their log.
     replicas_opened,
     /// Replicas stopped by a storage fault or a broken invariant.
     replicas_stopped,
-    /// Appends refused because the disk is full, and raft appends of a leader that were not stepped for the same
-    /// reason.
+    /// Writes that were rejected or postponed because the disk is full, including Raft appends that a
+    /// follower dropped.
     disk_full_refusals,
-    /// Times a replica that had met a full disk could write again.
+    /// Times a replica could write again after its disk had been full.
     disk_full_recoveries,
     /// Leadership transfers that this node started because its disk is full.
     disk_full_transfers,
-    /// Logs opened with a torn tail, which was cut.
+    /// Logs whose torn tail was truncated when they were opened.
     torn_tails_cut,
-    /// Closed segments that got an index file.
+    /// Closed segments for which an index file was written.
     segments_indexed,
-    /// Closed segments that were not read when their log was opened, since an index file describes them.
+    /// Closed segments that were not scanned when their log was opened, because they have an index file.
     segments_unread,
-    /// Closed segments that were read beside the log later, and are whole.
+    /// Closed segments that a background task scanned and found intact.
     segments_checked,
-    /// Index files that were damaged or did not fit, so that opening the log read the segment.
+    /// Index files that were corrupt or did not match their segment, so that the segment was scanned when the
+    /// log was opened.
     index_files_refused,
-    /// Logs not opened and reads not answered because persisted bytes are damaged.
+    /// Failed log opens, failed reads and stopped replicas caused by corrupt data on disk.
     damage_refusals,
     /// Syncs that failed.
     sync_failures,
-    /// Replicas that left this node.
+    /// Replicas removed from this node.
     replicas_removed,
-    /// Times a group went to sleep here.
+    /// Times a replica on this node began to hibernate.
     group_sleeps,
-    /// Times a group woke here.
+    /// Times a replica on this node woke from hibernation.
     group_wakes,
-    /// Messages kept for a group that did not exist yet.
+    /// Messages buffered for a group that did not exist on this node yet.
     early_messages_kept,
-    /// Messages for unknown groups that were dropped because of age or bounds.
+    /// Messages for unknown groups that were dropped because they expired or the buffer was full.
     early_messages_dropped,
     /// Syncs completed.
     syncs,
-    /// Requests for a vote, or to campaign, that this node dropped because its disk is none of the cluster's members.
+    /// Vote requests and `TimeoutNow` messages dropped because the replica may not vote or campaign, usually
+    /// because the cluster has not admitted its disk.
     votes_refused_unknown_directory,
-    /// Answers of members without a vote that this node took as leader; they count for nothing.
+    /// Responses from unadmitted replicas that this node received as leader. They count toward no quorum.
     learner_answers,
-    /// Times a follower behind what is in memory had to wait until others had caught up.
+    /// Times a lagging follower had to wait for a catch-up slot (see `catch_up`).
     catch_up_waits,
-    /// Changes of a group's members applied.
+    /// Membership changes applied.
     member_changes,
-    /// Requests for a vote dropped because their sender left the group.
+    /// Vote requests dropped because their sender is no longer a member of the group.
     votes_refused_left,
-    /// Messages dropped because they were meant for another member on this node.
+    /// Messages dropped because they were addressed to another generation of the member on this node.
     messages_for_another_member,
-    /// Times a replica learned that it left its group.
+    /// Times a replica applied its own removal from its group.
     members_left,
-    /// Times a leader handed over because it is to leave its group.
+    /// Leadership transfers started because a reassignment removes the leader from its group.
     leaders_leaving,
-    /// Times a leader found that a member holds less than it had acknowledged.
+    /// Times a leader found that a member has fewer entries than it had acknowledged.
     progress_lowered,
     /// Times a replica found that its disk lacks synced entries that it had acknowledged.
     acknowledged_entries_lost,

@@ -1,4 +1,5 @@
-//! The replicas of a host that have something to do, and whose turn it is when they are too many for one.
+//! Tracks the replicas of a host that have pending work, and selects them round-robin when there are too many
+//! for one turn.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -7,13 +8,14 @@ use chronik_wire::types::PartitionKey;
 
 use crate::limits;
 
-/// Replicas that wait for a turn.
+/// The replicas that are waiting for a turn.
 #[derive(Debug)]
 pub(crate) struct DirtyReplicas {
     keys: BTreeSet<PartitionKey>,
-    /// Who came last in a turn that could not take all; the next one goes on behind it.
+    /// The last replica selected for a turn that could not process all dirty replicas. The next turn
+    /// continues after it.
     last_taken: PartitionKey,
-    /// Turns until everybody has had one who waited at the last tick.
+    /// The number of turns still needed to process all replicas that were dirty after the last tick.
     backlog_turns: usize,
 }
 
@@ -34,11 +36,12 @@ impl DirtyReplicas {
         self.keys.remove(&key);
     }
 
-    /// Whose turn it is. Of thousands only some: between turns a node shows the others that it is there.
+    /// Removes and returns the replicas for the next turn; the metadata group is always included if it is
+    /// dirty. The number is limited because the node sends heartbeats to its peers only between turns.
     pub(crate) fn take_for_turn(&mut self) -> Vec<PartitionKey> {
         if self.keys.len() <= limits::REPLICAS_PER_TURN_MAX {
             self.backlog_turns = 0;
-            // One by one, so that the set keeps its memory.
+            // Pop the keys one by one, so that the set keeps its allocation.
             return std::iter::from_fn(|| self.keys.pop_first()).collect();
         }
         self.backlog_turns = self.backlog_turns.saturating_sub(1);
@@ -54,12 +57,13 @@ impl DirtyReplicas {
         taken
     }
 
-    /// All replicas have had a tick.
+    /// Records the backlog after the host has ticked its replicas.
     pub(crate) fn on_ticked(&mut self) {
         self.backlog_turns = self.keys.len().div_ceil(limits::REPLICAS_PER_TURN_MAX);
     }
 
-    /// Whether some have not had a turn since that tick, and the next turn cannot take them all.
+    /// Whether the backlog of the last tick has not been processed yet, and more replicas are dirty than one
+    /// turn can process.
     pub(crate) fn has_backlog(&self) -> bool {
         self.backlog_turns > 0 && self.keys.len() > limits::REPLICAS_PER_TURN_MAX
     }

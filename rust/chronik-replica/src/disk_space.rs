@@ -1,16 +1,18 @@
-//! How full a node's disk is, in the steps that decide which member should lead a group.
+//! Classifies the free space of a node's disk into three states, which decide which member should lead a
+//! group (see `replica/full_disk`).
 //!
-//! Members report it to their leader in the `priority` field of their Raft responses. Release 0.1 transmits that field,
-//! ignores it in responses and always sends 0, so the report needs no new cluster level.
+//! Followers report their state to the leader in the `priority` field of their Raft responses. Release 0.1
+//! transmits that field, ignores it in responses and always sends 0, so the report needs no new cluster
+//! level.
 
 use chronik_log::Disk;
 
 use crate::limits;
 
-/// What a disk still accepts; more space compares greater.
+/// Which writes a disk still accepts. A state with more free space compares greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum DiskSpace {
-    /// Even metadata and coordinator partitions are about to be rejected.
+    /// Even writes to metadata and coordinator partitions are about to be rejected.
     Exhausted,
     /// Produce requests are rejected. Metadata and coordinator partitions use the reserve.
     Full,
@@ -37,7 +39,7 @@ impl DiskSpace {
     }
 }
 
-/// The latest measurement of a host's disk.
+/// Holds the latest measurement of the free space on a host's disk.
 #[derive(Debug, Default)]
 pub(crate) struct DiskSpaceMonitor {
     space: DiskSpace,
@@ -51,7 +53,7 @@ impl DiskSpaceMonitor {
         self.space
     }
 
-    /// Measures the disk, unless that was done recently.
+    /// Measures the free space, unless the last measurement is recent.
     pub(crate) fn check(&mut self, disk: &dyn Disk, reserve_bytes: u64, now_ms: u64) {
         if now_ms < self.next_check_ms {
             return;
@@ -61,18 +63,21 @@ impl DiskSpaceMonitor {
         self.update(disk.available_bytes().ok().flatten().unwrap_or(u64::MAX), reserve_bytes);
     }
 
-    /// An append was rejected. The disk counts as full until it has space for one of that size.
+    /// Records that an append was rejected for lack of space. The disk counts as full until it has space for
+    /// an append of that size.
     pub(crate) fn on_rejected(&mut self, bytes: usize) {
         self.rejected_bytes = bytes as u64;
         self.space = self.space.min(DiskSpace::Full);
     }
 
     fn update(&mut self, free_bytes: u64, reserve_bytes: u64) {
-        // Leaving a step takes a quarter more than entering it, so that leadership does not follow every small change.
+        // Hysteresis: leaving a state takes 25 % more free space than the threshold for entering it, so that
+        // small changes do not move leadership back and forth.
         let is_below = |state: DiskSpace, bytes: u64| {
             free_bytes < if self.space <= state { bytes.saturating_add(bytes / 4) } else { bytes }
         };
-        // Twice the limit of the cluster's own partitions: they move before one of their appends fails.
+        // The threshold is twice the limit of the metadata and coordinator partitions, so that their
+        // leadership moves before an append fails.
         self.space = if is_below(DiskSpace::Exhausted, 2 * (reserve_bytes / limits::DISK_RESERVE_DIVISOR)) {
             DiskSpace::Exhausted
         } else if is_below(DiskSpace::Full, reserve_bytes)

@@ -1,28 +1,27 @@
-//! Election timeouts without a random source.
+//! Computes deterministic election timeouts.
 //!
-//! Raft draws its timeout from the thread's random generator, its only randomness. The replica overwrites the
-//! draw after every input with a pure function of seed, group, node, term and attempt, so that a seeded run
-//! repeats exactly and two nodes still differ.
+//! Raft draws its election timeout from the thread's random generator, which is its only source of
+//! randomness. After every input, the replica overwrites that value with a pure function of seed, group,
+//! node, term and attempt. A seeded run is therefore reproducible, and different nodes still get different
+//! timeouts.
 
 use chronik_splitmix::{GAMMA, SplitMix};
 use chronik_wire::types::{NodeId, PartitionKey};
 
-/// What the timeout depends on.
+/// The values from which an election timeout is derived.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TimeoutInput {
-    /// The run's seed.
     pub(crate) seed: u64,
-    /// The raft group.
     pub(crate) key: PartitionKey,
-    /// This node.
     pub(crate) node: NodeId,
-    /// The present term.
     pub(crate) term: u64,
-    /// Elections started here since a leader was last known: two candidates that tied once part ways.
+    /// The number of elections that this replica has started since it last knew a leader. It gives two
+    /// candidates that tied different timeouts for the next attempt.
     pub(crate) attempt: u64,
 }
 
-/// Ticks without a leader after which this replica campaigns: in `[election_ticks, 2 * election_ticks)`.
+/// Returns the number of ticks without a leader after which the replica campaigns, in
+/// `[election_ticks, 2 * election_ticks)`.
 pub(crate) fn timeout_ticks(input: TimeoutInput, election_ticks: usize) -> usize {
     let topic = input.key.topic.0;
     let words = [

@@ -1,10 +1,13 @@
-//! Entries as raft carries them and as the log keeps them, and the control entries of this crate.
+//! Converts between Raft entries and log entries, and defines the control entries of this crate.
 //!
-//! A raft entry without data is a new leader's no-op, one whose context is the control mark is a control entry, one
-//! with the members mark changes who belongs to the group, every other is exactly one record batch. Raft itself never
-//! sees a change of members as one: it would read it with a codec that is not fit for bytes from elsewhere. Control
-//! entries are how facts that must be the same on every replica enter the state: a new log start, the time that
-//! producers are aged by, a decision to compact. Apply never looks at a clock.
+//! The `context` field of a Raft entry marks it as a control entry or a membership change. An unmarked entry
+//! is a no-op if it has no data, and exactly one record batch otherwise. Membership changes are passed to
+//! Raft as normal entries, because Raft would decode a configuration change with its protobuf codec, which is
+//! not safe for bytes from the network.
+//!
+//! Control entries carry the decisions that must be the same on every replica: a new log start offset, the
+//! time by which producers expire, a compaction plan, or a restart of the log checksum. Applying an entry
+//! therefore never reads a clock.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_log::compaction::CompactionPlan;
@@ -23,33 +26,32 @@ const PRODUCER_CLOCK: u8 = 2;
 const COMPACT: u8 = 3;
 const RESTART_CHECKSUM: u8 = 4;
 
-/// Whether a raft entry is a control entry.
 pub(crate) fn is_control(entry: &Entry) -> bool {
     entry.context.as_ref() == CONTROL_MARK
 }
 
-/// Makes a raft entry a control entry.
+/// Marks a Raft entry as a control entry.
 pub(crate) fn mark_control(entry: &mut Entry) {
     entry.context = Bytes::from_static(CONTROL_MARK);
 }
 
-/// Whether a raft entry changes the members of the group.
+/// Whether a Raft entry is a membership change.
 pub(crate) fn is_member_change(entry: &Entry) -> bool {
     entry.context.as_ref() == MEMBER_CHANGE_MARK
 }
 
-/// Makes a raft entry a change of members.
+/// Marks a Raft entry as a membership change.
 pub(crate) fn mark_member_change(entry: &mut Entry) {
     entry.context = Bytes::from_static(MEMBER_CHANGE_MARK);
 }
 
-/// The offset of the first record, if the entry is a batch.
+/// Returns the offset of the first record, if the entry is a record batch.
 pub(crate) fn base_offset(entry: &Entry) -> Option<Offset> {
     let bytes = entry.data.first_chunk().filter(|_| entry.context.is_empty())?;
     Some(Offset(i64::from_be_bytes(*bytes)))
 }
 
-/// A raft entry as the log keeps it. Shares the bytes.
+/// Converts a Raft entry to a log entry without copying its data.
 pub(crate) fn to_log(entry: &Entry) -> LogEntry {
     let kind = match entry {
         entry if is_member_change(entry) => EntryKind::ConfigChange,
@@ -60,7 +62,7 @@ pub(crate) fn to_log(entry: &Entry) -> LogEntry {
     LogEntry::new(Index(entry.index), Term(entry.term), kind, entry.data.clone())
 }
 
-/// A log entry as raft wants it. Shares the bytes.
+/// Converts a log entry to a Raft entry without copying its data.
 pub(crate) fn to_raft(entry: LogEntry) -> Entry {
     let mut out = Entry { index: entry.index.0, term: entry.term.0, data: entry.data, ..Entry::default() };
     match entry.kind {
@@ -71,31 +73,33 @@ pub(crate) fn to_raft(entry: LogEntry) -> Entry {
     out
 }
 
-/// A fact every replica learns at the same index.
+/// The content of a control entry: a decision of the leader that every replica applies at the same index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Control {
-    /// Records below this offset may be dropped and are no longer readable.
+    /// Moves the log start offset. Records below it are no longer readable and may be deleted.
     LogStart(Offset),
-    /// The leader's wall clock, and the time before which unused producers are forgotten, in milliseconds.
+    /// Advances the clock by which producer state expires.
     ProducerClock {
-        /// Now.
+        /// The leader's wall-clock time, in milliseconds.
         now_ms: i64,
-        /// Producers last used before this are forgotten.
+        /// Producers that were last used before this wall-clock time are removed.
         forget_before_ms: i64,
     },
-    /// The log is to be compacted.
+    /// Starts a compaction.
     Compact {
-        /// How far, and which tombstones go.
+        /// How far to compact, and which tombstones to remove.
         plan: CompactionPlan,
-        /// The leader's wall clock, in milliseconds: what was compacted now may be forgotten in time.
+        /// The leader's wall-clock time, in milliseconds. The retention period of newly compacted tombstones
+        /// is measured from it.
         now_ms: i64,
     },
-    /// The log checksum begins again from zero, because a replica does not know it. Requires level 2.
+    /// Resets the log checksum to zero on all replicas, because one of them does not know its checksum.
+    /// Requires cluster level 2.
     RestartChecksum,
 }
 
 impl Control {
-    /// The entry's data.
+    /// Encodes the control entry as the data of a Raft entry.
     pub(crate) fn encode(self) -> Bytes {
         let mut out = BytesMut::with_capacity(24);
         match self {
@@ -118,7 +122,8 @@ impl Control {
         out.freeze()
     }
 
-    /// Reads an entry's data. An unknown control entry stops the replica: to skip it would let replicas differ.
+    /// Decodes the data of a control entry. An unknown kind is an error that stops the replica, because
+    /// skipping the entry would make the replicas' states differ.
     pub(crate) fn decode(data: Bytes) -> Result<Control, DecodeError> {
         let mut reader = Reader::new(data);
         reader.set_context("control entry");
@@ -137,10 +142,10 @@ impl Control {
     }
 }
 
-/// What an entry says that is no batch, for people who look into a log.
+/// Describes an entry that is not a record batch, for tools that dump a log.
 ///
 /// # Errors
-/// Its data does not decode.
+/// The entry's data cannot be decoded.
 pub fn describe_entry(entry: &LogEntry) -> Result<String, DecodeError> {
     let data = entry.data.clone();
     Ok(match entry.kind {

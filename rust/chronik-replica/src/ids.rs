@@ -1,8 +1,9 @@
-//! Members as raft sees them, and ids that are never used twice.
+//! Converts between members and Raft ids, and generates the unique ids that the read gate needs.
 //!
-//! Raft reserves 0 for "nobody" while Kafka's first broker may be 0, so a raft id holds node id + 1. Above it stands
-//! the generation of the member: a replica that left its group and comes back without its data is another member, whom
-//! nobody takes for the one that voted and acknowledged before. This is the only place that knows.
+//! Raft reserves the id 0 for "none", but a Kafka broker id may be 0, so the low 32 bits of a Raft id hold
+//! the node id plus 1. The high 32 bits hold the member's generation. A replica that leaves its group and
+//! returns without its data is therefore a different member, and cannot be confused with the one that voted
+//! and acknowledged entries before. Only this module knows the encoding.
 
 use std::cell::Cell;
 
@@ -10,23 +11,24 @@ use chronik_log::Term;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::{LeaderEpoch, NodeId};
 
-/// One member of a group: one stay on one node.
+/// Identifies a member of a Raft group. A node that rejoins a group without its data is a different member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberId {
-    /// Its node, which is also its address.
+    /// The node that hosts the member, to which its messages are sent.
     pub node: NodeId,
-    /// Tells it from other members that the group has or had on that node. Those the group began with have 0.
+    /// Distinguishes the member from other members that the group has had on the same node. It is 0 for the
+    /// initial members.
     pub generation: u32,
 }
 
 impl MemberId {
-    /// A member that the group began with.
+    /// Returns the id of an initial member of a group, which has generation 0.
     pub fn initial(node: NodeId) -> MemberId {
         MemberId { node, generation: 0 }
     }
 }
 
-/// The raft id of a member. Negative nodes do not exist in a cluster; they map to raft's "nobody".
+/// Returns the Raft id of a member. A negative node id, which no cluster has, maps to `raft::INVALID_ID`.
 pub(crate) fn raft_id(member: MemberId) -> u64 {
     match u64::try_from(member.node.0) {
         Ok(node) => u64::from(member.generation) << 32 | (node + 1),
@@ -34,26 +36,30 @@ pub(crate) fn raft_id(member: MemberId) -> u64 {
     }
 }
 
-/// The member of a raft id; `None` for raft's "nobody" and for ids no member can have.
+/// Returns the member with this Raft id, or `None` for `raft::INVALID_ID` and other ids that encode no
+/// member.
 pub(crate) fn member_of(id: u64) -> Option<MemberId> {
     let node = (id & u64::from(u32::MAX)).checked_sub(1)?;
     let node = NodeId(i32::try_from(node).ok()?);
     Some(MemberId { node, generation: (id >> 32) as u32 })
 }
 
-/// The node of a raft id; `None` for raft's "nobody" and for ids no member can have.
+/// Returns the node of the member with this Raft id, or `None` if the id encodes no member.
 pub(crate) fn node_of(id: u64) -> Option<NodeId> {
     member_of(id).map(|member| member.node)
 }
 
-/// Numbers for barrier requests and read contexts. One source per host: a replica that is removed and created again
-/// must not repeat the numbers of its former incarnation. Nor may a restarted process: an answer to its former
-/// incarnation that is still under way would open a gate of this one with an index from before the request.
+/// Generates unique ids for ReadIndex requests, read contexts and verification guards.
+///
+/// There is one generator per host, so that a replica that is removed and created again does not repeat its
+/// earlier ids. A restarted process must not repeat them either: a delayed response to the previous process
+/// could otherwise let a new request pass the read gate with an index from before that request.
 #[derive(Debug)]
 pub(crate) struct IdGenerator(Cell<u64>);
 
 impl IdGenerator {
-    /// Numbers of the incarnation that drew `incarnation`: two incarnations begin at random places of a circle of 2^64.
+    /// Creates a generator that starts at the random number `incarnation` and wraps at 2^64, so the ids of
+    /// two processes are very unlikely to overlap.
     pub(crate) fn for_incarnation(incarnation: u64) -> IdGenerator {
         if is_injected(Mutant::RoundIdsRepeat) {
             return IdGenerator(Cell::new(0));
@@ -61,7 +67,7 @@ impl IdGenerator {
         IdGenerator(Cell::new(incarnation))
     }
 
-    /// A number this source has never given out.
+    /// Returns an id that this generator has not returned before.
     pub(crate) fn next(&self) -> u64 {
         let mut id = self.0.get().wrapping_add(1);
         if is_injected(Mutant::RoundIdsRepeat) {
@@ -75,8 +81,8 @@ impl IdGenerator {
 /// Length of a read context in bytes.
 pub(crate) const CONTEXT_BYTES: usize = 24;
 
-/// A read context: node, process start, counter. Raft releases a stale read if a context is ever used twice, in
-/// this or in an earlier incarnation of the process, on this or on another node.
+/// Encodes a read context from the node, the incarnation of its process and a unique number. Raft can confirm
+/// a stale read if a context is ever reused, whether by this process, an earlier one or another node.
 pub(crate) fn read_context(node: NodeId, incarnation: u64, number: u64) -> [u8; CONTEXT_BYTES] {
     let mut context = [0; CONTEXT_BYTES];
     context[16..].copy_from_slice(&number.to_be_bytes());
@@ -88,7 +94,8 @@ pub(crate) fn read_context(node: NodeId, incarnation: u64, number: u64) -> [u8; 
     context
 }
 
-/// The counter of a context that this node made in this incarnation of its process; `None` for any other bytes.
+/// Returns the number in a read context that this node created in this incarnation, or `None` for any other
+/// bytes.
 pub(crate) fn context_number(node: NodeId, incarnation: u64, context: &[u8]) -> Option<u64> {
     let context: &[u8; CONTEXT_BYTES] = context.try_into().ok()?;
     let (owner, number) = context.split_at(16);
@@ -96,7 +103,11 @@ pub(crate) fn context_number(node: NodeId, incarnation: u64, context: &[u8]) -> 
     (read_context(node, incarnation, number)[..16] == *owner).then_some(number)
 }
 
-/// Kafka's epoch field holds 31 bits. A group that lived through that many elections stops instead of lying.
+/// Converts a Raft term to a Kafka leader epoch.
+///
+/// # Panics
+/// The term does not fit into the 31 bits of a leader epoch. The panic stops the replica, which would
+/// otherwise report a wrong epoch.
 pub(crate) fn epoch_of(term: Term) -> LeaderEpoch {
     LeaderEpoch(i32::try_from(term.0).expect("a raft term fits Kafka's 31-bit leader epoch"))
 }

@@ -1,24 +1,30 @@
-//! The in-sync set: which members are close enough behind the leader to count for `min.insync.replicas`.
+//! Tracks a leader's in-sync replicas (ISR): the voters that are close enough to the log end to count for
+//! `min.insync.replicas`.
 //!
-//! A member is in sync if it reached the leader's log end within the allowed lag. Under constant load nobody is ever
-//! exactly at the end, so each member has a mark: the log end at some instant. Reaching the mark proves that the member
-//! was caught up at that instant. Whoever was put out has to reach a mark of the time after that. Who may lead is not
-//! decided here but by the raft log alone.
+//! A follower is in sync if it was caught up with the leader's log end at some time within the allowed lag.
+//! Under constant load no follower is ever exactly at the end, so the leader keeps a *mark* per follower: its
+//! own log end at some time, together with that time. When the follower reaches the mark, it counts as caught
+//! up at that time, and gets a new mark. A follower that was expelled must reach a mark that was set after
+//! its return.
+//!
+//! Unlike in Kafka, the ISR does not determine who can be elected leader; Raft decides that from the logs
+//! alone.
 
 use chronik_log::Index;
 use chronik_wire::types::NodeId;
 use smallvec::SmallVec;
 
-/// One member as its leader sees it.
+/// The leader's record of one follower.
 #[derive(Clone, Copy, Debug)]
 struct FollowerState {
     node: NodeId,
-    /// The log end at some instant, and the instant. `None` until an expelled member is heard again.
+    /// The leader's log end at some time, and that time. `None` from when the follower is expelled or
+    /// suspected until it responds again.
     mark: Option<(Index, u64)>,
     caught_up_ms: u64,
     last_contact_ms: u64,
     expelled: bool,
-    /// Its node has fallen silent, and may be there all the same.
+    /// The follower's node is unresponsive, but may still be running.
     suspected: bool,
 }
 
@@ -39,22 +45,23 @@ impl FollowerState {
     }
 }
 
-/// The members of a group other than the leader itself, which is always in sync.
+/// Tracks which followers are in the ISR. The leader itself is always in sync and is not stored.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct IsrTracker {
     members: SmallVec<[FollowerState; 2]>,
-    /// While the group sleeps nobody is heard, and nobody lags.
+    /// Set while the group hibernates. Followers send no responses then, so elapsed time does not count as
+    /// lag.
     paused: bool,
 }
 
 impl IsrTracker {
-    /// A new leader gives everybody a fresh clock.
+    /// Starts tracking for a new leader, which treats all followers as caught up at `now_ms`.
     pub(crate) fn reset(&mut self, others: impl Iterator<Item = NodeId>, log_end: Index, now_ms: u64) {
         self.paused = false;
         self.members = others.map(|node| FollowerState::caught_up(node, log_end, now_ms)).collect();
     }
 
-    /// A member answered, holding everything up to `matched` of the leader's log.
+    /// Records a response from a follower that has the leader's log up to `matched`.
     pub(crate) fn on_progress(&mut self, node: NodeId, matched: Index, log_end: Index, now_ms: u64) {
         let Some(member) = self.members.iter_mut().find(|member| member.node == node) else { return };
         member.last_contact_ms = now_ms;
@@ -72,32 +79,36 @@ impl IsrTracker {
         (member.expelled, member.suspected) = (false, false);
     }
 
-    /// A member got its vote, holding the log but for what is on its way.
+    /// Adds a member that was just promoted to voter. It counts as caught up, because promotion requires that
+    /// it lacks only a few entries.
     pub(crate) fn add_voter(&mut self, node: NodeId, log_end: Index, now_ms: u64) {
         self.remove_voter(node);
         self.members.push(FollowerState::caught_up(node, log_end, now_ms));
     }
 
-    /// A member left the group.
+    /// Stops tracking a member that has left the group.
     pub(crate) fn remove_voter(&mut self, node: NodeId) {
         self.members.retain(|member| member.node != node);
     }
 
-    /// A member certainly went down: it leaves the set now instead of after the lag.
+    /// Removes a follower from the ISR immediately instead of after the allowed lag, for example because its
+    /// node is known to be down.
     pub(crate) fn expel(&mut self, node: NodeId) {
         if let Some(member) = self.members.iter_mut().find(|member| member.node == node) {
             member.expel();
         }
     }
 
-    /// The node of a member has fallen silent: it leaves the set now, and is awaited for the rest of the lag.
+    /// Removes a follower whose node is unresponsive from the ISR immediately. For the rest of the allowed
+    /// lag, it still counts for [`is_in_sync_or_suspected`](Self::is_in_sync_or_suspected).
     pub(crate) fn suspect(&mut self, node: NodeId) {
         if let Some(member) = self.members.iter_mut().find(|member| member.node == node) {
             (member.suspected, member.mark) = (true, None);
         }
     }
 
-    /// The group falls asleep with everybody caught up who is in the set now.
+    /// Stops measuring lag because the group hibernates. Followers that already exceed the allowed lag are
+    /// expelled first.
     pub(crate) fn pause(&mut self, lag_max_ms: u64, now_ms: u64) {
         self.members
             .iter_mut()
@@ -106,7 +117,8 @@ impl IsrTracker {
         self.paused = true;
     }
 
-    /// The group wakes: whoever was in the set starts with a fresh clock.
+    /// Resumes measuring lag after hibernation. Followers that were not expelled count as caught up at
+    /// `now_ms`.
     pub(crate) fn resume(&mut self, now_ms: u64) {
         if std::mem::take(&mut self.paused) {
             for member in self.members.iter_mut().filter(|member| !member.expelled) {
@@ -116,13 +128,13 @@ impl IsrTracker {
         }
     }
 
-    /// Whether a member is in sync.
+    /// Whether a follower is in the ISR.
     pub(crate) fn contains(&self, node: NodeId, lag_max_ms: u64, now_ms: u64) -> bool {
         self.is_in_sync_or_suspected(node, lag_max_ms, now_ms)
             && !self.members.iter().any(|member| member.node == node && member.suspected)
     }
 
-    /// Whether a member is in sync, or would be but for the silence of its node.
+    /// Whether a follower is in the ISR, or would be if its node were not suspected of being down.
     pub(crate) fn is_in_sync_or_suspected(&self, node: NodeId, lag_max_ms: u64, now_ms: u64) -> bool {
         let member = self.members.iter().find(|member| member.node == node);
         member.is_some_and(|member| {
@@ -130,20 +142,21 @@ impl IsrTracker {
         })
     }
 
-    /// Members in sync, the leader not among them.
+    /// Returns the followers in the ISR, without the leader.
     pub(crate) fn iter(&self, lag_max_ms: u64, now_ms: u64) -> impl Iterator<Item = NodeId> + '_ {
         let nodes = self.members.iter().map(|member| member.node);
         nodes.filter(move |node| self.contains(*node, lag_max_ms, now_ms))
     }
 
-    /// How long ago a member was heard, and how long ago it certainly held everything; none of a node that is no
-    /// member.
+    /// Returns the time since a follower's last response and the time since it was last known to be caught
+    /// up. Returns `None` if the node is not tracked.
     pub(crate) fn last_contact_and_lag_ms(&self, node: NodeId, now_ms: u64) -> Option<(u64, u64)> {
         let member = self.members.iter().find(|member| member.node == node)?;
         Some((now_ms.saturating_sub(member.last_contact_ms), now_ms.saturating_sub(member.caught_up_ms)))
     }
 
-    /// Whether a member was heard within `within_ms`, and since it was last expelled.
+    /// Whether a follower has responded within `within_ms`, and since it was last expelled or suspected. Time
+    /// spent in hibernation does not count.
     pub(crate) fn has_responded_within(&self, node: NodeId, within_ms: u64, now_ms: u64) -> bool {
         let member = self.members.iter().find(|member| member.node == node);
         member.is_some_and(|member| {

@@ -1,12 +1,14 @@
-//! One raft member per partition, and the host that drives all members of one shard.
+//! Replicates partitions with Raft: one Raft member per partition, and a host that drives all members on one
+//! shard.
 //!
-//! The raft log is the Kafka log: one record batch is one raft entry, stored once by `chronik-log`. A [`Replica`]
-//! owns raft's `RawNode` and drains its readies in the documented order; a [`Host`] owns the replicas of one node
-//! on one shard and runs them one turn at a time. Inputs (time, messages, sync results, requests) go in, a
-//! [`TurnOutput`] (messages, a sync job) comes out. Claims about the end of the log pass the read gate.
+//! The Raft log is the Kafka log: one record batch is one Raft entry, stored once by `chronik-log`. A
+//! [`Replica`] owns Raft's `RawNode` and processes each `Ready` in the order that Raft documents. A [`Host`]
+//! owns the replicas of one node on one shard and runs them in turns. It takes time, messages, sync results
+//! and requests as inputs, and returns messages and disk jobs in a [`TurnOutput`]. Reads that depend on the
+//! end of the log first wait at the read gate (see `gate`).
 //!
-//! Pure: no sockets, threads, clocks or random source. The same code runs in production, inside a test process and
-//! in a seeded simulation.
+//! The crate uses no sockets, threads, clocks or random source. The same code therefore runs in production,
+//! inside a test process and in the seeded simulation.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 

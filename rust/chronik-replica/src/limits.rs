@@ -1,194 +1,228 @@
-//! Every bound of this crate, in one place. A queue, map, frame or wait that is not named here does not grow.
+//! The limits and fixed timeouts of this crate. Every queue, map, message and wait that could grow without
+//! bound has its limit here.
 
 use chronik_log::limits::{ENTRY_DATA_BYTES_MAX, PREFIX_CHUNK_BYTES_MAX};
 use chronik_wire::limits::{MAX_STATE_BYTES, MAX_STORED_STATE_BYTES};
 
-/// Largest raft append message in bytes, one entry apart that is larger by itself.
+/// Maximum size of a Raft append message, in bytes. A single larger entry is sent in a message of its own.
 pub const APPEND_MESSAGE_BYTES_MAX: u64 = 1024 * 1024;
-/// Append messages a leader may have in flight to one follower, and a shard to all followers that it feeds from the
-/// disk. Raft reads all of them at once, so they are in memory.
+/// Maximum number of append messages in flight to one follower, and in total to the followers that one shard
+/// catches up from disk. Raft reads the entries for the whole window into memory, so this also bounds memory
+/// use.
 pub const APPEND_MESSAGES_IN_FLIGHT_MAX: usize = 32;
-/// Bytes of committed entries handed out by one `ready()`, so that catching up does not hold a whole log in memory.
+/// Maximum bytes of committed entries in one Raft `Ready`, so that a replica that catches up does not load
+/// its whole log into memory.
 pub const COMMITTED_BYTES_PER_READY_MAX: u64 = 8 * 1024 * 1024;
 
-/// Batches proposed for one ready of one partition; the rest waits for the next ready.
+/// Maximum number of batches that a partition proposes per Raft `Ready`. The others wait for the next one.
 pub const PROPOSALS_PER_READY_MAX: usize = 1024;
-/// Bytes proposed for one ready of one partition (at least one batch always passes).
+/// Maximum bytes that a partition proposes per Raft `Ready`. One batch of any size is always allowed.
 pub const PROPOSAL_BYTES_PER_READY_MAX: usize = 8 * 1024 * 1024;
-/// Batches of one partition that are proposed and not yet applied.
+/// Maximum number of batches per partition that are proposed and not yet applied.
 pub const PROPOSALS_IN_FLIGHT_MAX: usize = 16 * 1024;
-/// Bytes of one partition that are proposed and not yet applied (at least one batch always passes).
+/// Maximum bytes per partition that are proposed and not yet applied. One batch of any size is always
+/// allowed.
 pub const PROPOSAL_BYTES_IN_FLIGHT_MAX: usize = 64 * 1024 * 1024;
-/// Batches of one partition that wait to be proposed; one more is refused.
+/// Maximum number of batches per partition that wait to be proposed. Further batches are rejected.
 pub const APPENDS_QUEUED_MAX: usize = 16 * 1024;
-/// Bytes of one partition that wait to be proposed; more is refused (at least one batch always passes).
+/// Maximum bytes per partition that wait to be proposed. Further batches are rejected, but one batch of any
+/// size is always allowed.
 pub const APPEND_BYTES_QUEUED_MAX: usize = 64 * 1024 * 1024;
 
-/// Replicas that one turn of a host looks at; the others have theirs in the next.
+/// Maximum number of replicas that a host processes in one turn, in addition to the metadata group. The
+/// others wait for later turns.
 pub const REPLICAS_PER_TURN_MAX: usize = 256;
-/// Replicas of a host that are awake before idle ones get only every second tick; with twice as many every third, and
-/// so on, as far as the election timeout has room for it.
+/// Number of awake replicas per host above which idle replicas receive only every second tick. Above twice
+/// this number they receive every third tick, and so on, as far as the election timeout allows.
 pub const IDLE_REPLICAS_PER_TICK_MAX: usize = 128;
-/// Logs that nobody uses in one sync job; the others wait for the next.
+/// Maximum number of idle logs in one sync job. The others wait for the next job.
 pub const IDLE_LOGS_PER_SYNC_MAX: usize = 64;
-/// Readies of one group handled in one turn; what is left keeps the group dirty.
+/// Maximum number of Raft `Ready`s that one replica processes per turn. If more are pending, the replica
+/// stays dirty.
 pub const READIES_PER_TURN_MAX: usize = 8;
 
-/// Requests of one partition that may wait in the read gate; one more is refused at once.
+/// Maximum number of requests that wait at the read gate of one replica. Further requests are rejected
+/// immediately.
 pub const GATE_WAITERS_MAX: usize = 16 * 1024;
-/// Barrier requests a leader holds for one partition, those waiting for its own term included.
+/// Maximum number of ReadIndex requests pending at the leader of one partition, including those that wait for
+/// it to commit an entry of its own term.
 pub const READ_INDEX_REQUESTS_MAX: usize = 4 * 1024;
-/// Read contexts one leader may have open in raft at once, per partition.
+/// Maximum number of unconfirmed read contexts at the leader of one partition.
 pub const READ_INDEX_CONTEXTS_MAX: usize = 32;
-/// Longest time a barrier request may ask its leader to hold it, in milliseconds.
+/// Maximum time for which a leader keeps a ReadIndex request, and for which a request waits at the read gate,
+/// in milliseconds.
 pub const READ_INDEX_WAIT_MS_MAX: u64 = 60_000;
-/// Shortest time after which a lost round is sent again, in milliseconds.
+/// Minimum timeout after which a ReadIndex round without a response is retried, in milliseconds.
 pub const ROUND_TIMEOUT_MS_MIN: u64 = 100;
-/// Longest time after which a lost round is sent again, in milliseconds.
+/// Maximum timeout after which a ReadIndex round without a response is retried, in milliseconds.
 pub const ROUND_TIMEOUT_MS_MAX: u64 = 2_000;
 
-/// How many times as long as it should an election timeout may take on a busy host before a silent member is doubted.
+/// Maximum time before a leader treats a follower as unresponsive, in election timeouts. The time exceeds one
+/// election timeout only on a busy host whose ticks are late or skipped.
 pub const UNRESPONSIVE_TIMEOUT_FACTOR_MAX: u64 = 20;
 
-/// Messages kept for groups that do not exist here yet. Whoever creates a topic of ten thousand partitions a moment
-/// before the others asks each of them for as many votes.
+/// Maximum number of messages buffered for groups that do not exist on this host yet. A node that creates a
+/// topic with 10,000 partitions just before its peers sends each of them that many vote requests.
 pub const EARLY_MESSAGES_MAX: usize = 32 * 1024;
-/// Bytes of messages kept for groups that do not exist here yet.
+/// Maximum bytes of messages buffered for groups that do not exist on this host yet.
 pub const EARLY_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// How long a message is kept for a group that does not exist here yet, in milliseconds.
+/// How long a message is buffered for a group that does not exist on this host yet, in milliseconds.
 pub const EARLY_AGE_MS_MAX: u64 = 1_000;
 
-/// Waiters parked on one partition.
+/// Maximum number of long polls waiting on one partition.
 pub const PARKED_WAITERS_MAX: usize = 16 * 1024;
 
-/// Producers remembered by one partition; the one unused for longest makes room.
+/// Maximum number of producers tracked per partition. Beyond it, the least recently used producer without an
+/// open transaction is evicted.
 pub const PRODUCERS_MAX: usize = 100_000;
-/// Batches remembered per producer: as many as an idempotent client may have in flight.
+/// Number of recent batches kept per producer to detect duplicates. An idempotent client has at most this
+/// many in flight.
 pub const PRODUCER_BATCHES_MAX: usize = 5;
-/// Transactions open in one partition at once; one more is refused until another has ended.
+/// Maximum number of open transactions per partition. New ones are rejected until one ends.
 pub const OPEN_TRANSACTIONS_MAX: usize = 16 * 1024;
-/// Aborted transactions one partition remembers: as long as it holds so many, no transaction is opened in it, until the
-/// log start has passed some.
+/// Maximum number of aborted and open transactions tracked per partition. At the limit, new transactions are
+/// rejected until retention or compaction has removed some aborted ones.
 pub const ABORTED_TRANSACTIONS_MAX: usize = 1_000_000;
-/// Producers of one partition whose coordinator is being asked; the one asked about longest ago makes room.
+/// Maximum number of producers per partition whose transaction is being verified with its coordinator. Beyond
+/// it, the oldest verification is evicted.
 pub const VERIFICATIONS_MAX: usize = 16 * 1024;
-/// Producers of one partition that were refused before they had begun; more are not remembered.
+/// Maximum number of unknown producers per partition for which the retry of a rejected batch is expected (see
+/// `producers/expected_retries`). Further ones are not tracked.
 pub const EXPECTED_RETRIES_MAX: usize = 1_024;
-/// How long a refused batch is expected to come again, in milliseconds. Clients wait at most a second before they
-/// repeat.
+/// How long the retry of a rejected batch is expected, in milliseconds. Clients back off for at most a second
+/// before they retry.
 pub const EXPECTED_RETRY_TIMEOUT_MS: u64 = 10_000;
-/// Largest state of a machine in a snapshot that is decoded, in bytes.
+/// Maximum size of the state machine's part of a snapshot that is accepted when decoding, in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = MAX_STORED_STATE_BYTES;
-/// Largest snapshot that is sent as one message, in bytes. Only level 1, which has no chunks, needs so much.
+/// Maximum size of a snapshot that is sent as one message, in bytes. Only cluster level 1, which has no
+/// chunks, sends messages this large.
 pub const SNAPSHOT_MESSAGE_BYTES_MAX: usize = MESSAGE_BYTES_MAX - MESSAGE_HEADER_BYTES_MAX;
-/// Size of a snapshot chunk unless configured otherwise, and the largest one, in bytes.
+/// Default and maximum size of a snapshot chunk, in bytes.
 pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 256 * 1024;
-/// Chunks of one snapshot that a follower has requested and not yet put in order.
+/// Maximum number of chunks of one snapshot that a follower has requested and not yet reassembled.
 pub const SNAPSHOT_CHUNKS_IN_FLIGHT_MAX: usize = 8;
-/// Election timeouts without a chunk after which a follower discards an incomplete snapshot.
+/// Number of election timeouts without a chunk after which a follower discards an incomplete snapshot.
 pub const SNAPSHOT_RETRIES_MAX: u32 = 16;
-/// Bytes of snapshots that one shard holds for sending in chunks, and as many for receiving. One snapshot always
-/// passes, whatever its size; the others wait for the leader's next attempt.
+/// Maximum bytes of snapshots that one shard holds in memory for sending in chunks; the same limit applies
+/// separately to receiving. One snapshot of any size is always allowed. The others wait for the leader's next
+/// attempt.
 pub const SNAPSHOT_TRANSFER_BYTES_MAX: usize = 2 * MAX_STATE_BYTES;
-/// Shortest time between two log lines of a host about limits that were reached, in milliseconds.
+/// Minimum time between two log lines of a host about a limit that was reached, in milliseconds.
 pub const LIMIT_LOG_INTERVAL_MS: u64 = 10_000;
 
-/// How far the commit index written down may stay behind between two ticks, in entries.
+/// Number of entries by which the stored commit index may lag before it is written without waiting for the
+/// next tick.
 pub const COMMIT_WRITE_LAG: u64 = 1_024;
 
-/// Members of one group, with and without a vote.
+/// Maximum number of members in one group, including those without a vote.
 pub const VOTERS_MAX: usize = 192;
-/// Entries that a new member may still miss when it gets its vote.
+/// Maximum number of entries that a new member may lack when it is promoted to voter.
 pub const PROMOTION_LAG_MAX: u64 = 256;
-/// Groups led on one shard whose new members on the same node catch up at the same time; the others wait.
+/// Maximum number of new members on one node that catch up at the same time with the groups that one shard
+/// leads. The others wait.
 pub const NEW_MEMBERS_PER_NODE_MAX: usize = 8;
-/// The same over all nodes that are not known to be down.
+/// Maximum number of new members that catch up at the same time with the groups that one shard leads, across
+/// all nodes that are not known to be down.
 pub const NEW_MEMBERS_MAX: usize = 4 * NEW_MEMBERS_PER_NODE_MAX;
-/// How long a membership change waits for a member that has not responded before that is logged, in milliseconds.
+/// How long a reassignment waits for an unresponsive member before it logs a warning, in milliseconds.
 pub const REASSIGNMENT_LOG_DELAY_MS: u64 = 10_000;
-/// Time between two log lines of one shard about changes that wait for the same node, in milliseconds.
+/// Minimum time between two warnings of one shard about reassignments that wait for the same node, in
+/// milliseconds.
 pub const REASSIGNMENT_LOG_INTERVAL_MS: u64 = 60_000;
-/// Followers of groups led on one shard that are sent entries from the disk at the same time; the others wait.
+/// Number of catch-up slots per shard: how many followers are sent entries from disk at the same time (see
+/// `catch_up`).
 pub const CATCH_UP_FOLLOWERS_MAX: usize = 8;
-/// How long such a follower may go on while others wait, in milliseconds.
+/// How long a follower may keep its catch-up slot while others are waiting, in milliseconds.
 pub const CATCH_UP_SLOT_MS: u64 = 1_000;
-/// How long such a follower may be sent nothing before another one gets its turn, in milliseconds.
+/// How long a catch-up slot may be unused before it goes to a waiting follower, in milliseconds.
 pub const CATCH_UP_IDLE_TIMEOUT_MS: u64 = 500;
-/// Entries in one raft message on the wire.
+/// Maximum number of entries in one encoded Raft message.
 pub const MESSAGE_ENTRIES_MAX: usize = 64 * 1024;
-/// Bytes of one replica message on the wire, with the key of its partition. Peer frames have the same limit.
+/// Maximum size of one encoded replica message, including its partition key, in bytes. Peer frames have the
+/// same limit.
 pub const MESSAGE_BYTES_MAX: usize = 160 * 1024 * 1024;
-/// Bytes of a replica message that are not payload; the heads of an append's entries count as payload.
+/// Allowance for the header of a replica message, in bytes. The headers of an append's entries count as
+/// payload.
 const MESSAGE_HEADER_BYTES_MAX: usize = 16 * 1024;
 const _: () = {
     let payload_max = MESSAGE_BYTES_MAX - MESSAGE_HEADER_BYTES_MAX;
     assert!(ENTRY_DATA_BYTES_MAX + APPEND_MESSAGE_BYTES_MAX as usize <= payload_max);
     assert!(PREFIX_CHUNK_BYTES_MAX <= payload_max);
     assert!(SNAPSHOT_CHUNK_BYTES_MAX <= payload_max);
-    // State within its limit reaches a follower at level 1 too.
+    // Any state within its size limit must fit into one message, because cluster level 1 has no chunks.
     assert!(MAX_STATE_BYTES < SNAPSHOT_MESSAGE_BYTES_MAX);
 };
-/// Bytes of a raft message's own context: a read context or a campaign mark.
+/// Maximum size of the `context` field of a Raft message, which holds a read context or a campaign type, in
+/// bytes.
 pub const MESSAGE_CONTEXT_BYTES_MAX: usize = 64;
 
-/// Sleeping groups of one shard that hear with each tick that a node went down or came back.
+/// Maximum number of hibernating groups per shard that are notified in one tick that a node went down or came
+/// back.
 pub const PEER_EVENTS_PER_TICK_MAX: usize = 64;
-/// Periodic checks at which a stopped replica wakes the other members of its group again.
+/// Number of periodic checks at which a stopped replica wakes the other members of its group again.
 pub const STOP_NOTICES_MAX: u8 = 3;
-/// Times a group campaigns ahead of its election timeout after a peer certainly went down.
+/// Number of times a replica campaigns ahead of its election timeout after the leader's node is known to be
+/// down.
 pub const CAMPAIGN_TRIES_MAX: u8 = 4;
 
-/// Free disk space below which appends are refused unless configured otherwise, in bytes.
+/// Default free disk space below which produce requests are rejected, in bytes.
 pub const DISK_RESERVE_BYTES: u64 = 64 * 1024 * 1024;
-/// The reserve has so many parts, and the cluster's own groups write until one is left, unless space is set aside.
+/// Metadata and coordinator partitions may write until the free space falls to the disk reserve divided by
+/// this number. After that, they can only use the preallocated reserve.
 pub const DISK_RESERVE_DIVISOR: u64 = 16;
 
-/// Space that a server sets aside on its volume for the cluster's own groups, should others take the rest, in bytes.
+/// Space that a server preallocates on its volume, in bytes. It is released to the metadata and coordinator
+/// partitions if the rest of the volume fills up.
 pub const PREALLOCATED_RESERVE_BYTES: u64 = 16 << 20;
 
-/// What is given up of it beyond the entries that are to be written, in bytes: blocks, and those of a new file.
+/// Bytes released from the preallocated reserve in addition to the size of the entries to be written. They
+/// cover rounding to file system blocks and the creation of a new file.
 pub const RESERVE_RELEASE_OVERHEAD_BYTES: u64 = 32 << 10;
 
-/// Election timeouts without a leader for which a member with a full disk does not campaign.
+/// Number of election timeouts without a leader for which a member with a full disk does not campaign.
 pub const FULL_DISK_CAMPAIGN_DELAY_TIMEOUTS: usize = 2;
-/// Election timeouts between two attempts of a leader with a full disk to transfer its leadership. A transfer blocks
-/// proposals for up to one timeout.
+/// Number of election timeouts between two attempts of a leader with a full disk to transfer its leadership.
+/// A transfer blocks proposals for up to one timeout.
 pub const FULL_DISK_TRANSFER_INTERVAL_TIMEOUTS: u64 = 4;
 
-/// Shortest time between two log lines of a host about writes that have to wait, in milliseconds.
+/// Minimum time between two log lines of a host about stalled writes, in milliseconds.
 pub const STALL_LOG_INTERVAL_MS: u64 = 10_000;
 
-/// How long the disk's word on its free space holds where there is much, in milliseconds, and how much that is, in
-/// bytes.
+/// How long a measurement of the free disk space is reused, in milliseconds.
 pub const FREE_SPACE_CACHE_MS: u64 = 100;
-/// See [`FREE_SPACE_CACHE_MS`].
+/// Safety margin for a cached measurement of the free disk space, in bytes. Other writers may use up this
+/// much meanwhile, so the disk is queried for every write once less than the margin would be left.
 pub const FREE_SPACE_CACHE_MARGIN_BYTES: u64 = 2 << 30;
 
-/// Sends to members that wait until the leader has read their entries from the disk.
+/// Maximum number of sends per partition that wait for their entries to be prefetched from disk.
 pub const COLD_READS_MAX: usize = 64;
-/// Times that the same entries are fetched before the leader waits for the disk itself.
+/// Number of times the same entries are prefetched before the leader falls back to a blocking read.
 pub const COLD_READ_TRIES_MAX: u32 = 3;
-/// Bytes read ahead from the disk for a member that lags.
+/// Bytes that one prefetch reads from disk for a lagging follower.
 pub const COLD_READ_BYTES: usize = 4 * 1024 * 1024;
 
-/// Bytes of recent entries that the logs of a host keep in memory, unless configured otherwise.
+/// Default total size of the recent entries that the logs of a host cache in memory, in bytes.
 pub const TAIL_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// How long a closed segment that nobody syncs waits for its index file at least, in milliseconds: Linux writes what is
-/// 30 s old by itself.
+/// Minimum age of a closed segment before its index file is written in a log that does not sync, in
+/// milliseconds. Indexing syncs the segment, which is cheap once Linux has written it back after 30 s.
 pub const WRITEBACK_WAIT_MS: u64 = 35_000;
 
-/// Size at which a file of a compacted prefix is closed, whatever the segment size: a member that fetches one checks
-/// each file in one go, in bytes.
+/// Maximum target size of a file in a compacted prefix, regardless of the segment size, in bytes. A follower
+/// that fetches the prefix verifies each file in a single step.
 pub const COMPACTED_FILE_BYTES_MAX: u64 = 64 * 1024 * 1024;
-/// Times a member asks again for a piece of a compacted prefix before it waits for another snapshot.
+/// Number of times a follower requests a chunk of a compacted prefix again before it gives up and waits for
+/// another snapshot.
 pub const PREFIX_REQUEST_RETRIES_MAX: u32 = 8;
 
-/// Applied entries of an awake replica whose checksums it keeps, to compare a checkpoint that it has already passed.
+/// Number of recent applied entries whose checksums an awake replica keeps, so that it can compare a
+/// checkpoint that it has already passed.
 pub const RECENT_CHECKSUMS_MAX: usize = 512;
-/// Checkpoints that wait until a follower has applied their entries; one more replaces the newest.
+/// Maximum number of checkpoints that wait for a follower to apply their entries. At the limit, a new one
+/// replaces the newest.
 pub const PENDING_CHECKPOINTS_MAX: usize = 8;
-/// Messages that a restarted host holds until their senders have confirmed its disk; more are dropped.
+/// Maximum number of messages that a restarted host holds until their senders have confirmed its disk.
+/// Further ones are dropped.
 pub const HELD_MESSAGES_MAX: usize = EARLY_MESSAGES_MAX;
-/// Bytes of these messages.
+/// Maximum total size of the held messages, in bytes.
 pub const HELD_BYTES_MAX: usize = EARLY_BYTES_MAX;

@@ -1,13 +1,14 @@
-//! Bridge from raft's slog lines to `tracing`, target `chronik_raft`.
+//! Forwards Raft's `slog` output to `tracing`, with the target `chronik_raft`.
 //!
-//! Raft calls an ordinary election INFO and a lost quorum WARN. To an operator both are everyday life, so
-//! nothing above DEBUG leaves here except a broken invariant, which raft logs as CRITICAL before it panics.
+//! Raft logs an ordinary election at INFO and a lost quorum at WARN. Both are routine in a cluster with many
+//! groups, so they are logged at DEBUG. The exception is a broken invariant, which Raft logs as CRITICAL
+//! before it panics and which is logged at ERROR.
 
 use slog::{Drain, Level, Logger, Never, OwnedKVList, Record};
 
 const TARGET: &str = "chronik_raft";
 
-/// The logger every raft node of this process gets.
+/// Returns the logger to pass to Raft.
 pub(crate) fn raft_logger() -> Logger {
     Logger::root(TracingDrain, slog::o!())
 }
@@ -34,7 +35,8 @@ impl Drain for TracingDrain {
     }
 }
 
-/// Formats a record's values only if somebody listens: `tracing` drops the event before it formats its fields.
+/// Formats a record's key-value pairs lazily, so that the work is skipped if no subscriber has enabled the
+/// event.
 struct LazyValues<'a>(&'a Record<'a>, &'a OwnedKVList);
 
 impl std::fmt::Display for LazyValues<'_> {
@@ -83,8 +85,9 @@ mod tests {
     fn only_critical_raft_lines_are_logged_above_debug() {
         let lines = Arc::default();
         let subscriber = tracing_subscriber::registry().with(Capture(Arc::clone(&lines)));
-        // With a single subscriber, `tracing` caches what the thread that first reaches a call site wants. Other tests
-        // reach these call sites without one; with a second subscriber, the cache takes all of them into account.
+        // With a single subscriber, `tracing` caches whether a call site is enabled for the first thread that
+        // reaches it. Other tests reach these call sites without a subscriber. With a second subscriber
+        // registered, the cache takes all subscribers into account.
         let _second = tracing::Dispatch::new(tracing_subscriber::registry());
         tracing::subscriber::with_default(subscriber, || {
             let logger = raft_logger().new(slog::o!("raft_id" => 1));

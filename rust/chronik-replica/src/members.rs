@@ -1,8 +1,16 @@
-//! Who belongs to a group, how that changes, and the next step towards its target. Pure.
+//! The membership of a Raft group, the changes to it, and the choice of the next change toward a target
+//! membership. This module is pure; `replica/reassignment` proposes the changes.
 //!
-//! A group changes one member at a time: a new one first follows without a vote until it holds the log, then it gets
-//! its vote, and only then those that are not part of the target go. So any two successive majorities have a member in
-//! common, and no promise rests on somebody who does not hold it. One node is at most one member at any time.
+//! A group changes by one member at a time, so the majorities before and after each change overlap. For
+//! example, to move a partition from nodes 1, 2 and 3 to nodes 1, 2 and 4:
+//!
+//! 1. `Add(4)`: the new member joins without a vote and replicates the log.
+//! 2. `Promote(4)`: once it has caught up, it becomes a voter.
+//! 3. `Remove(3)`: only now is the old member removed. If it is the leader, it first transfers its
+//!    leadership.
+//!
+//! A node hosts at most one member of a group at any time. If the target has a new generation on a node that
+//! is already a member, for example after a disk was replaced, the old member is removed first.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_mutants::{Mutant, is_injected};
@@ -16,58 +24,56 @@ const ADD: u8 = 1;
 const PROMOTE: u8 = 2;
 const REMOVE: u8 = 3;
 
-/// The members of a group, by raft id, in order. A function of the applied entries.
+/// The members of a group, as sorted Raft ids. The value depends only on the applied entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Members {
     voters: Vec<u64>,
-    /// Members that follow and have no vote.
+    /// The members that replicate the log but have no vote (learners in Raft).
     joining: Vec<u64>,
 }
 
-/// A member that a group shall have.
+/// One member of a group's target membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TargetMember {
-    /// The member.
     pub id: MemberId,
-    /// Whether it shall have a vote. Nobody loses a vote but by leaving.
+    /// Whether the member must be a voter. `false` does not demote an existing voter; a member loses its vote
+    /// only by being removed.
     pub is_voter: bool,
 }
 
-/// Members of a group as its replica has applied them, by node.
+/// The membership of a group as one replica has applied it. Both lists are sorted by node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Membership {
-    /// Members with a vote.
     pub voters: Vec<MemberId>,
-    /// Members that follow without one.
+    /// The members that replicate the log but have no vote.
     pub joining: Vec<MemberId>,
 }
 
-/// One change, as an entry carries it.
+/// One membership change, as stored in a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MemberChange {
-    /// The member follows from now on.
+    /// Adds the member without a vote.
     Add(MemberId),
-    /// It gets its vote.
+    /// Makes a joining member a voter.
     Promote(MemberId),
-    /// It is gone.
+    /// Removes the member.
     Remove(MemberId),
 }
 
-/// What a leader does next about the members of its group.
+/// A leader's next step toward the target membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MembershipStep {
-    /// The group has reached its target.
     TargetReached,
     /// No change can be made yet, for example because a member has to catch up.
     Wait,
-    /// Propose this.
+    /// The leader should propose this change.
     Propose(MemberChange),
-    /// The leader is not part of the target: somebody else has to lead.
+    /// The leader is not part of the target, so it must transfer its leadership before it can be removed.
     TransferLeadership,
 }
 
 impl Members {
-    /// A group of these voters.
+    /// Creates a membership that consists of these voters.
     pub(crate) fn from_voters(voters: impl IntoIterator<Item = MemberId>) -> Members {
         let mut voters: Vec<u64> = voters.into_iter().map(raft_id).collect();
         voters.sort_unstable();
@@ -86,13 +92,13 @@ impl Members {
         self.is_voter(id) || self.joining.contains(&id)
     }
 
-    /// All members, those with a vote first.
+    /// Returns the Raft ids of all members, voters first.
     pub(crate) fn ids(&self) -> impl Iterator<Item = u64> + '_ {
         self.voters.iter().chain(&self.joining).copied()
     }
 
-    /// Carries a change out. False if there is nothing to change, or the group would be left without a voter or with
-    /// too many members.
+    /// Applies a change. Returns false and changes nothing if the change does not fit the current members,
+    /// would remove the last voter, or would exceed the member limit.
     pub(crate) fn apply(&mut self, change: MemberChange) -> bool {
         match change {
             MemberChange::Add(member) => {
@@ -126,8 +132,9 @@ impl Members {
         true
     }
 
-    /// The members as raft knows them at a replica. Raft takes no snapshot for somebody who is not in it, and an older
-    /// snapshot of the group may know nothing of `own_id` yet: it counts as following.
+    /// Converts the members to Raft's `ConfState`. If `own_id` is not a member, it is added as a learner:
+    /// Raft rejects a snapshot that does not list the receiver, and a snapshot may predate the receiver's
+    /// addition.
     pub(crate) fn conf_state(&self, own_id: Option<u64>) -> ConfState {
         let mut state = ConfState::default();
         let mut joining = self.joining.clone();
@@ -137,7 +144,7 @@ impl Members {
         state
     }
 
-    /// The members as a snapshot keeps them.
+    /// Encodes the members for a snapshot.
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         for ids in [&self.voters, &self.joining] {
@@ -147,7 +154,8 @@ impl Members {
         out.freeze()
     }
 
-    /// Reads what [`Members::encode`] wrote. Members are distinct nodes, and somebody votes.
+    /// Decodes what [`Members::encode`] wrote. Fails unless all ids are valid and on distinct nodes, and
+    /// there is at least one voter.
     pub(crate) fn decode(bytes: Bytes) -> Result<Members, DecodeError> {
         let mut reader = Reader::new(bytes);
         reader.set_context("members");
@@ -164,7 +172,7 @@ impl Members {
         Ok(members)
     }
 
-    /// The members by node.
+    /// Converts the Raft ids to [`MemberId`]s.
     pub(crate) fn to_membership(&self) -> Membership {
         let sorted_members = |ids: &[u64]| {
             let mut sorted_members: Vec<MemberId> = ids.iter().copied().filter_map(member_of).collect();
@@ -174,7 +182,7 @@ impl Members {
         Membership { voters: sorted_members(&self.voters), joining: sorted_members(&self.joining) }
     }
 
-    /// Whether the group consists of exactly the target members, and all that should vote do.
+    /// Whether the group has exactly the target members, and every member that must be a voter is one.
     pub(crate) fn matches(&self, target: &[TargetMember]) -> bool {
         let is_satisfied = |member: &TargetMember| {
             let id = raft_id(member.id);
@@ -183,8 +191,9 @@ impl Members {
         target.iter().all(is_satisfied) && self.ids().count() == target.len()
     }
 
-    /// The leader `own_id`'s next step towards `target`. A change for which `is_ready` is false has to wait, and does not
-    /// hold up the changes of other members.
+    /// Returns the next step toward `target` for the leader with the Raft id `own_id`. A change for which
+    /// `is_ready` returns false is postponed, and does not block the changes of other target members. Members
+    /// that are not in the target are removed last.
     pub(crate) fn next_step(
         &self,
         target: &[TargetMember],
@@ -197,9 +206,11 @@ impl Members {
             let other =
                 self.ids().find(|known| *known != id && crate::ids::node_of(*known) == Some(member.id.node));
             let change = match other {
-                // The leader itself has been given a new place: somebody else has to see to it.
+                // The target has another generation on the leader's own node, so another leader must replace
+                // this member.
                 Some(other) if other == own_id => return MembershipStep::TransferLeadership,
-                // Its node was a member on a disk that is lost, or in an earlier stay: that one goes first.
+                // The node still has a member of another generation, from a lost disk or an earlier
+                // assignment. That member is removed first.
                 Some(other) => member_of(other).map(MemberChange::Remove),
                 None if !self.contains(id) => Some(MemberChange::Add(member.id)),
                 None if !member.is_voter || self.is_voter(id) => continue,
@@ -237,7 +248,7 @@ fn read_ids(reader: &mut Reader) -> Result<Vec<u64>, DecodeError> {
 }
 
 impl MemberChange {
-    /// The entry's data.
+    /// Encodes the change as the data of a log entry.
     pub(crate) fn encode(self) -> Bytes {
         let (kind, member) = match self {
             MemberChange::Add(member) => (ADD, member),
@@ -250,7 +261,8 @@ impl MemberChange {
         out.freeze()
     }
 
-    /// Reads an entry's data. An unknown change stops the replica: to skip it would let replicas differ.
+    /// Decodes the data of a log entry. An unknown change is an error that stops the replica, because
+    /// skipping it would make the replicas' memberships differ.
     pub(crate) fn decode(data: Bytes) -> Result<MemberChange, DecodeError> {
         let mut reader = Reader::new(data);
         reader.set_context("change of members");
@@ -265,7 +277,7 @@ impl MemberChange {
         }
     }
 
-    /// The change as raft carries it out.
+    /// Converts the change to Raft's configuration change.
     pub(crate) fn to_raft(self) -> ConfChangeV2 {
         let (kind, member) = match self {
             MemberChange::Add(member) if is_injected(Mutant::JoiningMemberVotes) => {
@@ -303,7 +315,8 @@ mod tests {
         Members::from_voters(nodes.iter().map(|node| member(*node, 0)))
     }
 
-    /// Walks from `from` to `target`, handing leadership over to the first target voter. Returns the steps.
+    /// Applies changes until `members` matches `target`, transferring leadership to the first eligible target
+    /// voter when required. Returns the steps taken.
     fn steps_to_target(mut members: Members, target: &[TargetMember], mut leader: MemberId) -> Vec<String> {
         let mut steps = Vec::new();
         for _ in 0..40 {

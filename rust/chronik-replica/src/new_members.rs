@@ -1,7 +1,8 @@
 //! Limits how many new members catch up at the same time with the groups that one shard leads.
 //!
-//! Each of them can hold many megabytes of appends in the leader's memory. Slots are counted per destination node, so
-//! that moves to a node that does not respond delay only other moves to the same node.
+//! Each new member can keep many megabytes of appends in the leader's memory. Slots are counted per
+//! destination node, so that reassignments to an unresponsive node delay only other reassignments to the same
+//! node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,16 +10,17 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::limits;
 
-/// The slots of the members that are catching up.
+/// The slots held by the new members that are catching up.
 #[derive(Debug, Default)]
 pub(crate) struct NewMemberSlots {
     slots: BTreeSet<(PartitionKey, NodeId)>,
-    /// Per node, the time before which no further wait for it is logged.
+    /// Per node, the earliest time for the next warning about reassignments that wait for it.
     next_log_ms: BTreeMap<NodeId, u64>,
 }
 
 impl NewMemberSlots {
-    /// Takes a slot for a group's new member on `node`, if one is free. The metadata group needs none.
+    /// Takes a slot for a group's new member on `node`. Returns false if none is free. The metadata group
+    /// needs no slot.
     pub(crate) fn try_take(&mut self, key: PartitionKey, node: NodeId, down: &BTreeSet<NodeId>) -> bool {
         if key == PartitionKey::META || self.slots.contains(&(key, node)) {
             return true;
@@ -29,7 +31,7 @@ impl NewMemberSlots {
         is_free && self.slots.insert((key, node))
     }
 
-    /// Frees the slots of a group, except those on nodes for which `should_keep` is true.
+    /// Frees the slots of a group, except those on nodes for which `should_keep` returns true.
     pub(crate) fn retain(&mut self, key: PartitionKey, should_keep: impl Fn(NodeId) -> bool) {
         self.slots.retain(|(group, node)| *group != key || should_keep(*node));
     }
@@ -39,7 +41,8 @@ impl NewMemberSlots {
         self.retain(key, |_| false);
     }
 
-    /// Whether to log now that a group waits for `node`. Thousands of groups may wait for the same one.
+    /// Whether to log now that a group is waiting for `node`. The warning is rate-limited, because thousands
+    /// of groups may wait for the same node.
     pub(crate) fn should_log_wait(&mut self, node: NodeId, now_ms: u64) -> bool {
         self.next_log_ms.retain(|_, until_ms| now_ms < *until_ms);
         let is_due = !self.next_log_ms.contains_key(&node);

@@ -1,9 +1,10 @@
-//! The replicated state beside the log, and its bytes: producers, aborted transactions, compaction and the seated
-//! machine.
+//! The replicated state that is derived from the log, and its snapshot format: producers, aborted
+//! transactions, the compaction plan and the optional state machine.
 //!
-//! A snapshot is taken at segment boundaries and is small: the records themselves stay in the log. A follower too far
-//! behind installs the one at the leader's first entry and gets the rest as ordinary appends; what is compacted before
-//! that entry it fetches first.
+//! Snapshots are taken at segment boundaries and contain no records, which stay in the log. A follower that
+//! needs entries that the leader has deleted installs the snapshot at the start of the leader's log, and
+//! receives the rest as ordinary appends. If the log begins with a compacted prefix, the follower fetches
+//! those files first (see `replica/prefix_transfer`).
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_log::Snapshot;
@@ -16,10 +17,10 @@ use crate::limits;
 use crate::producers::{AbortedTransactions, AppliedProducers};
 
 const VERSION: u8 = 3;
-/// The same, preceded by the log checksum. Requires level 2.
+/// The format of [`VERSION`], preceded by the log checksum. Requires cluster level 2.
 const VERSION_WITH_CHECKSUM: u8 = 4;
 
-/// State that is a pure function of the applied entries.
+/// The state that depends only on the applied entries, and is therefore the same at every replica.
 #[derive(Default)]
 pub(crate) struct ReplicatedState {
     pub(crate) producers: AppliedProducers,
@@ -28,7 +29,7 @@ pub(crate) struct ReplicatedState {
     pub(crate) state_machine: Option<Box<dyn StateMachine>>,
 }
 
-/// Why a snapshot's bytes could not be taken over.
+/// Why a snapshot could not be restored.
 #[derive(Debug)]
 pub(crate) enum RestoreError {
     Decode(DecodeError),
@@ -36,7 +37,7 @@ pub(crate) enum RestoreError {
 }
 
 impl ReplicatedState {
-    /// The state as bytes, with the log checksum if one is given.
+    /// Encodes the state, including the log checksum if one is given.
     pub(crate) fn encode(&self, checksum: Option<u64>) -> Bytes {
         let mut out = BytesMut::new();
         match checksum {
@@ -65,7 +66,8 @@ impl ReplicatedState {
         out.freeze()
     }
 
-    /// Replaces the state and returns the log checksum, if the snapshot has one. Unchanged if the bytes do not decode.
+    /// Replaces the state with a snapshot, and returns the log checksum if the snapshot has one. If the bytes
+    /// cannot be decoded, the state is unchanged.
     pub(crate) fn restore(&mut self, bytes: Bytes) -> Result<Option<u64>, RestoreError> {
         let DecodedSnapshot { checksum, producers, aborted, compaction, state_machine } =
             decode(bytes).map_err(RestoreError::Decode)?;
@@ -79,15 +81,17 @@ impl ReplicatedState {
     }
 }
 
-/// Whether bytes from another node are a snapshot at all: raft cannot refuse one after it was stepped.
+/// Whether a snapshot from another node can be decoded. This must be checked first, because Raft cannot
+/// reject a snapshot after it has stepped the message.
 pub(crate) fn is_valid(bytes: Bytes) -> bool {
     decode(bytes).is_ok()
 }
 
-/// The state of the machine in a snapshot, for those who look at one on a disk; `None` if no machine was seated.
+/// Extracts the state machine's part of a snapshot, for tools that inspect a data directory. Returns `None`
+/// if the partition has no state machine.
 ///
 /// # Errors
-/// The bytes are no snapshot.
+/// The snapshot cannot be decoded.
 pub fn state_machine_snapshot(snapshot: &Snapshot) -> Result<Option<Bytes>, DecodeError> {
     decode(snapshot.state_machine.clone()).map(|decoded| decoded.state_machine)
 }

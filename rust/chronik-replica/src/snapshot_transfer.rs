@@ -1,4 +1,5 @@
-//! The parts of a chunked snapshot transfer that know nothing of Raft: identity, reassembly and memory budget.
+//! The parts of a chunked snapshot transfer that are independent of Raft: the snapshot id, the reassembly of
+//! chunks, and the memory budget.
 //!
 //! The protocol is described in `replica/incoming_snapshot`.
 
@@ -18,9 +19,9 @@ use crate::limits;
 pub struct SnapshotId {
     /// The last entry that the snapshot covers.
     pub index: Index,
-    /// Its length in bytes.
+    /// Length of the encoded snapshot, in bytes.
     pub length: usize,
-    /// The CRC in its header.
+    /// The CRC from the snapshot's header.
     pub crc: u32,
 }
 
@@ -30,12 +31,12 @@ impl SnapshotId {
     }
 }
 
-/// Puts the chunks of one snapshot in order, and decides which ones to request.
+/// Reassembles the chunks of one snapshot in order, and decides which chunks to request.
 #[derive(Debug)]
 pub(crate) struct Reassembly {
     length: usize,
     chunk_bytes: usize,
-    /// The beginning of the snapshot, without gaps.
+    /// The contiguous bytes received so far, from the start of the snapshot.
     received: BytesMut,
     /// Chunks that arrived before an earlier one, by position.
     out_of_order: BTreeMap<usize, Bytes>,
@@ -54,7 +55,8 @@ impl Reassembly {
         }
     }
 
-    /// The chunks to request now: those in the window that are neither requested nor received.
+    /// Returns the chunks to request now, and marks them as requested: those in the window that were neither
+    /// requested nor received.
     pub(crate) fn take_requests(&mut self) -> Vec<Range<usize>> {
         let from = self.requested.max(self.received.len());
         self.requested = self.window_end();
@@ -62,7 +64,7 @@ impl Reassembly {
         positions.filter(|at| !self.out_of_order.contains_key(at)).map(|at| self.chunk_at(at)).collect()
     }
 
-    /// Treats all open requests as lost.
+    /// Treats all outstanding requests as lost, so that the missing chunks are requested again.
     pub(crate) fn forget_requests(&mut self) {
         self.requested = 0;
     }
@@ -105,7 +107,8 @@ impl Reassembly {
 pub(crate) struct TransferBudget(Rc<Cell<usize>>);
 
 impl TransferBudget {
-    /// `None` if other transfers leave too little.
+    /// Reserves `bytes` until the result is dropped. Returns `None` if other transfers leave too little of
+    /// the budget. A single transfer always succeeds.
     pub(crate) fn reserve(&self, bytes: usize) -> Option<Reservation> {
         let used = self.0.get();
         (used == 0 || used + bytes <= limits::SNAPSHOT_TRANSFER_BYTES_MAX).then(|| {

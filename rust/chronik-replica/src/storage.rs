@@ -1,7 +1,14 @@
-//! The log as raft sees it: a read-only view, because raft hands every write to the replica in a `Ready`.
+//! Implements Raft's `Storage` trait on a partition's log. The view is read-only, because Raft passes every
+//! write to the replica in a `Ready`.
 //!
-//! Raft panics when its storage fails. So a failed read is answered with something harmless and kept as a fault; the
-//! replica looks for it before anything that came of the answer leaves, and stops.
+//! Raft panics when its storage fails. A failed read therefore returns a harmless result, such as no entries,
+//! and records the error as a fault. The replica checks for a fault before it sends any message that may
+//! depend on that result, and stops if there is one.
+//!
+//! Reads for a lagging follower must not block the shard. If the entries are not in the page cache, the
+//! storage reports them as temporarily unavailable and requests a *cold read*. The I/O layer prefetches the
+//! bytes on another thread, and Raft then repeats the send. `catch_up` limits how many followers may read
+//! from disk at a time.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -17,28 +24,32 @@ use crate::entry;
 use crate::limits;
 use crate::members::Members;
 
-/// A partition's log with the members of its group as of the applied index.
+/// A partition's log and the members of its group as of the applied index.
 pub(crate) struct LogStorage {
     pub(crate) log: PartitionLog,
     pub(crate) members: Members,
-    /// The first read that failed for good.
+    /// The first read error that is not transient.
     fault: OnceLock<Arc<LogError>>,
-    /// Raft was told of no entries, since there was no descriptor to read them with.
+    /// Set when a transient error, such as running out of file descriptors, made a read return no entries.
+    /// The replica retries on its next tick.
     has_postponed_read: Cell<bool>,
     cold: RefCell<ColdReads>,
-    /// Whether a follower may be sent entries that are not in memory.
+    /// Whether Raft may read entries for a follower that are not in the log's in-memory tail (see
+    /// `catch_up`).
     may_read_for_follower: Cell<bool>,
     disk_read_requested: Cell<bool>,
 }
 
-/// Entries for members that lag, which have to be read from the disk first. Raft is called back with its contexts.
+/// The sends to lagging followers that wait for a prefetch from disk. Raft resumes each send when it gets its
+/// context back.
 #[derive(Default)]
 struct ColdReads {
     contexts: Vec<GetEntriesContext>,
     requested: Option<ColdBytes>,
-    /// Bytes are being fetched.
+    /// Whether a prefetch is in flight.
     is_prefetching: bool,
-    /// How often the entries from an index on were not in memory, although they had been fetched.
+    /// For each start index, how many non-blocking reads in a row found the entries missing from the page
+    /// cache.
     misses: BTreeMap<u64, u32>,
 }
 
@@ -55,18 +66,20 @@ impl LogStorage {
         }
     }
 
-    /// From now on a follower is sent entries from the disk, or is not.
+    /// Allows or denies reads from disk for a follower, and resets
+    /// [`disk_read_requested`](Self::disk_read_requested).
     pub(crate) fn set_may_read_for_follower(&self, may_read: bool) {
         self.may_read_for_follower.set(may_read);
         self.disk_read_requested.set(false);
     }
 
-    /// Whether a follower wanted entries from the disk since then, whether it got them or not.
+    /// Whether Raft tried to read entries from disk for a follower since the last
+    /// `set_may_read_for_follower`, regardless of whether the read was allowed.
     pub(crate) fn disk_read_requested(&self) -> bool {
         self.disk_read_requested.get()
     }
 
-    /// What is to be fetched now, if something is and nothing is under way.
+    /// Takes the bytes to prefetch, if any were requested and no prefetch is in flight.
     pub(crate) fn take_cold_read(&self) -> Option<ColdBytes> {
         let mut cold = self.cold.borrow_mut();
         let requested = if cold.is_prefetching { None } else { cold.requested.take() };
@@ -74,30 +87,32 @@ impl LogStorage {
         requested
     }
 
-    /// The bytes were fetched: whom raft is to be called back for.
+    /// Ends the prefetch in flight, and returns the contexts of the sends that Raft must resume.
     pub(crate) fn on_cold_read(&self) -> Vec<GetEntriesContext> {
         let mut cold = self.cold.borrow_mut();
         cold.is_prefetching = false;
         std::mem::take(&mut cold.contexts)
     }
 
-    /// The read that failed. From then on nothing that raft says may leave.
+    /// Returns the first read error that is not transient. Once there is one, no message from Raft may be
+    /// sent.
     pub(crate) fn fault(&self) -> Option<Arc<LogError>> {
         self.fault.get().cloned()
     }
 
-    /// Whether entries that are there could not be read for the time being.
+    /// Whether a transient error made a read return no entries since the last
+    /// [`clear_postponed_read`](Self::clear_postponed_read).
     pub(crate) fn has_postponed_read(&self) -> bool {
         self.has_postponed_read.get()
     }
 
-    /// Lets raft ask again.
+    /// Clears the flag before Raft retries the read.
     pub(crate) fn clear_postponed_read(&self) {
         self.has_postponed_read.set(false);
     }
 
     fn record_fault(&self, error: LogError) {
-        // The first one names the cause.
+        // Keep only the first error, which is the root cause.
         let _ = self.fault.set(Arc::new(error));
     }
 }
@@ -105,7 +120,8 @@ impl LogStorage {
 impl Storage for LogStorage {
     fn initial_state(&self) -> raft::Result<RaftState> {
         let stored = self.log.hard_state();
-        // The commit index is written lazily; what was dropped from the log or snapshotted was committed.
+        // The stored commit index may be stale, because it is written lazily. Entries before the first index
+        // of the log are known to be committed.
         let dropped = self.log.first_index().0.saturating_sub(1);
         let hard_state = HardState {
             term: stored.term.0,
@@ -123,8 +139,9 @@ impl Storage for LogStorage {
         max_size: impl Into<Option<u64>>,
         context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
-        // Only a campaign asks without a bound: it looks for membership changes among everything that is committed and
-        // not applied. A replica campaigns only when there is no such entry, so any portion tells it as much.
+        // Raft passes no size limit only before a campaign, when it searches the committed but unapplied
+        // entries for membership changes. The replica campaigns only if there is no such change, so a partial
+        // read gives the same result.
         let max_bytes = max_size.into().unwrap_or(limits::APPEND_MESSAGE_BYTES_MAX);
         if context.can_async() && !self.log.is_cached_from(Index(low)) {
             self.disk_read_requested.set(true);
@@ -134,7 +151,7 @@ impl Storage for LogStorage {
         }
         let read = || self.log.entries(Index(low), Index(high), max_bytes);
         let mut misses = self.cold.borrow_mut().misses.remove(&low).unwrap_or_default();
-        // Whoever waits for the disk learns what is wrong with it.
+        // Fall back to a blocking read after too many prefetches. Only a blocking read reports a disk error.
         let is_blocking = !context.can_async() || misses >= limits::COLD_READ_TRIES_MAX;
         let (read, cold) = if is_blocking { (read(), None) } else { read_non_blocking(read) };
         if cold.is_some() && is_injected(Mutant::SlowReadIsCorruption) {
@@ -149,7 +166,8 @@ impl Storage for LogStorage {
             }
             cold.misses.insert(low, misses);
             cold.requested.get_or_insert(bytes);
-            // One beyond the bound is sent its entries when it is heard of again.
+            // A send beyond the limit is not resumed here; Raft repeats it after the follower's next
+            // response.
             if cold.contexts.len() < limits::COLD_READS_MAX {
                 cold.contexts.push(context);
             }
@@ -157,12 +175,12 @@ impl Storage for LogStorage {
         }
         match read {
             Ok(entries) => Ok(entries.into_iter().map(entry::to_raft).collect()),
-            // The peer is sent its entries when it is heard of again.
+            // Raft repeats the send after the follower's next response.
             Err(error) if error.is_transient() && context.can_async() => {
                 Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable))
             }
-            // Raft asks again for what it has not been given to apply. A replica that finds fewer entries than it asked
-            // for does not campaign.
+            // Return no entries: Raft requests unapplied entries again later, and a replica that gets fewer
+            // entries than it requested does not campaign.
             Err(error) if error.is_transient() && !is_injected(Mutant::TransientErrorStops) => {
                 self.has_postponed_read.set(true);
                 Ok(Vec::new())
@@ -203,7 +221,7 @@ impl Storage for LogStorage {
         let mut snapshot = Snapshot::default();
         snapshot.mut_metadata().index = stored.index.0;
         snapshot.mut_metadata().term = stored.term.0;
-        // The members as of the snapshot: later changes are entries behind it.
+        // Use the members as of the snapshot. Later changes follow as entries.
         let Ok(members) = Members::decode(stored.conf_state.clone()) else { return Err(unavailable) };
         snapshot.mut_metadata().set_conf_state(members.conf_state(None));
         snapshot.data = stored.encode();
@@ -219,7 +237,7 @@ fn storage_error(error: LogError) -> raft::Error {
     })
 }
 
-/// The term of an entry that is known to be in the log.
+/// Returns the term of an entry that is known to be in the log, or term 0 for index 0.
 pub(crate) fn term_of(log: &PartitionLog, index: Index) -> Result<Term, LogError> {
     if index == Index::ZERO { Ok(Term(0)) } else { log.term(index) }
 }

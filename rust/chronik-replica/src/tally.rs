@@ -1,7 +1,8 @@
-//! A leader's count of the members whose logs match its own and of those whose logs differ. Pure.
+//! Counts, at a leader, the members whose log checksums match its own and those whose checksums differ (see
+//! `replica/divergence`).
 //!
-//! A mismatch does not show which side is wrong. The log that a majority of the voters holds is kept, so one leader
-//! with a wrong log cannot make its followers give up theirs.
+//! A mismatch does not show which side is wrong. The log that a majority of the voters has is kept, so a
+//! single leader with a wrong log cannot make its followers discard theirs.
 
 use chronik_log::Index;
 
@@ -22,7 +23,8 @@ impl ChecksumTally {
         }
     }
 
-    /// Returns false if the mismatch was already known.
+    /// Records that a member's log differs at or before `index`. Returns false if the mismatch was already
+    /// known.
     pub(crate) fn record_mismatch(&mut self, member: u64, index: Index) -> bool {
         let is_new = !self.differs(member);
         if is_new {
@@ -36,23 +38,24 @@ impl ChecksumTally {
         self.differing.iter().any(|(known, _)| *known == member)
     }
 
-    /// Whether a mismatch is not decided yet.
+    /// Whether there is a mismatch that no majority has decided yet.
     pub(crate) fn has_undecided_mismatch(&self) -> bool {
         !self.differing.is_empty()
     }
 
-    /// Whether the logs of a majority differ from the leader's.
+    /// Whether the logs of a majority of the voters differ from the leader's.
     pub(crate) fn is_leader_outvoted(&self, voters: &[u64]) -> bool {
         2 * self.differing.iter().filter(|(member, _)| voters.contains(member)).count() > voters.len()
     }
 
-    /// Whether a majority, including the leader, holds the leader's log up to `index`.
+    /// Whether a majority of the voters, including the leader, has the leader's log up to `index`.
     pub(crate) fn is_leader_supported(&self, voters: &[u64], index: Index) -> bool {
         let supports = |(member, matched): &&(u64, Index)| voters.contains(member) && *matched >= index;
         2 * (1 + self.matching.iter().filter(supports).count()) > voters.len()
     }
 
-    /// Removes and returns the members whose logs differ where a majority holds the leader's.
+    /// Removes and returns the members whose logs differ at an index up to which a majority has the leader's
+    /// log.
     pub(crate) fn take_outvoted(&mut self, voters: &[u64]) -> Vec<u64> {
         let differing = std::mem::take(&mut self.differing);
         let (outvoted, undecided): (Vec<_>, Vec<_>) =

@@ -1,7 +1,7 @@
-//! Long polls: who is woken when a partition moves.
+//! Wakes long polls when the state of a partition changes.
 //!
-//! A waiter belongs to one request and may be parked on many partitions. Waking is edge-like and never lost: the
-//! set of moved partitions is kept until the request takes it.
+//! A waiter belongs to one request and can be parked (registered) on many partitions. A wake-up is never
+//! lost, because the waiter keeps the set of changed partitions until the request takes it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use chronik_wire::types::PartitionKey;
 use indexmap::IndexMap;
 use parking_lot::Mutex;
 
-/// One parked request. Shared with the partitions it waits for.
+/// The handle of one long-polling request. It is shared with the partitions on which it is parked.
 #[derive(Debug, Default)]
 pub struct Waiter {
     notify: tokio::sync::Notify,
@@ -18,12 +18,12 @@ pub struct Waiter {
 }
 
 impl Waiter {
-    /// A waiter that is parked nowhere yet.
+    /// Creates a waiter that is not parked on any partition yet.
     pub fn new() -> Arc<Waiter> {
         Arc::new(Waiter::default())
     }
 
-    /// Waits until at least one partition moved and takes all that did.
+    /// Waits until at least one partition has changed, and takes all that have.
     pub async fn wait(&self) -> Vec<PartitionKey> {
         loop {
             let changed = self.take();
@@ -34,25 +34,26 @@ impl Waiter {
         }
     }
 
-    /// Takes the partitions that moved since the last call, without waiting.
+    /// Takes the partitions that have changed since the last call, without waiting.
     pub fn take(&self) -> Vec<PartitionKey> {
         let mut changed = self.changed.lock();
         std::mem::take(&mut *changed).into_iter().collect()
     }
 
-    /// Notes that `key` moved and wakes the request.
+    /// Records that the partition `key` has changed, and wakes the request.
     pub(crate) fn wake(&self, key: PartitionKey) {
         self.changed.lock().insert(key);
         self.notify.notify_one();
     }
 }
 
-/// The waiters parked on one partition, by their address. A waiter stays parked until it is unparked.
+/// The waiters parked on one partition, keyed by their memory address. A waiter stays parked until it is
+/// unparked.
 #[derive(Debug, Default)]
 pub(crate) struct ParkedWaiters(IndexMap<usize, Arc<Waiter>>);
 
 impl ParkedWaiters {
-    /// Parks a waiter once; `false` if the bound is reached.
+    /// Parks a waiter; parking it again has no effect. Returns false if the limit is reached.
     pub(crate) fn park(&mut self, waiter: &Arc<Waiter>) -> bool {
         let address = Arc::as_ptr(waiter) as usize;
         if self.0.len() >= crate::limits::PARKED_WAITERS_MAX && !self.0.contains_key(&address) {
@@ -70,7 +71,7 @@ impl ParkedWaiters {
         }
     }
 
-    /// Wakes all, leaving them parked.
+    /// Wakes all waiters and leaves them parked.
     pub(crate) fn wake_all(&self, key: PartitionKey) {
         for waiter in self.0.values() {
             waiter.wake(key);

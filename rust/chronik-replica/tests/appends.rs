@@ -1,4 +1,5 @@
-//! What an append may be told: acks, `min.insync.replicas`, deadlines, lost leadership, idempotence over failover.
+//! Tests the results of appends: acks levels, `min.insync.replicas`, deadlines, loss of leadership,
+//! idempotence across a failover, and full disks.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 use crate::harness::*;
@@ -29,7 +30,8 @@ fn append_with_acks(world: &mut World, acks: Acks) -> AppendReceiver {
 #[test]
 fn only_acks_all_waits_for_replication() {
     let mut world = world(with_min_isr(1));
-    // The leader's turn has run, nobody else's: written and synced here only.
+    // Only the leader gets a turn at first, so the batches are written and synced there but not yet
+    // replicated.
     let mut none = append_with_acks(&mut world, Acks::None);
     let mut leader = append_with_acks(&mut world, Acks::Leader);
     let mut all = append_with_acks(&mut world, Acks::All);
@@ -149,7 +151,7 @@ fn append_at_a_deposed_leader_fails_once_its_entry_is_overwritten() {
 #[test]
 fn an_entry_that_survives_a_change_of_leader_succeeds() {
     let mut world = world(with_min_isr(1));
-    // The followers get the entry, their answers are lost; then another one leads.
+    // The followers receive the entry, but their responses are lost. Then one of them becomes the leader.
     world.hold = Some(Box::new(|envelope| envelope.to == NodeId(1)));
     let mut survivor = append_with_acks(&mut world, Acks::All);
     world.settle();
@@ -167,7 +169,8 @@ fn an_entry_that_survives_a_change_of_leader_succeeds() {
 #[test]
 fn a_new_leader_counts_offsets_from_the_end_of_its_log() {
     let mut world = world(with_min_isr(1));
-    // Node 2 has the entry and its acknowledgement is lost: nobody knows that it is committed.
+    // The followers receive the entry, but their acknowledgements are lost, so the old leader never commits
+    // it.
     world.hold = Some(Box::new(|envelope| envelope.to == NodeId(1)));
     let mut survivor = append_with_acks(&mut world, Acks::All);
     world.settle();
@@ -289,7 +292,8 @@ fn pipelined_retries_are_deduplicated_across_a_failover() {
     for survive in [true, false] {
         let mut world = world(with_min_isr(1));
         world.produce(1, idempotent_batch(9, 0, 0, "0")).unwrap();
-        // Five batches in flight; the followers get them or not, and the leader is cut off.
+        // Five batches are in flight when the leader is isolated. They reach the followers only if `survive`
+        // is set.
         world.hold =
             Some(Box::new(move |envelope| envelope.to == NodeId(1) || (!survive && is_append(envelope))));
         let mut lost: Vec<_> = (1..=5)
@@ -302,7 +306,7 @@ fn pipelined_retries_are_deduplicated_across_a_failover() {
         world.no_ticks.insert(NodeId(1));
         world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
         let leader = world.confirmed_leader(KEY).unwrap().0;
-        // The client repeats them in one go, as a pipelining producer does.
+        // The client retries all five without waiting for responses, as a pipelining producer does.
         let mut retries: Vec<_> = (1..=5)
             .map(|sequence| world.append(leader, idempotent_batch(9, 0, sequence, &sequence.to_string())))
             .collect();
@@ -343,7 +347,8 @@ fn an_unknown_producer_may_start_at_any_sequence_but_not_skip_a_rejected_batch()
 fn sequence_numbers_wrap_around() {
     let mut world = world(with_min_isr(1));
     world.produce(1, idempotent_batch(9, 0, 0, "0")).unwrap();
-    // A producer whose state was forgotten may go on anywhere; so it gets near the wrap.
+    // Let the producer's state expire. The producer may then continue at any sequence number, which lets the
+    // test skip to the maximum.
     const DAY_MS: i64 = 24 * 3_600_000;
     world.host(1).run_retention(DAY_MS);
     world.settle();
@@ -372,7 +377,8 @@ fn a_full_disk_rejects_appends_until_space_is_freed() {
     assert_eq!((counters.disk_full_refusals.get(), counters.disk_full_recoveries.get()), (1, 1));
 }
 
-/// A machine that remembers nothing: what makes a group one of the cluster's own.
+/// A state machine without state. A group with a state machine counts as an internal (metadata or
+/// coordinator) partition.
 struct Stateless;
 
 impl StateMachine for Stateless {
@@ -449,13 +455,13 @@ fn a_follower_with_a_full_disk_waits_for_space_and_catches_up() {
 
 #[test]
 fn a_disk_that_fills_in_mid_write_stalls_the_replica_and_not_the_group() {
-    // No reserve: the write itself meets the end of the disk.
+    // Without a reserve, the write itself runs out of space.
     let mut world = World::with_config(3, |config| HostConfig { disk_reserve_bytes: 0, ..config });
     world.create_all(KEY, with_min_isr(1));
     world.produce(1, batch(&["a"])).unwrap();
     let big = batch(&[&"x".repeat(1_000)]);
     for node in [1, 3] {
-        // Room for the batch, none for what the log writes around it.
+        // Leave enough space for the batch, but not for the log's framing around it.
         let used = world.node(node).disk.used_bytes();
         world.node(node).disk.set_quota(Some(used + big.len() as u64 + 10));
     }
@@ -475,7 +481,7 @@ fn a_disk_that_fills_in_mid_write_stalls_the_replica_and_not_the_group() {
     assert_eq!(world.sum_counter(|counters| &counters.disk_full_recoveries), 2);
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that each of these tests fails with the corresponding mutant enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

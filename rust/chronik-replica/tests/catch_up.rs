@@ -1,4 +1,5 @@
-//! Followers that lag are sent what they lack a few at a time, each no faster than it answers, and all of them get it.
+//! Tests the flow control of follower catch-up: only a few lagging followers catch up at a time, each is sent
+//! entries no faster than it responds, and all of them eventually receive the whole log.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::cell::Cell;
@@ -16,7 +17,8 @@ fn high_watermark(world: &World, node: i32, key: PartitionKey) -> Offset {
     host.view(key).unwrap().high_watermark
 }
 
-/// Every partition has a record that no member holds in memory.
+/// Returns a cluster in which every partition has one record and hibernates, so that no replica has the
+/// record cached in memory.
 fn hibernating_world() -> World {
     let mut world = World::new(3);
     for partition in 0..PARTITIONS {
@@ -36,7 +38,8 @@ fn hibernating_world() -> World {
     world
 }
 
-/// Whether a message brings the log from its first entry on, which no leader has in memory.
+/// Whether the message is an append that starts with the log's first entry, which the leader had to read from
+/// disk.
 fn carries_first_entry(envelope: &Envelope) -> bool {
     matches!(&envelope.message, ReplicaMessage::Raft(message)
         if message.get_msg_type() == MessageType::MsgAppend
@@ -66,7 +69,7 @@ fn wiped_followers_catch_up_a_few_at_a_time() {
         hibernating_count(world, 3) > PARTITIONS as usize / 2
     });
     assert!(hibernating_count(&world, 1) + hibernating_count(&world, 2) >= PARTITIONS as usize);
-    // A read at a follower that waits brings its turn forward.
+    // A read at a waiting follower gives that follower the next free catch-up slot.
     let last = (0..PARTITIONS)
         .map(key)
         .filter(|key| world.host(3).replica(*key).unwrap().is_hibernating())
@@ -86,15 +89,16 @@ fn wiped_followers_catch_up_a_few_at_a_time() {
     });
 }
 
-/// Enough for two windows of appends.
+/// Enough large records to fill the window of in-flight appends twice.
 const LARGE_RECORDS: usize = 2 * limits::APPEND_MESSAGES_IN_FLIGHT_MAX;
 
-/// No two fit into one append.
+/// Builds a batch so large that two of them do not fit into one append message.
 fn large_batch() -> bytes::BytesMut {
     batch(&[&"x".repeat(limits::APPEND_MESSAGE_BYTES_MAX as usize / 2)])
 }
 
-/// Node 3 is back and lacks large records. Appends that bring them are held, from the one after `last_delivered_index` entries on.
+/// Returns a cluster in which node 3 has restarted and lacks `LARGE_RECORDS` records. The append to node 3
+/// that carries the entry after `last_delivered_index` is held, and so are all later appends to it.
 fn world_with_a_lagging_follower(status: VoterStatus, last_delivered_index: u64) -> World {
     let mut world = World::with_leader();
     world.kill(3);
@@ -102,7 +106,7 @@ fn world_with_a_lagging_follower(status: VoterStatus, last_delivered_index: u64)
         world.produce(1, large_batch()).unwrap();
     }
     restart_node_3(&mut world, status);
-    // As on a connection, no append overtakes one that is held.
+    // Later appends must not overtake a held one, because a real connection preserves their order.
     let is_blocked = Cell::new(false);
     world.hold = Some(Box::new(move |envelope| {
         let is_append = envelope.to == NodeId(3) && envelope.message.is_append();
@@ -115,7 +119,7 @@ fn world_with_a_lagging_follower(status: VoterStatus, last_delivered_index: u64)
     world
 }
 
-/// Node 3 starts again: a voter with its disk, a learner with an empty one.
+/// Restarts node 3: as a voter with its old disk, or as a learner with an empty disk.
 fn restart_node_3(world: &mut World, status: VoterStatus) {
     match status {
         VoterStatus::Voter => world.restart(3),
@@ -137,7 +141,7 @@ fn reads_do_not_overrun_the_append_window_and_lost_appends_are_resent() {
         for (last_delivered_index, in_flight) in [(1, 1), (4, limits::APPEND_MESSAGES_IN_FLIGHT_MAX)] {
             let mut world = world_with_a_lagging_follower(status, last_delivered_index);
             if status == VoterStatus::Voter {
-                // Then its answers alone confirm the reads.
+                // Without node 2, only the heartbeat responses of the lagging node 3 can confirm the reads.
                 world.isolate(2);
             }
             for _ in 0..2 * LARGE_RECORDS {
@@ -155,7 +159,8 @@ fn reads_do_not_overrun_the_append_window_and_lost_appends_are_resent() {
     }
 }
 
-/// A probe of small entries is two messages, and the append after the answer to the first repeats the second.
+/// Some duplicates are expected. A probe with many small entries is split into two messages, and the append
+/// that follows the response to the first message repeats the entries of the second.
 #[test]
 fn catch_up_sends_megabytes_of_small_entries_with_few_duplicates() {
     const RECORDS: usize = 6_000;
@@ -176,7 +181,7 @@ fn catch_up_sends_megabytes_of_small_entries_with_few_duplicates() {
 #[test]
 fn followers_catching_up_from_disk_share_one_append_window() {
     let window = limits::APPEND_MESSAGES_IN_FLIGHT_MAX;
-    // Node 1 leads both.
+    // Node 1 is the designated leader of both partitions.
     let keys = [key(0), key(3)];
     let mut world = World::new(3);
     keys.iter().for_each(|key| world.create_all(*key, TopicSettings::default()));

@@ -1,9 +1,14 @@
-//! Everything at once, many seeds: an idempotent client that pipelines and retries, readers at every node,
-//! partitions, losses, crashes with unsynced bytes dropped, transfers, deaths told and untold, sleeping groups.
+//! A randomized test of one partition, run with many seeds. An idempotent producer pipelines and retries
+//! batches, and every node serves reads. The faults include network partitions, message loss, leadership
+//! transfers, and crashes that drop unsynced bytes, with or without a notification to the peers. Idle periods
+//! let the group hibernate.
 //!
-//! Checked: nothing acknowledged is lost, nothing is duplicated or reordered, no stale pass of the gate, the end a
-//! replica shows never goes back below one that was proved before, replicas end up identical, and after the faults
-//! everything gets well by itself.
+//! The test checks that:
+//!
+//! - no acknowledged batch is lost, and no batch is duplicated or reordered;
+//! - a read that passes the read gate never sees a lower high watermark than a read that completed before it
+//!   began;
+//! - once the faults end, the group recovers without intervention and all replicas have the same records.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::collections::VecDeque;
@@ -16,11 +21,13 @@ use chronik_replica::*;
 const PRODUCER: i64 = 4;
 const IN_FLIGHT_MAX: usize = 5;
 
-/// A producer as clients are: up to five batches in flight, in order, sent again in order when one fails.
+/// An idempotent producer that behaves like a Kafka client: it keeps up to five batches in flight, and
+/// resends them in order when one fails.
 #[derive(Default)]
 struct Client {
     next_sequence: i32,
-    /// Not acknowledged, oldest first, with the answer if it is on its way.
+    /// The sequence numbers of the unacknowledged batches, oldest first. The receiver is `None` if the batch
+    /// must be sent or resent.
     unacked: VecDeque<(i32, Option<AppendReceiver>)>,
     acked: Vec<(i32, i64)>,
     target: i32,
@@ -48,7 +55,7 @@ impl Client {
             }
         }
         if let Some(error) = failed {
-            // Everything in flight is sent again from the oldest on, to whoever leads as far as one can tell.
+            // After a failure, all unacknowledged batches are resent to the last known leader, oldest first.
             if let Some(AppendError::InvalidProducerEpoch { .. } | AppendError::InvalidBatch) = &error {
                 self.fatal = error;
             }
@@ -69,7 +76,8 @@ impl Client {
     }
 }
 
-/// Node, the incarnation of its process, what was proved when it came, its answer.
+/// A pending read: the node, the incarnation of its process, the highest high watermark observed before the
+/// read began, and the read gate's result.
 type Reader = (i32, u64, i64, GateReceiver);
 
 #[derive(Default)]
@@ -77,7 +85,7 @@ struct Readers {
     pending: Vec<Reader>,
     passes: u64,
     rejections: u64,
-    /// The largest end shown behind the gate to anybody.
+    /// The highest high watermark that any read has seen after passing the read gate.
     max_observed_end: i64,
 }
 
@@ -96,7 +104,8 @@ impl Readers {
         for (node, incarnation, min_end, mut gate) in std::mem::take(&mut self.pending) {
             match gate.try_recv() {
                 Ok(Ok(_)) => {
-                    // A reader of a process that died meanwhile is gone with it.
+                    // Skip the check if the node has crashed since the read began, because the reader would
+                    // have died with the process.
                     let alive = world.node(node).host.is_some();
                     if alive && world.node(node).config.incarnation == incarnation {
                         let end = world.view(node).high_watermark.0;
@@ -134,7 +143,7 @@ fn run(seed: u64, sync: SyncMode) -> (u64, u64) {
                 world.node(node).hold_syncs = world.random(3) == 0;
             }
         }
-        // Quiet stretches let the group fall asleep.
+        // Idle periods let the group hibernate.
         let busy = step % 160 < 110;
         client.step(&mut world, busy);
         if busy {
@@ -198,7 +207,7 @@ fn check_logs(world: &mut World, client: &Client, seed: u64) {
 #[test]
 fn random_faults_cause_no_loss_duplication_or_stale_read() {
     let (mut passes, mut acked) = (0, 0);
-    // 417: a log start forgotten by a crash, though a later snapshot knew it.
+    // Seed 417 covers a crash that loses a move of the log start which a later snapshot already includes.
     for seed in (1..=15).chain([417]) {
         for sync in [SyncMode::Inline, SyncMode::Deferred] {
             let (seed_passes, seed_acked) = run(seed, sync);

@@ -1,4 +1,5 @@
-//! Compacted partitions: what a group decides together and carries out one by one, and members that are far behind.
+//! Tests compacted partitions. The group commits a compaction plan and each replica executes it on its own. A
+//! follower that is far behind downloads the compacted log from the leader.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::collections::BTreeMap;
@@ -24,7 +25,7 @@ fn settings() -> TopicSettings {
     TopicSettings { retention_ms: None, compaction: Some(rules), ..TopicSettings::default() }
 }
 
-/// Three nodes with one compacted partition, led by node 1.
+/// Returns a cluster of three nodes with one compacted partition, led by node 1.
 fn world() -> World {
     let mut world = World::new(3);
     world.log_config = Arc::new(LogConfig {
@@ -38,7 +39,8 @@ fn world() -> World {
     world
 }
 
-/// Writes `count` records over seven keys at the leader.
+/// Produces `count` records, numbered from `from`, that cycle through seven keys. Every fifth record is a
+/// tombstone.
 fn produce_keyed(world: &mut World, leader: i32, from: usize, count: usize) {
     for number in from..from + count {
         let value = format!("value {number}");
@@ -61,7 +63,7 @@ fn compacted_to(world: &World, node: i32) -> Offset {
     replica.log().compacted().map_or(Offset::ZERO, |compacted| compacted.up_to)
 }
 
-/// Everything readable at a node: offset, key, value.
+/// Returns the offset, key and value of every record that is readable at `node`.
 fn records(world: &mut World, node: i32) -> Vec<(i64, String, Option<String>)> {
     let view = world.view(node);
     let batches = world.host(node).read(KEY, view.log_start, view.high_watermark, usize::MAX, true).unwrap();
@@ -75,7 +77,7 @@ fn records(world: &mut World, node: i32) -> Vec<(i64, String, Option<String>)> {
     records
 }
 
-/// What a reader from the beginning believes in the end.
+/// Returns the latest value of each key, as a consumer that reads the whole log at `node` would compute it.
 fn latest_values(world: &mut World, node: i32) -> BTreeMap<String, String> {
     let mut table = BTreeMap::new();
     for (_, key, value) in records(world, node) {
@@ -121,7 +123,7 @@ fn all_replicas_compact_to_the_same_records() {
         "tombstones stay readable for delete.retention.ms"
     );
 
-    // A second plan while producers go on; tombstones of the first are old enough to go.
+    // Compact again after more writes. The tombstones that the first plan covered have now expired.
     produce_keyed(&mut world, 1, 80, 80);
     let before = latest_values(&mut world, 1);
     let first_plan = compacted_to(&world, 1);
@@ -174,7 +176,7 @@ fn a_replica_that_compacts_late_ends_with_the_same_records() {
     );
     assert!(records(&mut world, 2).len() > records(&mut world, 1).len());
 
-    // It loses power before it began; what was decided is carried out after the restart.
+    // Node 2 loses power before it starts to compact. It executes the committed plan after the restart.
     world.crash(2, UnsyncedPolicy::Drop);
     world.node(2).hold_compactions = false;
     world.restart(2);
@@ -182,12 +184,13 @@ fn a_replica_that_compacts_late_ends_with_the_same_records() {
     assert_same_records_on_all_nodes(&mut world);
 }
 
-/// Node 3 misses everything up to a compaction.
+/// Returns a cluster in which the isolated node 3 has only the first 3 of 123 records, and the other nodes
+/// have compacted past them.
 fn world_with_a_follower_behind() -> World {
     let mut world = world();
     produce_keyed(&mut world, 1, 0, 3);
     world.isolate(3);
-    // Node 3 leaves the in-sync set, or nothing would be compacted above it.
+    // Wait for node 3 to leave the ISR, because compaction does not pass the position of an in-sync replica.
     produce_keyed(&mut world, 1, 3, 120);
     world.now_ms += 60_000;
     world.ticks(5);
@@ -209,7 +212,8 @@ fn a_member_far_behind_fetches_the_compacted_log_before_its_snapshot() {
     assert_eq!(latest_values(&mut world, 3), before);
     assert_eq!(world.view(3).log_start, Offset(0), "the log start has not moved");
 
-    // It can lead, and its successors find everything after a power cut of all.
+    // Node 3 can lead and compact with the downloaded log, and all records survive a power failure of all
+    // nodes.
     world.host(1).transfer_leader(KEY, NodeId(3)).unwrap();
     world.tick_until("node 3 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(3)));
     produce_keyed(&mut world, 3, 123, 40);
@@ -270,7 +274,7 @@ fn a_new_leader_completes_the_transfer_of_the_compacted_log() {
     assert_same_records_on_all_nodes(&mut world);
 }
 
-/// One record of a transaction with a key.
+/// Builds a transactional batch of one keyed record.
 fn keyed_transactional_batch(producer: i64, sequence: i32, key: &str, value: &str) -> BytesMut {
     let value = format!("{value:<120}");
     let builder = BatchBuilder::new().producer(producer, 0, sequence).transactional();
@@ -289,7 +293,7 @@ fn check_compaction_of_transactions() {
         }
         world.end_transaction(1, end_marker(9, 0, commits)).unwrap();
     }
-    // One that stays open: nothing from its first record on is touched.
+    // This transaction stays open, so compaction must stop before its first record.
     world.produce(1, keyed_transactional_batch(8, 0, "key 0", "open")).unwrap();
     let open_from = world.view(1).last_stable_offset;
     produce_keyed(&mut world, 1, 0, 60);
@@ -300,7 +304,6 @@ fn check_compaction_of_transactions() {
     let aborted_count = |world: &mut World, node| world.host(node).replica(KEY).unwrap().aborted_count();
     assert_eq!(aborted_count(&mut world, 1), 10);
     for now_ms in [HOUR_MS, HOUR_MS + 2_000] {
-        // The producers' clock is proposed first.
         compact(&mut world, now_ms);
         compact(&mut world, now_ms);
         for node in 1..=3 {
@@ -354,7 +357,7 @@ fn is_compaction_caught_up_on_all_nodes(world: &mut World, now_ms: i64) -> bool 
     (1..=3).all(|node| world.host(node).replica(KEY).unwrap().is_compaction_caught_up(now_ms))
 }
 
-/// The active segments of all nodes are closed when they are a minute old.
+/// Configures all nodes to roll the active segment when it is one minute old.
 fn roll_by_age(world: &mut World, segment_bytes: u64) {
     let log = Arc::new(LogConfig { segment_bytes, segment_ms: Some(60_000), ..LogConfig::default() });
     for node in 1..=3 {
@@ -369,7 +372,7 @@ fn retention_by_size_in_the_same_check_does_not_stop_compaction() {
     roll_by_age(&mut world, 1_500);
     world.host(1).set_settings(KEY, TopicSettings { retention_bytes: Some(6_000), ..settings() });
     assert!(!is_compaction_caught_up_on_all_nodes(&mut world, HOUR_MS));
-    // Closing the aged segment proposes a log start just before the compaction is proposed.
+    // Rolling the aged segment proposes a new log start just before the compaction plan is proposed.
     world.host(1).run_compaction(HOUR_MS);
     world.settle();
     assert!(world.view(1).log_start > Offset(0));

@@ -1,4 +1,5 @@
-//! A disk that fails in every way it can, one node at a time: nothing acknowledged is lost and nothing wrong is read.
+//! Injects random disk faults into one node at a time, and checks that no acknowledged record is lost and
+//! that no read returns stale or wrong data.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::collections::BTreeMap;
@@ -20,7 +21,7 @@ const FAULTS: [DiskFault; 6] = [
 
 const SEEDS: u64 = 25;
 
-/// One run: a world, its clients, and the node whose disk is out of order.
+/// The state of one seeded run: the cluster, the clients' requests, and the node whose disk is faulty.
 struct DiskFaultRun {
     seed: u64,
     world: World,
@@ -28,11 +29,11 @@ struct DiskFaultRun {
     pending_appends: Vec<(String, AppendReceiver)>,
     readers: Vec<(i32, Offset, GateReceiver)>,
     acked: BTreeMap<i64, String>,
-    /// Node whose disk was last made to fail.
+    /// The node that currently receives the faults.
     victim: Option<i32>,
-    /// Node that refuses its partition because its data is damaged.
+    /// The node that cannot open its replica because the log is corrupt.
     corrupt_node: Option<i32>,
-    /// A bit that rotted under the victim's open log.
+    /// The bit that is currently flipped in one of the victim's segments while its log is open.
     flipped_bit: Option<BitFlip>,
     reads: usize,
 }
@@ -40,7 +41,7 @@ struct DiskFaultRun {
 impl DiskFaultRun {
     fn new(seed: u64, sync: SyncMode) -> DiskFaultRun {
         let mut world = World::with_config(3, |config| HostConfig { sync, ..config });
-        // Small enough that logs roll and old entries are read from the disk.
+        // These limits are small enough that segments roll and old entries are read from disk.
         world.log_config =
             Arc::new(LogConfig { segment_bytes: 2048, tail_bytes: 300, ..LogConfig::default() });
         world.create_all(KEY, TopicSettings::default());
@@ -65,7 +66,8 @@ impl DiskFaultRun {
         host.and_then(|host| host.view(KEY).ok()).is_some_and(|view| !view.stopped)
     }
 
-    /// Clients write at whoever leads and read at everybody.
+    /// Appends a batch at every node that considers itself the leader, and starts a read at each running node
+    /// with a probability of 1/4.
     fn send_requests(&mut self) {
         for node in 1..=3 {
             if !self.is_replica_running(node) {
@@ -111,7 +113,9 @@ impl DiskFaultRun {
         }
     }
 
-    /// A reader that passed the gate sees everything acknowledged before it came, or an error.
+    /// Checks a read that has passed the read gate. The high watermark must cover everything that was
+    /// acknowledged before the read began (`end`), and the read must return the acknowledged values or an
+    /// error.
     fn check_read(&mut self, node: i32, end: Offset) {
         if !self.is_replica_running(node) {
             return;
@@ -130,7 +134,8 @@ impl DiskFaultRun {
         }
     }
 
-    /// Something happens to the disk of the victim; another node becomes the victim only when the last one is well.
+    /// Injects a random fault into the victim. A new victim is chosen only after the previous one has
+    /// recovered.
     fn inject_fault(&mut self) {
         let node = match self.victim {
             Some(node) => node,
@@ -151,7 +156,8 @@ impl DiskFaultRun {
         }
     }
 
-    /// A bit flips under the open log, until the node restarts or is well again.
+    /// Flips a bit in a segment of the node's open log. The flip is undone when the node restarts or
+    /// recovers.
     fn flip_random_bit(&mut self, node: i32) {
         self.undo_bit_flip(node);
         let seed = self.world.random(100_000);
@@ -165,7 +171,7 @@ impl DiskFaultRun {
         }
     }
 
-    /// The node's machine goes down and comes back; what a descriptor or a read denied it gets the next time.
+    /// Simulates a power failure with torn writes, and restarts the node after a random pause.
     fn restart(&mut self, node: i32) {
         let seed = self.world.random(1_000);
         self.world.crash(node, UnsyncedPolicy::Torn { seed });
@@ -174,7 +180,7 @@ impl DiskFaultRun {
         self.reopen(node);
     }
 
-    /// Bits rot while the node is down.
+    /// Crashes the node, permanently flips a bit in one of its segments, and restarts it.
     fn restart_with_corruption(&mut self, node: i32) {
         self.world.crash(node, UnsyncedPolicy::Drop);
         let seed = self.world.random(1_000);
@@ -183,7 +189,8 @@ impl DiskFaultRun {
         self.reopen(node);
     }
 
-    /// Starts the node. What a fault denied it, it gets the second time; data that is damaged then is so for good.
+    /// Starts the node and opens its replica. If that fails, clears the injected faults and tries once more.
+    /// Corruption that is still reported then is permanent.
     fn reopen(&mut self, node: i32) {
         self.undo_bit_flip(node);
         self.world.node(node).partitions.clear();
@@ -201,8 +208,11 @@ impl DiskFaultRun {
         }
     }
 
-    /// The victim is well again when it runs and has applied what the leader has, or when its data is damaged for
-    /// good: then nobody else may fail.
+    /// Restarts the victim if its replica has stopped or its disk has lost power. Once the victim has caught
+    /// up with the leader, ends its faults at a random time so that another node can be chosen.
+    ///
+    /// A node with permanent corruption remains the victim, because a second faulty node would break the
+    /// majority.
     fn recover_victim(&mut self) {
         let Some(node) = self.victim else { return };
         if self.corrupt_node == Some(node) {
@@ -300,7 +310,7 @@ fn disk_faults_on_a_minority_cause_no_data_loss_or_wrong_read() {
     assert!(reads > 2_000, "only {reads} records were read under faults");
 }
 
-/// With its bug planted the scenario fails.
+/// Checks that the test above fails with each of these mutants enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn failing_disks_kill_their_bugs() {

@@ -1,4 +1,5 @@
-//! Replicas whose committed logs differ, because a disk was restored from a copy and no peer could notice.
+//! Tests the detection of replicas whose committed logs differ. This can happen when a disk is restored from
+//! a copy and no peer notices the rollback.
 
 #![allow(clippy::unwrap_used, reason = "test code")]
 
@@ -26,7 +27,7 @@ fn wait_for_leader(world: &mut World) -> i32 {
     world.confirmed_leader(KEY).unwrap().0
 }
 
-/// Restarts two nodes and has them commit one batch for each element of `batches`; they stay up.
+/// Restarts two nodes and commits one batch for each element of `batches`. The nodes keep running.
 fn commit_with(world: &mut World, nodes: [i32; 2], batches: &[&[&str]]) {
     nodes.into_iter().for_each(|node| world.restart(node));
     let leader = wait_for_leader(world);
@@ -36,7 +37,8 @@ fn commit_with(world: &mut World, nodes: [i32; 2], batches: &[&[&str]]) {
     world.ticks(5);
 }
 
-/// Nodes 1 and 3 commit `first`. Node 3 is restored and commits `second` with node 2, in the same term. Node 1 is down.
+/// Returns a cluster with two conflicting committed logs. Nodes 1 and 3 commit `first`. Node 3 is then
+/// restored from an older copy and commits `second` with node 2, in the same term. Node 1 is still down.
 fn world_with_diverged_logs(first: &[&[&str]], second: &[&[&str]]) -> World {
     let mut world = World::with_leader();
     world.ticks(5);
@@ -145,7 +147,8 @@ fn a_rollback_detected_after_the_divergence_does_not_block_the_majority() {
     assert_only_node_1_diverges(&mut world);
 }
 
-/// A group with small segments whose first 30 of 40 records have expired.
+/// Returns a cluster at the given level, with small segments and 40 records, of which the first 30 are
+/// deleted.
 fn world_with_snapshots(level: Level) -> World {
     let mut world = World::new(3);
     world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
@@ -186,7 +189,8 @@ fn the_checksum_survives_retention_a_restart_and_the_installation_of_a_snapshot(
 
 #[test]
 fn logs_of_level_1_get_a_common_checksum_after_the_upgrade_to_level_2() {
-    // Whoever restarts loses the checksum: a follower, or the leader as well.
+    // A level 1 snapshot has no checksum, so a restarted replica loses it. Restart either one follower or all
+    // nodes.
     for restarted in [&[2][..], &[1, 2, 3]] {
         let mut world = world_with_snapshots(Level::V1);
         world.pass_gate(2).unwrap();
@@ -221,7 +225,7 @@ fn at_level_1_a_conflict_with_a_committed_entry_stops_reads_and_changes_nothing(
     assert_only_node_1_diverges(&mut world);
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that each of these tests fails with the corresponding mutant enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

@@ -1,4 +1,5 @@
-//! Leadership leaves a full disk while a majority has space, and stays away from it.
+//! Tests that leadership moves away from a node with a full disk while a majority has free space, and does
+//! not return until that node has space again.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 use crate::harness::*;
@@ -14,7 +15,7 @@ fn empty_world(nodes: i32) -> World {
     World::with_config(nodes, |config| HostConfig { disk_reserve_bytes: RESERVE_BYTES, ..config })
 }
 
-/// Node 1 leads a partition with one record.
+/// Returns a cluster in which node 1 leads a partition with one record.
 fn world() -> World {
     let mut world = empty_world(3);
     world.create_all(KEY, TopicSettings::default());
@@ -32,7 +33,8 @@ fn set_free(world: &mut World, node: i32, free_bytes: Option<u64>) {
     world.settle();
 }
 
-/// The node rejects produce requests, and can still follow.
+/// Fills the node's disk to just inside the reserve, so that it rejects produce requests but can still
+/// replicate as a follower.
 fn fill_disk(world: &mut World, node: i32) {
     set_free(world, node, Some(RESERVE_BYTES - 1024));
 }
@@ -197,7 +199,8 @@ fn a_full_follower_leaves_the_isr_and_delays_no_acknowledgement() {
     assert_eq!(world.produce(1, batch(&["c"])), ok(2));
 }
 
-/// A state machine makes a group a metadata or coordinator partition.
+/// A state machine without state. A group with a state machine counts as an internal (metadata or
+/// coordinator) partition.
 struct Stateless;
 
 impl StateMachine for Stateless {

@@ -1,4 +1,5 @@
-//! The read gate over whole groups: read your writes at every replica, never a stale pass, always an answer.
+//! Tests the read gate in complete Raft groups: every replica serves all acknowledged writes, no stale read
+//! passes, and every read ends with a result or an error.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 use crate::harness::*;
@@ -19,7 +20,8 @@ fn raft_type(envelope: &Envelope) -> Option<MessageType> {
     }
 }
 
-/// An acknowledged record that node 3 did not get yet; the end it shows behind its gate.
+/// Reads at node 3 while it still lacks an acknowledged record. Returns the high watermark that the read
+/// sees, and the number of ReadIndex rounds at node 3.
 fn read_at_a_lagging_follower(gate: GateMode) -> (Offset, u64) {
     let mut world = world(gate);
     world.hold = Some(Box::new(|envelope| {
@@ -42,7 +44,8 @@ fn a_lagging_follower_serves_acknowledged_records_only_with_the_read_gate() {
     assert_eq!(read_at_a_lagging_follower(GateMode::Off), (Offset(0), 0), "stale without the gate");
 }
 
-/// A leader is cut off and another one acknowledges a record. Whether the old one lets a reader pass.
+/// Isolates the leader and lets a new leader acknowledge a record. Returns whether a read then passes the
+/// gate at the old leader.
 fn read_passes_at_a_deposed_leader(gate: GateMode) -> bool {
     let mut world = world(gate);
     world.produce(1, batch(&["v1"])).unwrap();
@@ -70,7 +73,8 @@ fn a_deposed_leader_never_passes_the_gate() {
 fn a_delayed_heartbeat_response_confirms_no_read_at_a_deposed_leader() {
     let mut world = World::with_leader();
     world.produce(1, batch(&["v1"])).unwrap();
-    // A read at the leader; its heartbeat to node 3 is repeated by the periodic one, so node 3 answers twice.
+    // Start a read at the leader. The periodic heartbeat repeats the read's context, so node 3 responds to it
+    // at least twice.
     world.cut(1, 2);
     world.hold = Some(Box::new(|envelope| {
         envelope.from == NodeId(3) && raft_type(envelope) == Some(MessageType::MsgHeartbeatResponse)
@@ -97,7 +101,8 @@ fn a_delayed_heartbeat_response_confirms_no_read_at_a_deposed_leader() {
     let leader = world.confirmed_leader(KEY).unwrap();
     world.produce(leader.0, batch(&["v2"])).unwrap();
 
-    // A new reader at the deposed leader, lost rounds and their retries; then the kept answer arrives.
+    // Start a new read at the deposed leader. Its rounds time out and are retried, and the delayed response
+    // arrives after each retry.
     let mut reader = world.enter_gate(1);
     world.settle();
     for round in 0..3 {
@@ -162,7 +167,7 @@ fn without_a_leader_a_read_is_rejected_at_its_deadline() {
     assert_eq!(world.wait(&mut gate), Err(GateError { kind: GateErrorKind::NoLeader, leader: None }),);
     assert_eq!(world.now_ms, deadline_ms);
     assert_eq!(world.counters(2).read_gate_timeouts.get(), 1);
-    // And the cap holds for a request without a deadline of its own.
+    // A read without a deadline of its own fails after the maximum wait.
     let entered_ms = world.now_ms;
     world.pass_gate(3).unwrap_err();
     assert_eq!(world.now_ms - entered_ms, 5_000);
@@ -175,7 +180,7 @@ fn a_reader_waits_for_the_leader_to_commit_in_its_own_term() {
     world.cut(3, 1);
     world.cut(1, 3);
     world.cut(3, 2);
-    // Node 2 wins by the vote of node 1, but its no-op is held back.
+    // Node 2 wins with the vote of node 1, but its no-op entry is held.
     world.hold = Some(Box::new(|envelope| {
         envelope.from == NodeId(2) && raft_type(envelope) == Some(MessageType::MsgAppend)
     }));
@@ -216,7 +221,7 @@ fn a_follower_read_fails_if_the_leader_never_commits_in_its_term() {
 #[test]
 fn a_leader_change_immediately_starts_a_new_read_index_round() {
     let mut world = World::with_leader();
-    // The answer of the first leader is lost; a transfer follows.
+    // The first leader's ReadIndex response is held until after a leadership transfer.
     world.hold =
         Some(Box::new(|envelope| matches!(envelope.message, ReplicaMessage::ReadIndexResponse { .. })));
     let mut gate = world.enter_gate(3);
@@ -295,7 +300,8 @@ fn duplicated_messages_are_harmless() {
     assert!(world.sum_counter(|counters| &counters.barrier_answers_ignored) >= 20);
 }
 
-/// A round of node 3 is answered, and the answer is under way while another record is acknowledged.
+/// Starts a read at node 3 and holds the leader's ReadIndex response. A second record is then acknowledged
+/// without reaching node 3. Returns the cluster and the pending read.
 fn world_with_a_held_response() -> (World, GateReceiver) {
     let mut world = World::with_leader();
     world.produce(1, batch(&["v1"])).unwrap();
@@ -356,7 +362,8 @@ fn the_read_gate_and_the_leaders_read_index_queue_are_bounded() {
     assert_eq!(error.kind, GateErrorKind::Behind);
     world.settle();
     assert!(is_pending(&mut gates[0]));
-    // A flood of requests at a leader without an own-term commit is refused beyond the bound.
+    // The leader queues a limited number of ReadIndex requests and rejects the rest. The held Raft messages
+    // keep it from confirming any of them.
     let flood = limits::READ_INDEX_REQUESTS_MAX as u64 + 10;
     world.hold = Some(Box::new(|envelope| raft_type(envelope).is_some()));
     for request_id in 0..flood {
@@ -370,7 +377,8 @@ fn the_read_gate_and_the_leaders_read_index_queue_are_bounded() {
     assert_eq!(world.counters(1).barriers_refused.get(), flood, "every request must get a response");
 }
 
-/// One random run: faults, writes, and readers at every node. Returns stale passes and passes in all.
+/// Runs one seed with random faults, writes, and reads at every node. Returns the number of stale reads and
+/// the total number of reads that passed the gate.
 fn run_with_random_faults(seed: u64, gate: GateMode) -> (u64, u64) {
     let mut world = world(gate);
     world.seed(seed);
@@ -441,7 +449,7 @@ fn random_faults_never_release_a_stale_read() {
     assert!(stale > 0, "without the gate the same runs show stale reads");
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that each of these tests fails with the corresponding mutant enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

@@ -1,4 +1,4 @@
-//! Groups of three hosts: elections, replication, transfer, restart, speed.
+//! Tests the basics of Raft groups: elections, replication, leadership transfer, restarts and failover time.
 
 mod harness;
 
@@ -156,7 +156,7 @@ fn a_single_replica_leads_as_soon_as_it_has_replayed_its_log() {
     for offset in 0..5 {
         assert_eq!(world.produce(1, batch(&[&large])), ok(offset));
     }
-    // What is committed is written down.
+    // Give the replica time to write its commit index.
     world.ticks(2);
     world.crash(1, UnsyncedPolicy::Keep);
     world.restart(1);
@@ -224,7 +224,8 @@ fn a_panic_stops_only_the_affected_replica() {
     let mut world = World::with_leader();
     world.create_all(key(3), TopicSettings::default());
     world.produce(1, batch(&["a"])).unwrap();
-    // An append whose entries leave a gap breaks an invariant of raft. The codec would not have let it through.
+    // An append whose entries leave a gap violates an invariant of raft-rs. It is passed directly to the
+    // host, because the codec would reject it.
     let mut invalid_append = raft::eraftpb::Message::default();
     invalid_append.set_msg_type(raft::eraftpb::MessageType::MsgAppend);
     (
@@ -288,7 +289,7 @@ fn parked_waiters_wake_when_the_high_watermark_advances() {
 #[test]
 fn elections_are_deterministic_and_split_votes_resolve() {
     let run = |seed: u64| {
-        // Awake all the time: nobody tells this group of its leaders' deaths.
+        // Hibernation is disabled, because this test does not notify the followers that their leader is down.
         let mut world =
             World::with_config(5, |config| HostConfig { seed, hibernate_after_ticks: 0, ..config });
         world.create_all(KEY, TopicSettings::default());
@@ -321,7 +322,7 @@ fn a_thousand_groups_elect_leaders_without_waiting_for_a_timeout() {
             world.open_replica(id, key(partition), TopicSettings::default());
         }
     }
-    // Only messages are delivered here; the simulated clock stands still.
+    // This only delivers messages. The simulated clock does not advance.
     world.settle();
     for partition in 0..1_000 {
         assert!(world.confirmed_leader(key(partition)).is_some(), "partition {partition} has no leader");
@@ -336,7 +337,8 @@ fn a_disk_error_stops_the_replica_and_leadership_moves() {
     let mut response = world.append(1, batch(&["a"]));
     world.settle();
     assert!(world.view(1).stopped);
-    // The entry left for the followers before the leader's own sync, so its fate is open.
+    // The entry was sent to the followers before the leader's own sync failed, so the outcome of the append
+    // is unknown.
     assert_eq!(response.try_recv().unwrap(), Err(AppendError::TimedOut));
     assert_eq!(world.produce(1, batch(&["b"])), Err(AppendError::Storage));
     world.tick_until("another leader", |world| matches!(world.confirmed_leader(KEY), Some(NodeId(2 | 3))));

@@ -1,4 +1,5 @@
-//! Hibernation: quiet groups cost nothing, and everything that matters wakes them.
+//! Tests hibernation: an idle group needs no ticks and sends no messages, and it wakes for appends, reads and
+//! node failures.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 use crate::harness::*;
@@ -67,7 +68,8 @@ fn a_group_hibernates_on_a_host_whose_ticks_are_late() {
     let mut world = World::with_leader();
     world.produce(1, batch(&["a"])).unwrap();
     let config = world.host(1).config().clone();
-    // Heartbeats are farther apart than an election timeout should be.
+    // Each tick arrives a whole election timeout late, so heartbeats are farther apart than the nominal
+    // timeout.
     for _ in 0..2 * config.hibernate_after_ticks {
         world.now_ms += config.tick_ms * config.election_ticks as u64;
         world.tick();
@@ -81,7 +83,8 @@ fn a_follower_that_can_send_but_not_receive_stays_out_of_the_isr() {
     let mut world = World::new(3);
     world.create_all(KEY, with_short_max_lag());
     world.produce(1, batch(&["a"])).unwrap();
-    // As after a start at an address that nobody has heard of: its requests for votes come through.
+    // Node 3 behaves as if it had restarted at an address that its peers do not know: its vote requests
+    // arrive, but it receives nothing.
     world.cut(1, 3);
     world.cut(2, 3);
     world.crash(3, UnsyncedPolicy::Keep);
@@ -147,17 +150,17 @@ fn a_hibernating_group_replaces_a_dead_leader_after_a_peer_event_or_a_read() {
     world.tick_until("another leader", |world| world.confirmed_leader(KEY).is_some());
     world.tick_until("the two remaining replicas hibernate", all_hibernate);
 
-    // Without heartbeats between the nodes a reader finds out.
+    // Without a notification that the leader's node is down, a read detects the failure.
     let mut world = hibernating_world();
     world.crash(1, UnsyncedPolicy::Drop);
     assert!(world.pass_gate(2).is_ok(), "the read wakes the replica, which starts an election");
 }
 
-/// Others take a partition that keeps its leader for one that has a majority.
+/// Other components assume that a partition with a leader has a majority, so the leader must step down.
 #[test]
 fn a_hibernating_leader_that_loses_its_majority_steps_down() {
     let mut world = hibernating_world();
-    // The replica of node 3 is of no use any more, though the node is there.
+    // Node 3 is not reported as down, but its replica no longer responds.
     world.isolate(3);
     world.crash(2, UnsyncedPolicy::Keep);
     world.notify_peer_down(2, false);
@@ -173,7 +176,8 @@ fn a_briefly_unresponsive_follower_stays_in_the_isr_and_allows_hibernation() {
     assert_eq!(world.view(1).in_sync.len(), 3);
 }
 
-/// Operators stop the next node when no partition is under-replicated.
+/// The ISR must shrink without delay, because operators stop the next node as soon as no partition is
+/// under-replicated.
 #[test]
 fn a_follower_on_an_unresponsive_node_leaves_the_isr_immediately() {
     let mut world = hibernating_world();
@@ -185,7 +189,7 @@ fn a_follower_on_an_unresponsive_node_leaves_the_isr_immediately() {
     world.tick_until("node 3 rejoined the ISR", |world| world.view(1).in_sync.len() == 3);
 }
 
-/// Nobody may have noticed that it was away.
+/// The election must happen even if no peer noticed that the leader's node was down.
 #[test]
 fn a_hibernating_group_replaces_a_leader_that_returns_with_a_wiped_disk() {
     for noticed in [false, true] {
@@ -202,7 +206,8 @@ fn a_hibernating_group_replaces_a_leader_that_returns_with_a_wiped_disk() {
     }
 }
 
-/// Groups that sleep elect a few at a time, and the one that clients use does so before them.
+/// Hibernating groups are woken for their elections a few at a time, and the group that clients use does not
+/// wait for them.
 #[test]
 fn an_active_group_fails_over_before_the_hibernating_groups() {
     let groups = 3 * (2 * limits::PEER_EVENTS_PER_TICK_MAX as i32);
@@ -292,7 +297,8 @@ fn hibernation_can_be_switched_off() {
 #[test]
 fn hours_of_hibernation_do_not_expire_deadlines_or_shrink_the_isr() {
     let mut world = hibernating_world();
-    // Nobody told the sleeping hosts the time; requests and messages reach them before any tick does.
+    // Hibernating hosts get no ticks, so their clocks are outdated when the next request or message reaches
+    // them.
     world.now_ms += 10 * 3_600_000;
     let deadline_ms = world.now_ms + 200;
     let mut gate = world.enter_gate_until(2, deadline_ms);
@@ -306,7 +312,7 @@ fn hours_of_hibernation_do_not_expire_deadlines_or_shrink_the_isr() {
     assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that the test fails with the mutant enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

@@ -1,4 +1,5 @@
-//! Groups that are awake by the hundred although nobody uses them leave ticks and syncs to those in use.
+//! Tests hosts with hundreds of groups that are awake but idle. Such groups get fewer ticks and a limited
+//! share of each sync job, so that they do not slow down active groups.
 
 use crate::harness::*;
 use chronik_log::UnsyncedPolicy;
@@ -6,10 +7,10 @@ use chronik_replica::*;
 use chronik_wire::types::NodeId;
 
 const GROUPS: i32 = 4 * limits::IDLE_REPLICAS_PER_TICK_MAX as i32;
-/// As in [`HostConfig::for_test`].
+/// The election timeout of [`HostConfig::for_test`].
 const ELECTION_TICKS: usize = 15;
 
-/// Groups that never sleep.
+/// Returns a cluster of three nodes with `groups` groups that never hibernate.
 fn world_without_hibernation(groups: i32) -> World {
     let mut world = World::with_config(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
     (0..groups).for_each(|partition| world.create_all(key(partition), TopicSettings::default()));
@@ -57,7 +58,7 @@ fn idle_groups_whose_leader_is_down_elect_within_the_normal_timeout() {
     world.ticks(2 * ELECTION_TICKS + 4);
     let leaderless =
         (0..GROUPS).filter(|partition| world.confirmed_leader(key(*partition)).is_none()).count();
-    // Two candidates of one group may tie.
+    // A few groups may have had a split vote.
     assert!(leaderless < GROUPS as usize / 20, "{leaderless} groups have no leader");
 }
 

@@ -1,4 +1,5 @@
-//! No change waits for a tick that a hibernating group never gets, and a failed step is repeated.
+//! Tests that no state change depends on a tick, which a hibernating group never gets, and that failed steps
+//! are retried.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::sync::Arc;
@@ -17,12 +18,13 @@ fn wait_for_hibernation(world: &mut World) {
     world.tick_until("the group hibernates", |world| (1..=3).all(|node| is_hibernating(world, node)));
 }
 
-/// The size of the ISR that node 1 announced last, if it announced one since the previous call.
+/// Returns the size of the ISR that node 1 announced last, if it has announced one since the previous call.
 fn announced_isr(world: &mut World) -> Option<usize> {
     world.host(1).take_leader_changes().pop().map(|change| change.isr.len())
 }
 
-/// Node 3 has restarted. The leader has gone back to hibernation, and all responses of node 3 are held.
+/// Returns a cluster in which node 3 has restarted and all its responses are held. The leader has gone back
+/// to hibernation.
 fn world_with_a_slow_restarted_follower() -> World {
     let mut world = World::with_leader();
     world.produce(1, batch(&["a"])).unwrap();
@@ -75,7 +77,7 @@ fn a_group_does_not_hibernate_before_it_reports_a_completed_reassignment() {
     let mut world = World::with_leader();
     wait_for_hibernation(&mut world);
     let old_commit = world.view(1).applied.0;
-    // Responses that show the removal as committed are slow, so that the leader sees only older ones.
+    // Hold the responses that show the removal as committed, so that the leader sees only older ones.
     world.hold = Some(Box::new(
         move |envelope| matches!(&envelope.message, ReplicaMessage::Raft(message) if envelope.to == NodeId(1) && message.commit > old_commit),
     ));
@@ -102,7 +104,9 @@ fn a_group_does_not_hibernate_before_it_reports_a_completed_reassignment() {
     assert_eq!(world.host(1).take_completed_reassignments(), [KEY]);
 }
 
-/// A background compaction fails at `node` while the group hibernates.
+/// Returns a cluster in which a failed background compaction has stopped the replica at `node` while the
+/// group hibernates. With `is_notice_lost`, the replica's first stop notice is dropped, and the next periodic
+/// check repeats it.
 fn world_with_a_stop_in_hibernation(node: i32, is_notice_lost: bool) -> World {
     let mut world = World::new(3);
     world.log_config = Arc::new(LogConfig { segment_bytes: 500, ..LogConfig::default() });

@@ -1,5 +1,5 @@
-//! Members that come and go: added, removed, both; the leader itself; crashes at every step; a lost disk that gets its
-//! vote back.
+//! Tests membership changes: adding, removing and replacing members (including the leader), crashes at every
+//! step of a change, and the readmission of a node that lost its disk.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::sync::Arc;
@@ -10,7 +10,8 @@ use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
 
-/// `nodes` nodes, of which the first three hold the group, led by node 1.
+/// Returns a cluster of `nodes` nodes, of which the first three are members of the group. Node 1 is the
+/// leader.
 fn world_with_three_members(nodes: i32) -> World {
     let mut world = World::new(nodes);
     world.initial_members = 3;
@@ -47,7 +48,7 @@ fn check_member_replacement() {
     assert_eq!(world.values(4), world.values(1));
     world.pass_gate(4).unwrap();
     assert_eq!(world.counters(1).member_changes.get(), 3, "added, promoted, removed");
-    // The removed one counts for nothing: two of the three remaining are a quorum, and it takes both.
+    // The removed node 3 no longer counts: a quorum needs two of nodes 1, 2 and 4.
     world.crash(4, UnsyncedPolicy::Drop);
     assert!(world.produce(1, batch(&["two are enough"])).is_ok());
     world.crash(2, UnsyncedPolicy::Drop);
@@ -168,7 +169,7 @@ fn a_new_member_catches_up_from_a_snapshot_taken_before_it_joined() {
     world.tick_until("node 4 caught up", |world| world.view(4).high_watermark == Offset(40));
     assert!(world.counters(4).snapshots_installed.get() > 0);
     assert_eq!(world.voters(4), [1, 2, 4]);
-    // It starts again from what it has, and leads.
+    // Node 4 can restart from the installed snapshot and its log, and can become the leader.
     for _ in 0..10 {
         world.produce(1, batch(&[&value])).unwrap();
     }
@@ -181,7 +182,8 @@ fn a_new_member_catches_up_from_a_snapshot_taken_before_it_joined() {
     assert_no_replica_stopped(&world);
 }
 
-/// Every node in turn crashes at every tick of a change that moves two of three members.
+/// Each run crashes one node during a change that replaces two of the three members. The runs cover every
+/// node and each of the first 14 ticks.
 #[test]
 fn a_crash_at_any_step_delays_the_change_and_loses_nothing() {
     for victim in 1..=5 {
@@ -238,7 +240,7 @@ fn a_minority_cannot_change_the_members() {
     let mut world = world_with_three_members(4);
     world.create_member(4, 1);
     world.node(1).frozen = false;
-    // Node 1 is with node 4; nodes 2 and 3 are on the other side.
+    // Partition the network into nodes 1 and 4 on one side, and nodes 2 and 3 on the other.
     for node in [1, 4] {
         for other in [2, 3] {
             world.cut(node, other);
@@ -303,7 +305,8 @@ fn the_isr_reflects_membership_changes() {
     assert!(world.produce(1, batch(&["held by three"])).is_ok());
 }
 
-/// A lost disk gets its vote back as a new member; then one more node may die.
+/// A node that lost its disk regains its vote by joining as a new member. The group then tolerates the
+/// failure of another node.
 #[test]
 fn readmitting_a_wiped_node_restores_fault_tolerance() {
     let mut world = world_with_three_members(3);
@@ -324,7 +327,8 @@ fn readmitting_a_wiped_node_restores_fault_tolerance() {
     assert_no_replica_stopped(&world);
 }
 
-/// The metadata group's way: the replica stays where it is and becomes the member that its disk is.
+/// The metadata group readmits a node this way: the replica keeps its data and adopts the generation in
+/// `ReplicaSpec::successor` when the group adds that member.
 #[test]
 fn an_unadmitted_replica_becomes_the_new_member_in_place() {
     let mut world = world_with_three_members(3);
@@ -339,7 +343,7 @@ fn an_unadmitted_replica_becomes_the_new_member_in_place() {
     wait_for_target(&mut world);
     assert_eq!(world.host(3).replica(KEY).unwrap().member().generation, 77);
     produce_records(&mut world, 1);
-    // It knows who it is when it starts again, and leads when it has to.
+    // The replica keeps its new identity across restarts, and its vote counts when node 1 fails.
     for _ in 0..2 {
         world.crash(3, UnsyncedPolicy::Drop);
         world.restart(3);
@@ -360,7 +364,7 @@ fn an_unadmitted_replica_becomes_the_new_member_in_place() {
 #[test]
 fn late_acks_of_an_earlier_generation_do_not_affect_the_new_member() {
     let mut world = world_with_three_members(3);
-    // An acknowledgement of the member that node 3 was is under way for ever.
+    // Hold the acknowledgements of node 3 until it has been replaced by a new generation.
     world.hold = Some(Box::new(|envelope| {
         let is_ack = matches!(&envelope.message, ReplicaMessage::Raft(message)
             if message.get_msg_type() == MessageType::MsgAppendResponse);
@@ -393,7 +397,7 @@ fn the_number_of_members_joining_on_one_node_is_limited() {
         world.open_replica(NodeId(1), key(number), TopicSettings::default());
     }
     world.settle();
-    // Node 2 has no replicas yet: nobody catches up.
+    // Node 2 has no replicas yet, so the joining members cannot catch up and keep their slots.
     let to_target = |members: &[(i32, u32)]| {
         let to_voter = |(node, generation): &(i32, u32)| TargetMember {
             id: MemberId { node: NodeId(*node), generation: *generation },
@@ -425,7 +429,7 @@ fn the_number_of_members_joining_on_one_node_is_limited() {
     }
 }
 
-/// The leader is not told that node 3 is down, and its group hibernates when the target changes.
+/// The leader is not notified that node 3 is down, and its group hibernates when the target changes.
 #[test]
 fn a_live_voter_is_not_removed_while_the_majority_needs_it() {
     let mut world = world_with_three_members(3);
@@ -476,12 +480,13 @@ mod mutants {
     use super::*;
     use chronik_mutants::Mutant;
 
-    /// A new member that holds nothing is no help for an acknowledgement.
+    /// Nodes 1 and 3 must be able to commit on their own, which they could not if the joining node 4 counted
+    /// as a fourth voter.
     fn a_joining_member_does_not_enlarge_the_quorum() {
         let mut world = world_with_three_members(4);
         produce_records(&mut world, 5);
         world.crash(2, UnsyncedPolicy::Drop);
-        // Its appends never arrive, so it never gets a vote; whoever leads.
+        // Node 4 receives no appends from any leader, so it is never promoted to voter.
         world.isolate(4);
         world.create_member(4, 1);
         world.set_target(&[(1, 0), (2, 0), (3, 0), (4, 1)]);
@@ -494,7 +499,7 @@ mod mutants {
         );
     }
 
-    /// Of two members that are left one is no quorum, whatever the removed third one says.
+    /// One of the two remaining members is not a quorum, even if the removed third member acknowledges.
     fn a_removed_member_does_not_count_toward_the_quorum() {
         let mut world = world_with_three_members(3);
         produce_records(&mut world, 5);
@@ -509,7 +514,7 @@ mod mutants {
         );
     }
 
-    /// A leader on its own changes nothing: nobody has agreed.
+    /// An isolated leader cannot commit a change, so its membership must stay the same.
     fn a_membership_change_takes_effect_only_when_committed() {
         let mut world = world_with_three_members(4);
         world.create_member(4, 1);

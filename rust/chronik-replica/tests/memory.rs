@@ -1,6 +1,7 @@
-//! What an idle replica costs: a thousand partitions of three replicas in one process.
+//! Measures the memory use of an idle replica, with a thousand partitions of three replicas each in one
+//! process.
 //!
-//! Alone in its binary, because it looks at the memory of the whole process.
+//! This test has its own binary, because it measures the memory of the whole process.
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "test code")]
 
@@ -9,7 +10,7 @@ mod harness;
 use chronik_replica::*;
 use harness::*;
 
-/// Resident bytes of this process, without the program itself.
+/// Returns the anonymous resident memory of this process in bytes, which excludes the mapped executable.
 fn resident_bytes() -> i64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
@@ -29,6 +30,6 @@ fn an_idle_replica_costs_about_eight_kilobytes() {
     });
     let per_replica = (resident_bytes() - before) / (3 * i64::from(PARTITIONS));
     println!("{per_replica} resident bytes per idle replica, its log in memory included");
-    // About 6.5 KB are allocated; the rest is what the allocator keeps around them.
+    // About 6.5 KB are allocated per replica; the rest is allocator overhead.
     assert!(per_replica <= 9 * 1024, "{per_replica} bytes");
 }

@@ -1,4 +1,5 @@
-//! A sync that panics, or that no thread ever takes, is a failed one: nobody waits for its report for ever.
+//! Tests that a sync job that panics, or that no thread ever runs, is reported as failed. Otherwise its
+//! replicas would wait for the report indefinitely.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 mod harness;
@@ -46,7 +47,7 @@ fn a_sync_that_panics_or_never_runs_is_a_failed_sync() {
     }
 }
 
-/// A disk whose file syncs panic when told.
+/// A disk whose file syncs panic while `panics` is set.
 #[derive(Clone, Debug, Default)]
 struct PanickingDisk {
     disk: MemDisk,

@@ -1,8 +1,9 @@
-//! Traps in raft-rs that this crate is built around.
+//! Demonstrates pitfalls of raft-rs that this crate works around.
 //!
-//! Bare raft, no code of this crate: the tests document why read contexts are never reused, why barriers have
-//! messages of their own, and why appends are looked at before they leave. If one fails after an upgrade of raft,
-//! its trap is gone and the rule may be reconsidered.
+//! The tests use raft-rs directly, without any code of this crate. They document why ReadIndex contexts are
+//! never reused, why the crate has its own ReadIndex request and response messages, and why outgoing appends
+//! are checked before they are sent. If a test fails after an upgrade of raft-rs, its pitfall is gone and the
+//! workaround can be reconsidered.
 
 #![allow(clippy::unwrap_used, reason = "test code")]
 
@@ -10,6 +11,7 @@ use raft::eraftpb::{Message, MessageType};
 use raft::storage::MemStorage;
 use raft::{Config, RawNode, ReadState, StateRole};
 
+/// Three raft-rs nodes with the ids 1 to 3.
 struct RawGroup(Vec<RawNode<MemStorage>>);
 
 impl RawGroup {
@@ -34,7 +36,7 @@ impl RawGroup {
         &mut self.0[id as usize - 1]
     }
 
-    /// Handles all readies of one node; gives its messages and read states.
+    /// Processes every `Ready` of one node, and returns its outgoing messages and read states.
     fn drain(&mut self, id: u64) -> (Vec<Message>, Vec<ReadState>) {
         let node = self.node(id);
         let (mut messages, mut reads) = (Vec::new(), Vec::new());
@@ -57,7 +59,7 @@ impl RawGroup {
         (messages, reads)
     }
 
-    /// Delivers messages among `members` until nothing moves.
+    /// Delivers messages among `members` until none are left. Messages to other nodes are dropped.
     fn settle(&mut self, members: &[u64]) {
         loop {
             let mut made_progress = false;
@@ -82,8 +84,12 @@ impl RawGroup {
     }
 }
 
-/// Steps 1 to 3: a second response to context A is kept back; another leader commits index 4; node 1 still
-/// believes that it leads.
+/// Sets up a deposed leader, and returns the group and a delayed heartbeat response:
+///
+/// 1. Node 1 commits index 2 and starts a read with context A.
+/// 2. Node 3 responds twice with that context. The first response confirms the read, and the second is
+///    withheld.
+/// 3. Nodes 2 and 3 elect a new leader, which commits index 4. Node 1 still considers itself the leader.
 fn deposed_leader_with_a_delayed_response() -> (RawGroup, Message) {
     let mut group = RawGroup::new();
     group.node(1).campaign().unwrap();
@@ -126,6 +132,8 @@ fn deposed_leader_with_a_delayed_response() -> (RawGroup, Message) {
     (group, delayed)
 }
 
+/// Starts reads with these contexts at the deposed leader and delivers the delayed response. Returns the
+/// context and index of each read that raft-rs releases.
 fn reads_released(contexts: &[&str]) -> Vec<(String, u64)> {
     let (mut group, delayed) = deposed_leader_with_a_delayed_response();
     for context in contexts {
@@ -187,12 +195,13 @@ fn a_batched_append_can_carry_the_wrong_previous_index() {
     let mut group = RawGroup::new();
     group.node(1).campaign().unwrap();
     group.settle(&[1, 2, 3]);
-    // Node 3 loses everything from index 2 on; the leader believes that it is up to date.
+    // Node 3 misses every entry from index 2 on, while the leader assumes that its appends arrive.
     for _ in 0..3 {
         group.node(1).propose(vec![], b"lost".to_vec()).unwrap();
         group.settle(&[1, 2]);
     }
-    // An empty append waits to be sent, as after every commit; then the refusal of an earlier one arrives.
+    // An empty append is queued, as happens after every commit. Then the rejection of an earlier append
+    // arrives.
     group.node(1).raft.send_append(3);
     let mut rejection = Message::default();
     rejection.set_msg_type(MessageType::MsgAppendResponse);

@@ -1,5 +1,5 @@
-//! The tests that share the harness, in one program: each of its own would take as long to build as the replica. What
-//! changes the whole process has a program to itself.
+//! Combines most integration tests into one binary, because each additional test binary takes about as long
+//! to build as the crate itself. Tests that change or measure process-wide state have their own binaries.
 
 mod harness;
 

@@ -1,4 +1,5 @@
-//! What happens at the edges of room: full disks, members far behind, replicas that go while work is under way.
+//! Tests replicas under resource pressure: full disks, retention by size, followers that are far behind, and
+//! replicas that are removed while a sync is in flight.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::cell::RefCell;
@@ -19,7 +20,8 @@ fn kilobyte_value() -> String {
     "x".repeat(1_000)
 }
 
-/// A world of small segments with 40 KiB of records.
+/// Returns a cluster with small segments and about 40 KiB of records. `retention.bytes` is set to 8 KiB after
+/// the records are written.
 fn world_with_records(adjust: impl Fn(HostConfig) -> HostConfig) -> World {
     let mut world = World::with_config(3, adjust);
     world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
@@ -67,7 +69,8 @@ fn a_fast_producer_does_not_outrun_retention_by_size() {
         world.produce(1, batch(&[&kilobyte_value()])).unwrap();
     }
     world.settle();
-    // No regular check has run. What is kept is the limit, the active segment and one that is being dropped.
+    // The periodic retention check has not run. The log may still hold `retention.bytes`, the active segment
+    // and one segment that is being deleted.
     for node in 1..=3 {
         let view = world.view(node);
         assert!(view.high_watermark.0 - view.log_start.0 <= 20, "node {node}: {view:?}");
@@ -98,7 +101,8 @@ fn the_higher_of_two_pending_log_starts_wins() {
     assert_eq!(world.view(1).log_start, Offset(30));
 }
 
-/// Bytes of the appends that a leader sends to a member.
+/// The payload sizes, in bytes, of the appends that the leader sends to one follower: the largest message,
+/// and the totals between two of the follower's responses.
 #[derive(Default)]
 struct AppendStats {
     largest: usize,

@@ -1,4 +1,5 @@
-//! Segments are closed and dropped while the turns go on: what waits for the disk is left to a task.
+//! Tests that closing and deleting segments does not block a turn: the work that waits for the disk runs in
+//! background tasks.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use chronik_log::{Disk, LogConfig};
 use chronik_replica::*;
 use chronik_wire::types::Offset;
 
-/// One node, whose tasks wait.
+/// Returns a single node with several closed segments. Its background tasks are held.
 fn world_with_closed_segments(sync: SyncMode) -> World {
     let mut world = World::with_config(1, |config| HostConfig { sync, ..config });
     world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
@@ -34,7 +35,8 @@ fn run_short_tasks(world: &mut World) {
 
 #[test]
 fn no_turn_waits_for_a_sync_or_a_removal_when_segments_are_closed_or_dropped() {
-    // No sync is one of entries.
+    // Entries are never synced in this mode, so any sync that is counted comes from closing or deleting a
+    // segment.
     let mut world = world_with_closed_segments(SyncMode::Never);
     let segments = count_files(&mut world, ".log");
     assert!(segments > 5);

@@ -1,4 +1,4 @@
-//! What happens when: the stories of `tests/scripts`, each command with its golden trace.
+//! Runs the scripts in `tests/scripts` and compares the output of their commands with the golden traces.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 mod harness;
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use chronik_replica::GateMode;
 use script::{RunOptions, Script};
 
-/// Scripts whose stories are about the read gate: without it they end differently.
+/// The scripts that test the read gate. Their traces must change when the gate is switched off.
 const READ_GATE_SCRIPTS: [&str; 7] = [
     "append_and_follower_read",
     "cut_off_leader_is_asked",
@@ -56,7 +56,7 @@ fn every_script_matches_its_golden_trace() {
 #[test]
 fn read_gate_scripts_produce_different_traces_without_the_gate() {
     if is_update() {
-        // The files are being written.
+        // The other test is rewriting the script files.
         return;
     }
     let paths = script_paths();
@@ -69,7 +69,7 @@ fn read_gate_scripts_produce_different_traces_without_the_gate() {
     }
 }
 
-/// With its bug planted each of these stories ends differently.
+/// Checks that each of these mutants changes the trace of at least one script.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_stories_kill_their_bugs() {

@@ -1,4 +1,4 @@
-//! Snapshots that are larger than one chunk.
+//! Tests the transfer of snapshots that are larger than one chunk.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use chronik_wire::types::{NodeId, Offset};
 const CHUNK_BYTES: usize = 16;
 const END: Offset = Offset(40);
 
-/// Node 3 is isolated and needs a snapshot of some dozen chunks.
+/// Returns a cluster in which node 3 is isolated and needs a snapshot of a few dozen chunks.
 fn world_with_a_follower_behind() -> World {
     let mut world = World::with_config(3, |config| HostConfig {
         snapshot_chunk_bytes: CHUNK_BYTES,
@@ -45,7 +45,7 @@ fn chunk_position(envelope: &Envelope) -> Option<usize> {
     }
 }
 
-/// Lets the first `count` chunks pass and holds the next window.
+/// Reconnects node 3, delivers the first `count` chunks and holds the next window of chunks.
 fn stall_after(world: &mut World, count: usize) {
     world.hold = Some(Box::new(move |envelope| chunk_position(envelope) >= Some(count * CHUNK_BYTES)));
     world.heal_network();
@@ -138,7 +138,7 @@ fn level_1_reports_a_snapshot_that_is_too_large_and_level_2_sends_it() {
         world.counters(1).snapshots_too_large.get() >= 2
     });
     assert_eq!(world.counters(1).snapshots_sent.get(), 0);
-    // The follower has not heard of the new level yet.
+    // Only the leader is at level 2. The follower has not learned of the new level yet.
     world.host(1).set_level(Level::V2);
     assert_catches_up(&mut world);
 }

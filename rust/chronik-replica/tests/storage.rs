@@ -1,4 +1,5 @@
-//! Durability: promises leave after the sync, crashes lose nothing acknowledged, snapshots, retention, restart.
+//! Tests durability and storage: votes and acknowledgements are sent only after the sync, and crashes lose no
+//! acknowledged record. Also covers snapshots, retention, restarts and read errors.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::cell::RefCell;
@@ -103,7 +104,7 @@ fn a_vote_is_durable_before_it_is_sent() {
         Role::Follower,
         "the vote of node 2 is durable, but that of node 3 is not"
     );
-    // A member that won with an early vote may have stepped down again, so the role alone proves nothing.
+    // A member that won with an unsynced vote may have stepped down again, so the role alone proves nothing.
     assert_eq!([2, 3].map(|node| world.counters(node).elections_won.get()), [0, 0]);
     world.node(3).hold_syncs = false;
     world.tick_until("a leader", |world| {
@@ -126,7 +127,8 @@ fn a_read_waits_until_committed_entries_are_synced_locally() {
     assert_eq!(world.view(3).high_watermark, Offset(1));
 }
 
-/// Votes that node 3 gives candidate `from` for `term`.
+/// Sends node 3 a vote request from candidate `from` for `term`, and returns the number of granted votes that
+/// node 3 then sends.
 fn request_vote_from_node_3(world: &mut World, from: i32, term: u64) -> usize {
     let log = world.host(3).replica(KEY).unwrap().log();
     let last = log.last_index();
@@ -210,7 +212,7 @@ fn a_torn_tail_is_truncated_but_corruption_of_synced_data_is_an_error() {
     world.produce(1, batch(&["a"])).unwrap();
     world.node(3).hold_syncs = true;
     world.produce(1, batch(&["b"])).unwrap();
-    // Half a record on the disk, as a power cut leaves it.
+    // Leave a partial record on the disk, as a power failure would.
     let dir = world.spec(KEY, TopicSettings::default()).dir;
     let disk = world.node(3).disk.clone();
     let segment = disk.list(&dir).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
@@ -235,7 +237,8 @@ fn a_torn_tail_is_truncated_but_corruption_of_synced_data_is_an_error() {
     assert_eq!(world.counters(3).damage_refusals.get(), 1);
 }
 
-/// Random writes, crashes and power cuts; whatever was acknowledged must be there at the end, once.
+/// Runs one seed of random writes and power failures, and checks that every acknowledged record ends up at
+/// its offset on all replicas.
 fn run_with_random_crashes(seed: u64, sync: SyncMode) {
     let mut world = World::with_config(3, |config| HostConfig { sync, ..config });
     world.log_config = small_segments();
@@ -316,7 +319,7 @@ fn crashes_with_unsynced_bytes_lose_nothing_acknowledged() {
     }
 }
 
-/// Fills several segments, moves the log start past some of them while node 3 is away.
+/// Fills several segments and moves the log start past some of them while node 3 is isolated.
 fn world_with_a_moved_log_start() -> World {
     let mut world = World::new(3);
     world.log_config = small_segments();
@@ -347,7 +350,7 @@ fn a_follower_behind_the_log_start_catches_up_by_snapshot() {
     assert_eq!(world.produce(1, batch(&["more"])).unwrap().base_offset, Offset(40));
     assert_eq!(world.view(3).high_watermark, Offset(41));
 
-    // Producer state came with the snapshot: a retry at node 3 as leader is recognised.
+    // The snapshot included the producer state, so node 3 recognises a retry once it is the leader.
     world.host(1).transfer_leader(KEY, NodeId(3)).unwrap();
     world.settle();
     let retry = world.produce(3, idempotent_batch(9, 0, 39, &kilobyte_value())).unwrap();
@@ -560,7 +563,7 @@ fn a_follower_looks_up_offsets_by_leader_epoch_and_timestamp() {
     assert_eq!(host.max_timestamp(KEY, Offset(3)).unwrap().unwrap().max_timestamp, 1_000);
 }
 
-/// Remembers every batch it applied.
+/// A state machine that records the base offset and the values of every batch that it applies.
 #[derive(Clone, Default)]
 struct Recorder(Rc<RefCell<Vec<Applied>>>);
 
@@ -622,7 +625,7 @@ fn a_state_machine_applies_every_batch_once_across_snapshot_and_restart() {
     for machine in &machines {
         assert!(*machine.0.borrow() == expected);
     }
-    // Restart of node 2: restored from its newest snapshot, the rest replayed.
+    // After a restart, node 2 restores its newest snapshot and replays the rest of the log.
     world.crash(2, UnsyncedPolicy::Drop);
     world.restart(2);
     let recorder = Recorder::default();
@@ -644,7 +647,7 @@ fn the_hosts_sync_mode_decides_whether_the_log_is_synced() {
         assert_eq!(world.produce(1, batch(&["x"])), ok(value));
     }
     assert_eq!(world.node(1).disk.sync_count(), 0);
-    // A crash that keeps what was written loses nothing.
+    // A crash that keeps the unsynced bytes loses nothing.
     for node in 1..=3 {
         world.crash(node, UnsyncedPolicy::Keep);
         world.restart(node);
@@ -652,7 +655,8 @@ fn the_hosts_sync_mode_decides_whether_the_log_is_synced() {
     world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
     let leader = world.confirmed_leader(KEY).unwrap().0;
     assert_eq!(world.produce(leader, batch(&["y"])).unwrap().base_offset, Offset(10));
-    // The host's mode decides: a log that says otherwise is synced under a deferred one.
+    // The host's sync mode takes precedence: with `SyncMode::Deferred`, a log is synced even if its `fsync`
+    // is off.
     let mut world = World::with_config(3, |config| HostConfig { sync: SyncMode::Deferred, ..config });
     world.log_config = Arc::new(LogConfig { fsync: false, ..LogConfig::default() });
     world.create_all(KEY, TopicSettings::default());
@@ -660,7 +664,8 @@ fn the_hosts_sync_mode_decides_whether_the_log_is_synced() {
     assert!(world.node(1).disk.sync_count() > 0);
 }
 
-/// Node 3 restarts and opening its replica fails as `broken` says; the others go on.
+/// Restarts node 3 after `break_disk` has corrupted its disk or injected a fault. Returns the cluster and the
+/// error from opening the replica.
 fn world_with_an_unopened_replica(break_disk: impl FnOnce(&chronik_log::MemDisk)) -> (World, ReplicaError) {
     let mut world = World::with_leader();
     world.produce(1, batch(&["a"])).unwrap();
@@ -818,7 +823,8 @@ fn disabling_fsync_in_the_log_config_does_not_strand_pending_acks() {
     assert_eq!(later.try_recv().unwrap(), ok(1));
 }
 
-/// Node 3 lags behind what node 1 keeps in memory, and node 1's disk fails as told when it reads for node 3.
+/// Returns a cluster in which node 3 needs entries that node 1 no longer has in memory, and `fault` has hit
+/// node 1's disk read of them.
 fn world_with_a_failed_catch_up_read(fault: DiskFault) -> World {
     let mut world = World::with_leader();
     world.log_config = Arc::new(LogConfig { tail_bytes: 0, segment_bytes: 2048, ..LogConfig::default() });
@@ -857,7 +863,7 @@ fn a_leader_out_of_file_descriptors_retries_the_log_read() {
     assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that each of these tests fails with the corresponding mutant enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
@@ -897,7 +903,7 @@ fn the_logs_of_a_host_share_one_budget_for_recent_entries() {
         let logs = host.keys().collect::<Vec<_>>().into_iter().filter_map(|key| host.replica(key));
         logs.map(|replica| replica.log().tail_bytes()).sum::<usize>()
     };
-    // All are led by node 1.
+    // Node 1 is the designated leader of every third partition.
     let keys = (0..30).map(|number| key(3 * number));
     for (number, key) in keys.clone().enumerate() {
         world.create_all(key, TopicSettings::default());
@@ -946,7 +952,7 @@ fn a_leader_stops_if_a_cold_read_for_a_follower_fails() {
     for value in 0..5 {
         world.produce(1, batch(&[&value.to_string(), &kilobyte_value()])).unwrap();
     }
-    // The bytes are never in memory, and the disk fails whoever waits for it.
+    // Every non-blocking read misses the page cache, and every blocking read fails.
     for fault in [DiskFault::ColdRead, DiskFault::Read] {
         let scope = FileScope::everywhere().with_suffix(".log");
         world.node(1).disk.inject(FaultPlan { fault, scope, skip: 0, times: u32::MAX });

@@ -1,10 +1,15 @@
-//! Transactions under faults of all kinds, many seeds: producers that commit, abort and are timed out, with and without
-//! an epoch bumped at each end; batches that come long after their transaction has ended; markers that come twice, also
-//! from a coordinator that has been replaced; readers of committed records behind the gate at every node.
+//! A randomized test of transactions under faults, run with many seeds. Producers commit, abort and time out,
+//! with and without an epoch bump at the end of each transaction. Batches arrive long after their transaction
+//! has ended. Markers arrive twice, including from a replaced coordinator. `read_committed` readers pass the
+//! read gate at every node.
 //!
-//! Checked: nobody sees a record of a transaction that was not decided to be committed; whoever enters the gate after a
-//! marker was acknowledged sees all of its transaction that lies below the last stable offset, which never goes back;
-//! in the end nothing is open, and every replica shows exactly the committed records.
+//! The test checks that:
+//!
+//! - no reader sees a record unless the decision for its transaction was to commit;
+//! - a read that begins after a commit marker was acknowledged sees all records of that transaction between
+//!   the log start and the last stable offset;
+//! - the last stable offset that readers see never decreases;
+//! - at the end no transaction is open, and every replica shows exactly the committed records.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::collections::BTreeMap;
@@ -16,28 +21,30 @@ use chronik_replica::*;
 use chronik_wire::types::Offset;
 use tokio::sync::oneshot::error::TryRecvError;
 
-/// How long a client waits for an answer.
+/// How long a client waits for a response.
 const TIMEOUT_MS: u64 = 400;
 
 #[derive(Default)]
 struct Transaction {
-    /// What was decided; nobody may see its records before it is a commit.
+    /// The decision: commit, abort, or `None` while undecided. Readers may see the records only after a
+    /// decision to commit.
     commit: Option<bool>,
-    /// A marker was acknowledged.
+    /// Whether a marker for the transaction was acknowledged.
     ended: bool,
-    /// Acknowledged records.
+    /// The offsets and values of the acknowledged records.
     records: Vec<(i64, String)>,
 }
 
-/// A batch on its way: not sent, waiting behind its verification, or sent.
+/// A batch that is not acknowledged yet. It is either unsent, delayed after its verification, or sent.
 struct PendingWrite {
     epoch: i16,
     sequence: i32,
     value: String,
     guard: Option<VerificationGuard>,
-    /// Its transaction has been decided: the coordinator vouches for it no more.
+    /// Whether the batch's transaction has already been decided, so that the coordinator no longer verifies
+    /// it.
     is_late: bool,
-    /// Steps that the way to the leader takes after the verification.
+    /// The number of steps that remain between the verification and the append.
     delay: u64,
     response: Option<AppendReceiver>,
 }
@@ -46,7 +53,7 @@ struct Producer {
     id: i64,
     epoch: i16,
     next_sequence: i32,
-    /// The epoch rises with each end.
+    /// Whether every marker bumps the producer epoch (KIP-890).
     bumps_epoch: bool,
     coordinator_epoch: i32,
     transaction: usize,
@@ -54,7 +61,8 @@ struct Producer {
     marker: Option<(EndMarker, Option<AppendReceiver>)>,
 }
 
-/// All transactions, and what comes too late.
+/// The state that all producers share: every transaction, and the delayed batches and markers that are still
+/// in flight.
 #[derive(Default)]
 struct Workload {
     transactions: Vec<Transaction>,
@@ -64,6 +72,7 @@ struct Workload {
     ended_count: u64,
 }
 
+/// Returns the node for the next request: usually the leader, and sometimes a random node.
 fn pick_node(world: &mut World) -> i32 {
     let known = world.confirmed_leader(KEY).map(|leader| leader.0);
     match known {
@@ -73,7 +82,8 @@ fn pick_node(world: &mut World) -> i32 {
 }
 
 impl PendingWrite {
-    /// One step on its way; the offset once it is acknowledged, an error that is final.
+    /// Advances the write by one step. Returns the offset once the batch is acknowledged, the error if it is
+    /// not retriable, and otherwise `None`.
     fn step(&mut self, world: &mut World, producer: i64) -> Option<Result<i64, AppendError>> {
         match self.response.as_mut().map(AppendReceiver::try_recv) {
             Some(Ok(Ok(appended))) => return Some(Ok(appended.base_offset.0)),
@@ -81,7 +91,8 @@ impl PendingWrite {
                 error @ (AppendError::InvalidProducerEpoch { .. }
                 | AppendError::InvalidTransactionState { .. }),
             ))) => return Some(Err(error)),
-            // Also a gap in the sequence: a deposed leader has not seen what came before.
+            // Retry all other errors, including a sequence gap: a deposed leader may not have the earlier
+            // batches.
             Some(Ok(Err(_)) | Err(TryRecvError::Closed)) => (self.response, self.guard) = (None, None),
             Some(Err(TryRecvError::Empty)) => return None,
             None => {}
@@ -134,7 +145,7 @@ impl Producer {
         };
         match write.step(world, self.id) {
             None if world.random(40) == 0 && !workload.is_draining => {
-                // The client gives up, or is timed out; the batch goes on without it.
+                // The client gives up or times out and aborts. Its batch stays in flight.
                 let write = self.write.take().unwrap();
                 workload.late_writes.push((self.id, PendingWrite { is_late: true, ..write }));
                 self.decide(world, workload, false);
@@ -172,7 +183,8 @@ impl Producer {
 
     fn decide(&mut self, world: &mut World, workload: &mut Workload, commit: bool) {
         workload.transactions[self.transaction].commit = Some(commit);
-        // With an unknown batch left behind, the next transaction has an epoch of its own in any case.
+        // If an abandoned batch may still be in flight, the next transaction needs a new epoch even if
+        // markers do not bump it.
         let has_abandoned_batch = !commit
             && workload.late_writes.iter().any(|(id, write)| (*id, write.epoch) == (self.id, self.epoch));
         let marker_epoch = self.epoch + i16::from(self.bumps_epoch);
@@ -197,7 +209,8 @@ impl Producer {
             Some(Ok(Ok(_))) => {
                 let marker = *marker;
                 self.marker = None;
-                // Known by its epoch, a repetition may come at any time; else only from a coordinator that is replaced.
+                // With an epoch bump, a duplicate marker is recognisable and may arrive at any time. Without
+                // one, only a replaced coordinator sends duplicates.
                 if self.bumps_epoch && world.random(3) == 0 {
                     workload.late_markers.push((1 + world.random(60), marker));
                 }
@@ -212,7 +225,8 @@ impl Producer {
             ))) => panic!("seed {seed}: a marker of producer {} was rejected: {error}", self.id),
             Some(Ok(Err(_)) | Err(TryRecvError::Closed)) => *response = None,
             Some(Err(TryRecvError::Empty)) if world.random(30) == 0 => {
-                // Another coordinator takes over and writes the marker again. The first one's may still be under way.
+                // Another coordinator takes over and writes the marker again. The previous coordinator's
+                // marker may still be in flight.
                 workload.late_markers.push((1 + world.random(60), *marker));
                 self.coordinator_epoch += 1;
                 marker.coordinator_epoch = self.coordinator_epoch;
@@ -229,7 +243,7 @@ impl Producer {
 }
 
 impl Workload {
-    /// What comes too late goes on; whatever becomes of it, nobody is told.
+    /// Advances the delayed batches and markers by one step. Their results are ignored.
     fn step(&mut self, world: &mut World) {
         self.late_writes.retain_mut(|(producer, write)| {
             let is_over = write.step(world, *producer).is_some();
@@ -252,17 +266,19 @@ impl Workload {
         }
     }
 
-    /// Indexes of the transactions that whoever reads from now on must see.
+    /// Returns the indexes of the transactions whose commit was acknowledged, which every later read must
+    /// see.
     fn committed(&self) -> Vec<usize> {
         let is_committed =
             |index: &usize| self.transactions[*index].ended && self.transactions[*index].commit == Some(true);
         (0..self.transactions.len()).filter(is_committed).collect()
     }
 
-    /// Compares what a node shows with what was decided; `must_see` was committed before the reader came.
+    /// Checks that `node` shows only committed records, each once, and that it includes the transactions in
+    /// `must_see`, which were committed before the read began.
     fn check(&self, world: &mut World, node: i32, must_see: &[usize], seed: u64) {
         let view = world.view(node);
-        // What was committed behind a transaction that is open still waits with it.
+        // Committed records that follow the start of an open transaction are not visible yet.
         let shown = view.log_start.0..view.last_stable_offset.0;
         let mut seen = BTreeMap::new();
         for value in world.committed_values(node) {
@@ -278,7 +294,8 @@ impl Workload {
     }
 }
 
-/// Node, incarnation of its process, the last stable offset and the transactions that must be seen, the gate.
+/// A pending read: the node, the incarnation of its process, the minimum last stable offset, the transactions
+/// that the read must see, and the read gate's result.
 type Reader = (i32, u64, i64, Vec<usize>, GateReceiver);
 
 #[derive(Default)]

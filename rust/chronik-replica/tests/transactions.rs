@@ -1,5 +1,5 @@
-//! Transactions in a partition: what readers of committed records see at every replica, over failover, snapshots and
-//! restarts; who may end a transaction, and how often.
+//! Tests transactions within one partition: what `read_committed` consumers see at every replica across
+//! failovers, snapshots and restarts, and how fencing, duplicate markers and verification work.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use chronik_log::{LogConfig, UnsyncedPolicy};
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 
-/// A world with small segments, led by node 1.
+/// Returns a cluster with small segments, led by node 1.
 fn world_with_small_segments() -> World {
     let mut world = World::new(3);
     world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
@@ -24,7 +24,7 @@ fn produce_filler(world: &mut World, node: i32, batches: usize) {
     }
 }
 
-/// Every node's view of committed records, fillers left out, after it has passed the gate.
+/// Passes the read gate at each node and returns the committed values there, without the filler records.
 fn read_committed_on_all_nodes(world: &mut World) -> Vec<Vec<String>> {
     (1..=3)
         .map(|node| {
@@ -62,7 +62,8 @@ fn open_records_are_hidden_and_a_commit_is_visible_at_every_replica() {
 #[test]
 fn aborted_records_are_seen_at_no_replica() {
     let mut world = World::with_leader();
-    // One turn carries both: the marker is judged against the batch in flight.
+    // All three appends are handled in one turn, so the marker is validated against a batch that is still in
+    // flight.
     let mut record = world.append(1, transactional_batch(7, 0, 0, "gone"));
     let mut marker = world.host(1).append_marker(KEY, end_marker(7, 0, false), NO_DEADLINE);
     let mut next = world.append(1, transactional_batch(7, 0, 1, "kept"));
@@ -102,7 +103,7 @@ fn a_duplicate_marker_is_a_no_op() {
     assert_eq!(world.view(1).high_watermark, Offset(2), "no second marker");
     assert_eq!(world.counters(1).duplicate_markers.get(), 1);
 
-    // With the epoch bumped at each end, a repetition is known although the next transaction is open.
+    // With an epoch bump in every marker, a duplicate is recognised even while the next transaction is open.
     let bumped = |commit| EndMarker { bumps_epoch: true, ..end_marker(7, 1, commit) };
     world.produce(1, transactional_batch(7, 0, 1, "second")).unwrap();
     world.end_transaction(1, bumped(true)).unwrap();
@@ -121,7 +122,7 @@ fn a_deposed_leader_does_not_acknowledge_a_marker_as_a_duplicate() {
     world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
     let leader = world.confirmed_leader(KEY).unwrap().0;
     world.produce(leader, transactional_batch(7, 0, 1, "second")).unwrap();
-    // Here nothing is open, and the marker looks like a repetition.
+    // The deposed leader knows of no open transaction, so the marker looks like a duplicate there.
     let mut marker = world.host(1).append_marker(KEY, end_marker(7, 0, true), NO_DEADLINE);
     world.ticks(20);
     assert!(is_pending(&mut marker), "no quorum confirms the old leader");
@@ -153,11 +154,12 @@ fn stale_producer_and_coordinator_epochs_are_fenced() {
         Err(AppendError::Unverified { producer: 7 }),
         "retriable, because the marker of the open transaction may still arrive"
     );
-    // A marker for a producer that never wrote here fences all the same.
+    // A marker fences older epochs even if the producer never wrote to this partition.
     world.end_transaction(1, end_marker(8, 3, true)).unwrap();
     let fenced = world.produce(1, transactional_batch(8, 2, 0, "no"));
     assert_eq!(fenced, Err(AppendError::InvalidProducerEpoch { producer: 8, epoch: 2, current: 3 }));
-    // A newer coordinator repeats the marker of the older one: from then on the older one's are fenced.
+    // A newer coordinator repeats the older coordinator's marker. It is appended, because it fences the older
+    // coordinator.
     let newer =
         world.end_transaction(1, EndMarker { coordinator_epoch: 6, ..end_marker(8, 3, true) }).unwrap();
     assert!(!newer.duplicate);
@@ -168,7 +170,7 @@ fn stale_producer_and_coordinator_epochs_are_fenced() {
     assert_eq!(summary, [(2, Some(5), Some(Offset(2))), (3, Some(6), None)]);
 }
 
-/// Killed by `aborted-list-lost`.
+/// This scenario detects the mutant `AbortedListLost`.
 fn check_transactions_across_failover() {
     let mut world = World::with_leader();
     world.produce(1, transactional_batch(1, 0, 0, "gone")).unwrap();
@@ -191,7 +193,8 @@ fn a_new_leader_knows_open_and_aborted_transactions() {
     check_transactions_across_failover();
 }
 
-/// Killed by `open-transactions-not-saved`: node 3 learns of the open transaction by a snapshot alone.
+/// Node 3 learns of the open transaction only from a snapshot. This scenario detects the mutant
+/// `OpenTransactionsNotSaved`.
 fn check_open_transactions_in_snapshot() {
     let mut world = world_with_small_segments();
     world.produce(1, transactional_batch(1, 0, 0, "gone")).unwrap();
@@ -203,7 +206,8 @@ fn check_open_transactions_in_snapshot() {
     produce_filler(&mut world, 1, 20);
     world.host(1).move_log_start(KEY, Offset(opened)).unwrap();
     produce_filler(&mut world, 1, 20);
-    // What is kept begins with the open transaction; its segment goes once the log start has passed it.
+    // The log now starts at the open transaction's record. Move the log start further, so that the segment
+    // with that record is deleted.
     world.host(1).move_log_start(KEY, Offset(opened + 10)).unwrap();
     world.settle();
     let installed = world.counters(3).snapshots_installed.get();

@@ -1,7 +1,8 @@
-//! A disk that was wiped under the same node id, and one that forgot what it had acknowledged.
+//! Tests nodes that return under the same node id with a wiped disk, or with a disk that lost acknowledged
+//! entries.
 //!
-//! Each danger is shown twice: with a wiped node that counts as a voter, where it does the damage, and as a learner,
-//! where it cannot. Without the first half a test of the second would prove nothing.
+//! Each safety hazard is tested twice. If the wiped node counts as a voter, it causes data loss or a stale
+//! read; as a learner, it cannot. The first case proves that the scenario really triggers the hazard.
 
 #![allow(clippy::unwrap_used, reason = "test code")]
 
@@ -22,7 +23,8 @@ fn raft_type(envelope: &Envelope) -> Option<MessageType> {
     }
 }
 
-/// "kept" is acknowledged by nodes 1 and 3 while node 2 hears nothing; then node 3 loses its disk and node 1 dies.
+/// Nodes 1 and 3 acknowledge the record "kept" while node 2 is isolated. Then node 3 loses its disk and node
+/// 1 crashes.
 fn world_where_only_node_1_has_the_record(voter_status: VoterStatus) -> World {
     let mut world = World::with_leader();
     world.isolate(2);
@@ -65,12 +67,13 @@ fn a_wiped_learner_does_not_vote_so_the_acknowledged_record_survives() {
     assert_eq!((wiped.lag_entries, wiped.active, wiped.in_sync), (0, true, false), "{wiped:?}");
 }
 
-/// The vote of node 3 for node 2 is under way while node 3 loses its disk and hears of the old leader again.
-/// Returns what became of a produce at the old leader before the vote arrived.
+/// Node 3 votes for node 2, and the vote is delayed. Node 3 then loses its disk and follows the old leader
+/// again, which appends a record before the vote arrives. Returns the cluster, and whether that append was
+/// acknowledged.
 fn deliver_a_vote_after_the_voter_is_wiped(voter_status: VoterStatus) -> (World, bool) {
     let mut world = World::with_leader();
     world.isolate(1);
-    // Node 1 is not told the time: it still believes that it leads.
+    // Node 1 gets no ticks, so it still considers itself the leader.
     world.no_ticks.insert(NodeId(1));
     world.hold = Some(Box::new(|envelope| {
         envelope.to == NodeId(2) && raft_type(envelope) == Some(MessageType::MsgRequestVoteResponse)
@@ -114,11 +117,12 @@ fn an_acknowledgement_of_a_learner_commits_nothing() {
     assert_eq!(world.values(2), ["after"]);
 }
 
-/// Node 2 led and committed "new" with node 3 while node 1 was frozen; node 3 loses its disk; node 1 is read.
-/// Returns whether the read passed the gate at node 1.
+/// Node 2 becomes the leader and commits "new" with node 3 while node 1 is frozen. Node 3 then loses its
+/// disk, and a read starts at node 1. Returns whether that read passes the gate.
 fn stale_read_passes_with_a_wiped_node(voter_status: VoterStatus) -> bool {
     let mut world = World::new(3);
-    // Node 1 never hears of node 3: its heartbeats to it carry no commit index, by which a lost disk would show.
+    // Node 1 never receives a response from node 3, so its heartbeats to node 3 carry no commit index, which
+    // would reveal the lost disk.
     world.cut(1, 3);
     world.cut(3, 1);
     world.create_all(KEY, TopicSettings::default());
@@ -151,7 +155,8 @@ fn the_leader_lowers_the_progress_of_a_wiped_follower_and_resends_the_log() {
     for number in 0..20 {
         world.produce(1, batch(&[&number.to_string()])).unwrap();
     }
-    // No tick passes between the two lives: the leader's next heartbeat still carries what the old disk acknowledged.
+    // No tick passes during the restart, so the leader's next heartbeat still carries the index that the old
+    // disk acknowledged.
     world.restart_wiped(3, VoterStatus::Learner);
     world.tick_until("the wiped node caught up", |world| world.view(3).high_watermark == Offset(20));
     world.pass_gate(3).unwrap();
@@ -185,7 +190,7 @@ fn a_wiped_node_far_behind_starts_from_a_snapshot() {
     assert_eq!(world.counters(3).snapshots_installed.get(), 1);
     world.pass_gate(3).unwrap();
     assert_eq!(world.values(3), world.values(1));
-    // Losses and repetitions do not stop the feeding either.
+    // The learner also keeps up when messages are lost or duplicated.
     world.seed(7);
     (world.drop_percent, world.duplicate_percent) = (20, 20);
     for number in 40..60 {
@@ -273,7 +278,8 @@ fn with_sync_a_voter_that_lost_acknowledged_entries_is_suspended() {
     for number in 0..10 {
         world.produce(1, batch(&[&number.to_string()])).unwrap();
     }
-    // The disk keeps the term and forgets the entries: not a crash, a lie.
+    // Simulate a disk that loses synced data, which no crash can cause: the node restarts on an empty disk
+    // but keeps its voter status.
     world.crash(3, UnsyncedPolicy::Drop);
     world.node(3).disk = MemDisk::new();
     world.restart(3);

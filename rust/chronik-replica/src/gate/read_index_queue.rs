@@ -1,8 +1,12 @@
-//! The leader's side of the read gate: barrier requests in, raft read contexts and answers out.
+//! The leader's side of the read gate: batches ReadIndex requests into Raft read contexts. The [parent
+//! module](super) describes the protocol.
 //!
-//! Owns: requests that wait for a context, and those of each open context. One context serves every request that
-//! came before it, from this node and from others. Contexts are numbers here; the replica makes the bytes.
-//! Must not: drop a request in silence. Whatever enters leaves with an answer or a refusal.
+//! A request first waits in the queue, and then belongs to a context until Raft confirms that context. One
+//! context serves all local and remote requests that were queued before it was opened. Contexts are plain
+//! numbers here; the replica encodes them as bytes for Raft.
+//!
+//! The queue never drops a request silently. Every request is eventually returned to the caller, which
+//! responds to it or rejects it.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,34 +15,33 @@ use chronik_wire::types::NodeId;
 
 use crate::limits;
 
-/// Who asked.
+/// The replica whose read gate sent a ReadIndex request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReadIndexOrigin {
-    /// The gate of this very replica.
+    /// The leader's own read gate.
     Local,
-    /// The gate of a follower.
+    /// The read gate of the follower on the given node.
     Remote(NodeId),
 }
 
-/// One barrier request.
+/// A request to the leader to confirm its leadership and return its commit index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReadIndexRequest {
-    /// Who asked.
     pub(crate) origin: ReadIndexOrigin,
-    /// The asker's round id.
+    /// The id of the requester's round, which the response repeats.
     pub(crate) request_id: u64,
-    /// How long the asker has use for the answer, in milliseconds.
+    /// How long the requester waits for the response, in milliseconds.
     pub(crate) wait_ms: u64,
 }
 
-/// A request in the queue; its time runs from the first turn after it came.
+/// A request in the queue. `expires_ms` is `None` until the first turn after its arrival.
 #[derive(Clone, Copy, Debug)]
 struct QueuedRequest {
     request: ReadIndexRequest,
     expires_ms: Option<u64>,
 }
 
-/// Barrier requests held by one partition's leader.
+/// The ReadIndex requests that are pending at the leader of one partition.
 #[derive(Debug, Default)]
 pub(crate) struct ReadIndexQueue {
     waiting: VecDeque<QueuedRequest>,
@@ -47,10 +50,10 @@ pub(crate) struct ReadIndexQueue {
 }
 
 impl ReadIndexQueue {
-    /// Takes a request in.
+    /// Queues a request for the next context.
     ///
     /// # Errors
-    /// Gives it back when the queue is full; the caller refuses it.
+    /// Returns the request if the queue is full. The caller must reject it.
     pub(crate) fn submit(&mut self, request: ReadIndexRequest) -> Result<(), ReadIndexRequest> {
         if self.request_count >= limits::READ_INDEX_REQUESTS_MAX {
             return Err(request);
@@ -60,25 +63,25 @@ impl ReadIndexQueue {
         Ok(())
     }
 
-    /// Starts the clock of requests that came since the last turn. A host that slept learns the time only by the
-    /// turn, so a request cannot be dated when it comes.
+    /// Starts the timeouts of the requests that arrived since the last turn. This cannot be done on arrival:
+    /// a host whose groups all hibernate gets no ticks, so its clock is stale until the next turn.
     pub(crate) fn start_timeouts(&mut self, now_ms: u64) {
         for queued in &mut self.waiting {
             queued.expires_ms.get_or_insert(now_ms.saturating_add(queued.request.wait_ms));
         }
     }
 
-    /// Whether nothing is held.
+    /// Whether no request is pending.
     pub(crate) fn is_idle(&self) -> bool {
         self.request_count == 0
     }
 
-    /// Whether requests wait for a context that may be opened now.
+    /// Whether requests are waiting for a context and the limit on open contexts allows another one.
     pub(crate) fn needs_context(&self) -> bool {
         !self.waiting.is_empty() && self.contexts.len() < limits::READ_INDEX_CONTEXTS_MAX
     }
 
-    /// Opens a context for every request that waits. `number` must never have been used before.
+    /// Opens a context for all waiting requests. `number` must never have been used before.
     pub(crate) fn open_context(&mut self, number: u64) {
         let is_fresh = !self.contexts.contains_key(&number);
         let may_repeat = is_injected(Mutant::ContextReused) || is_injected(Mutant::RoundIdsRepeat);
@@ -86,14 +89,16 @@ impl ReadIndexQueue {
         self.contexts.entry(number).or_default().extend(std::mem::take(&mut self.waiting));
     }
 
-    /// Raft answered context `number`: the requests it serves. Unknown contexts serve nobody.
+    /// Closes the context that Raft has confirmed and returns its requests. Returns `None` for an unknown
+    /// context.
     pub(crate) fn on_read_state(&mut self, number: u64) -> Option<Vec<ReadIndexRequest>> {
         let requests = self.contexts.remove(&number)?;
         self.request_count -= requests.len();
         Some(requests.into_iter().map(|queued| queued.request).collect())
     }
 
-    /// Role or term changed, or the replica stops: every request leaves and must be refused.
+    /// Removes and returns all requests, which the caller must reject. Called when the role, leader or term
+    /// changes, or the replica stops.
     pub(crate) fn take_all(&mut self) -> Vec<ReadIndexRequest> {
         self.request_count = 0;
         let in_contexts = std::mem::take(&mut self.contexts).into_values().flatten();
@@ -101,7 +106,8 @@ impl ReadIndexQueue {
         all.map(|queued| queued.request).collect()
     }
 
-    /// Requests past their time leave, to be refused; contexts nobody waits for are forgotten.
+    /// Removes and returns the expired requests, which the caller must reject. Contexts without any remaining
+    /// request are closed.
     pub(crate) fn on_tick(&mut self, now_ms: u64) -> Vec<ReadIndexRequest> {
         let mut expired = Vec::new();
         let mut keep = |queued: &QueuedRequest| {

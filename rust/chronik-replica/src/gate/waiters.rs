@@ -1,10 +1,13 @@
-//! The waiting side of the read gate: per partition idle, or one round in flight plus one set of waiters for the
-//! next.
+//! The requester's side of the read gate: tracks the reads that wait at one replica. The [parent
+//! module](super) describes the protocol.
 //!
-//! Owns: who waits, for which round or applied index, until when. A request joins a round that was not sent yet
-//! and never one in flight, because the leader may have captured its commit index before the request arrived.
-//! Moving a waiter to a later round is always safe; that is all a failure ever does.
-//! Must not: look at raft, send, or read a clock. Generic over the waiter's handle, so that tests use numbers.
+//! A request goes through three stages: it waits for the next round, then for the leader's response to that
+//! round, and then until the replica has applied the returned index. It never joins a round that is already
+//! in flight, because the leader may have recorded its commit index before the request arrived. Moving a
+//! request to a later round is always safe, and is how every failed round is handled.
+//!
+//! This module does not access Raft, send messages or read a clock. It is generic over the handle that
+//! identifies a request, so that tests can use integers.
 
 use std::collections::BTreeMap;
 
@@ -15,16 +18,16 @@ use chronik_wire::types::NodeId;
 use super::{GateErrorKind, GatePass};
 use crate::limits;
 
-/// Whom a round asks.
+/// Where the ReadIndex request of a round is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RoundTarget {
-    /// This replica leads: its own queue.
+    /// To this replica's own queue, because it is the leader.
     Local,
-    /// The leader's node.
+    /// To the leader on the given node.
     Remote(NodeId),
 }
 
-/// Requests that leave the gate, with their outcome.
+/// The requests that leave the gate, each with its result.
 pub(crate) type GateResults<W> = Vec<(W, Result<GatePass, GateErrorKind>)>;
 
 #[derive(Debug)]
@@ -41,24 +44,26 @@ struct Round<W> {
     waiters: Vec<GateWaiter<W>>,
 }
 
-/// One partition's read gate at one replica.
+/// The read gate of one replica.
 #[derive(Debug)]
 pub(crate) struct ReadGate<W> {
     next_round: Vec<GateWaiter<W>>,
     round: Option<Round<W>>,
-    /// Answered and waiting to be applied. An answer stays good for ever, whatever the term does.
+    /// Requests whose round has succeeded, by the index that must be applied before they pass. That index is
+    /// committed, so it stays valid when the leader or term changes.
     awaiting_apply: BTreeMap<Index, Vec<GateWaiter<W>>>,
-    /// A refused round rests until then, unless the leader changes first.
+    /// After a rejection, no round starts before this time unless the leader changes.
     backoff_until_ms: Option<u64>,
-    /// Rounds lost in a row; each doubles the patience, so that a slow leader is not asked for ever in vain.
+    /// The number of rounds in a row that timed out. Each one doubles the round timeout, so that a slow
+    /// leader's response eventually arrives in time.
     consecutive_timeouts: u32,
     round_timeout_ms: u64,
     earliest_deadline_ms: u64,
 }
 
 impl<W> ReadGate<W> {
-    /// A gate with nobody in it. `round_timeout_ms`: patience with the first unanswered round, and the rest after
-    /// a refusal.
+    /// Creates an empty gate. `round_timeout_ms` is the initial timeout of a round, and the backoff after a
+    /// rejection.
     pub(crate) fn new(round_timeout_ms: u64) -> Self {
         ReadGate {
             next_round: Vec::new(),
@@ -71,10 +76,10 @@ impl<W> ReadGate<W> {
         }
     }
 
-    /// Lets a request wait for the next round.
+    /// Adds a request to the next round.
     ///
     /// # Errors
-    /// Gives the handle back when the gate is full.
+    /// Returns the handle if the gate is full.
     pub(crate) fn enter(&mut self, handle: W, deadline_ms: u64) -> Result<(), W> {
         if self.waiter_count() >= limits::GATE_WAITERS_MAX {
             return Err(handle);
@@ -90,8 +95,9 @@ impl<W> ReadGate<W> {
         Ok(())
     }
 
-    /// Nobody who still waits for a round stays beyond `latest_ms`. Asked in every turn: only then the time is
-    /// known to be fresh, since a sleeping host is not told the time.
+    /// Caps the deadlines of the requests that wait for the next round at `latest_ms`. This is done in every
+    /// turn and not on entry: a host whose groups all hibernate gets no ticks, so its clock is stale until
+    /// the next turn.
     pub(crate) fn clamp_deadlines(&mut self, latest_ms: u64) {
         for waiter in &mut self.next_round {
             waiter.deadline_ms = waiter.deadline_ms.min(latest_ms);
@@ -101,25 +107,26 @@ impl<W> ReadGate<W> {
         }
     }
 
-    /// Requests in the gate.
+    /// Returns the number of requests at the gate, in all stages.
     pub(crate) fn waiter_count(&self) -> usize {
         let in_round = self.round.as_ref().map_or(0, |round| round.waiters.len());
         self.next_round.len() + in_round + self.awaiting_apply.values().map(Vec::len).sum::<usize>()
     }
 
-    /// Whether nobody waits.
+    /// Whether no request is waiting and no round is in flight.
     pub(crate) fn is_idle(&self) -> bool {
         self.next_round.is_empty() && self.round.is_none() && self.awaiting_apply.is_empty()
     }
 
-    /// Whether a round should be started now, given that a leader is known.
+    /// Whether a round should start now, provided that a leader is known.
     pub(crate) fn should_start_round(&self, now_ms: u64) -> bool {
         self.round.is_none()
             && !self.next_round.is_empty()
             && self.backoff_until_ms.is_none_or(|until| until <= now_ms)
     }
 
-    /// Sends the waiting set off as one round under a fresh id. Returns when it counts as lost.
+    /// Starts a round for all requests that wait for one. `id` must never have been used before. Returns the
+    /// time at which the round times out.
     pub(crate) fn start_round(&mut self, id: u64, target: RoundTarget, now_ms: u64) -> u64 {
         assert!(self.round.is_none(), "one round in flight per partition and node");
         let timeout_ms = self.round_timeout_ms << self.consecutive_timeouts.min(8);
@@ -130,12 +137,13 @@ impl<W> ReadGate<W> {
         expires_ms
     }
 
-    /// Whom the round in flight asks.
+    /// Returns the target of the round in flight, if there is one.
     pub(crate) fn round_target(&self) -> Option<RoundTarget> {
         self.round.as_ref().map(|round| round.target)
     }
 
-    /// The answer to round `id`. Returns `None` for an unknown id, else the requests that pass at once.
+    /// Handles the leader's successful response to round `id`. Returns the requests that pass immediately
+    /// because `index` is already applied, or `None` if that round is not in flight.
     pub(crate) fn on_response(&mut self, id: u64, index: Index, applied: Index) -> Option<GateResults<W>> {
         let round =
             self.round.take_if(|round| round.id == id || is_injected(Mutant::ResponseMatchesAnyRound))?;
@@ -148,8 +156,8 @@ impl<W> ReadGate<W> {
         Some(Vec::new())
     }
 
-    /// The asked node refused round `id`: its waiters rest, unless the leader changes first. Returns whether the
-    /// id was known.
+    /// Handles a rejection of round `id`. Its requests move to the next round, which starts after a backoff
+    /// or a leader change. Returns false if that round is not in flight.
     pub(crate) fn on_rejection(&mut self, id: u64, now_ms: u64) -> bool {
         let is_in_flight = self.round.as_ref().is_some_and(|round| round.id == id);
         if is_in_flight {
@@ -159,15 +167,15 @@ impl<W> ReadGate<W> {
         is_in_flight
     }
 
-    /// Role, leader or term changed: the round in flight is void and its waiters may move at once. Returns whether
-    /// there was a round.
+    /// Cancels the round in flight after a change of role, leader or term. The next round may start
+    /// immediately. Returns whether a round was in flight.
     pub(crate) fn on_leader_change(&mut self) -> bool {
         self.consecutive_timeouts = 0;
         self.backoff_until_ms = None;
         self.fail_round()
     }
 
-    /// This replica applied up to `applied`.
+    /// Returns the requests that pass now that this replica has applied up to `applied`.
     pub(crate) fn on_applied(&mut self, applied: Index) -> GateResults<W> {
         let mut passed = Vec::new();
         while let Some(entry) = self.awaiting_apply.first_entry() {
@@ -181,8 +189,8 @@ impl<W> ReadGate<W> {
         passed
     }
 
-    /// Time passes: a lost round fails, and requests past their deadline leave. Returns those and whether a round
-    /// was lost.
+    /// Fails the round in flight if it has timed out, and removes the requests whose deadline has passed.
+    /// Returns those requests, and whether the round timed out.
     pub(crate) fn on_tick(&mut self, now_ms: u64, leader_known: bool) -> (GateResults<W>, bool) {
         let round_timed_out = self.round.as_ref().is_some_and(|round| round.expires_ms <= now_ms);
         if round_timed_out {
@@ -217,7 +225,8 @@ impl<W> ReadGate<W> {
         (expired, round_timed_out)
     }
 
-    /// The replica is gone or stopped: everybody leaves.
+    /// Removes all requests and returns them with the error `kind`. Called when the replica can no longer
+    /// serve reads.
     pub(crate) fn fail_all(&mut self, kind: GateErrorKind) -> GateResults<W> {
         self.fail_round();
         let awaiting_apply = std::mem::take(&mut self.awaiting_apply).into_values().flatten();
@@ -225,7 +234,7 @@ impl<W> ReadGate<W> {
         all.map(|waiter| (waiter.handle, Err(kind))).collect()
     }
 
-    /// Moves the waiters of the round in flight to the next one.
+    /// Moves the requests of the round in flight to the next round. Returns whether a round was in flight.
     fn fail_round(&mut self) -> bool {
         let Some(round) = self.round.take() else { return false };
         let arrived_later = std::mem::replace(&mut self.next_round, round.waiters);

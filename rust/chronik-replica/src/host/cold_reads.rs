@@ -1,11 +1,12 @@
-//! Entries that a leader has to read from the disk for a member far behind. A shard serves others meanwhile.
+//! Prefetches the entries that a leader must read from disk for a lagging follower. The read runs on another
+//! thread, so that it does not block the shard (see `storage`).
 
 use chronik_log::ColdBytes;
 use chronik_wire::types::PartitionKey;
 
 use crate::limits;
 
-/// Bytes of a log that the host wants in memory. Any thread may fetch them.
+/// A job that loads a byte range of a log into the page cache. It can run on any thread.
 #[derive(Debug)]
 pub struct ColdRead {
     key: PartitionKey,
@@ -17,12 +18,12 @@ impl ColdRead {
         ColdRead { key, bytes }
     }
 
-    /// Waits for the disk. The host is to be told by [`Host::on_cold_read`] afterwards.
+    /// Reads the bytes, blocking on the disk. Afterwards the caller must call
+    /// [`Host::on_cold_read`](super::Host::on_cold_read).
     pub fn run(&self) {
         self.bytes.prefetch(limits::COLD_READ_BYTES);
     }
 
-    /// The partition.
     pub fn key(&self) -> PartitionKey {
         self.key
     }

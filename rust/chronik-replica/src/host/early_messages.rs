@@ -1,7 +1,8 @@
-//! Messages for groups that do not exist here yet: kept for a moment, within bounds.
+//! Briefly buffers messages for groups that do not exist on this host yet.
 //!
-//! Nodes create the replicas of a new partition at slightly different times. The first election would otherwise
-//! lose its messages and wait for a timeout. What is dropped here costs raft a retry, nothing else.
+//! Nodes create the replicas of a new partition at slightly different times. Without this buffer, the
+//! messages of the first election would be lost, and the group would have to wait for an election timeout.
+//! Dropping a message is safe, because Raft retries.
 
 use std::collections::BTreeMap;
 
@@ -16,11 +17,12 @@ struct EarlyMessage {
     from: NodeId,
     message: ReplicaMessage,
     bytes: usize,
-    /// Time of the first tick after it came: a host that slept learns the time only then.
+    /// The time of the first tick after the message arrived. A host that was not getting ticks has a stale
+    /// clock until then.
     kept_since_ms: Option<u64>,
 }
 
-/// Messages of each group in order of arrival.
+/// The buffered messages of each group, in order of arrival.
 #[derive(Debug, Default)]
 pub(super) struct EarlyMessages {
     kept: BTreeMap<PartitionKey, Vec<EarlyMessage>>,
@@ -29,7 +31,7 @@ pub(super) struct EarlyMessages {
 }
 
 impl EarlyMessages {
-    /// Keeps a message, or drops it when the bounds are reached.
+    /// Buffers a message, or drops it if the buffer is full.
     pub(super) fn push(
         &mut self,
         key: PartitionKey,
@@ -47,7 +49,7 @@ impl EarlyMessages {
         self.kept.entry(key).or_default().push(EarlyMessage { from, message, bytes, kept_since_ms: None });
     }
 
-    /// Takes the messages of a group that exists now.
+    /// Removes and returns the messages of a group.
     pub(super) fn take(&mut self, key: PartitionKey) -> Vec<(NodeId, ReplicaMessage)> {
         let messages = self.kept.remove(&key).unwrap_or_default();
         self.count -= messages.len();
@@ -55,7 +57,7 @@ impl EarlyMessages {
         messages.into_iter().map(|early| (early.from, early.message)).collect()
     }
 
-    /// Drops what is too old.
+    /// Drops the expired messages.
     pub(super) fn on_tick(&mut self, now_ms: u64, counters: &ReplicaCounters) {
         let (mut count, mut bytes) = (self.count, self.bytes);
         self.kept.retain(|_, messages| {

@@ -1,4 +1,5 @@
-//! Holds the messages of a peer until it has confirmed the history of this disk (see `rollback`).
+//! Buffers the messages from each peer after a restart, until that peer has confirmed that this node's disk
+//! was not rolled back (see `rollback`).
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -7,7 +8,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use crate::limits;
 use crate::message::ReplicaMessage;
 
-/// Messages from peers that have not confirmed this disk yet.
+/// The messages from peers that have not confirmed this node's disk yet.
 #[derive(Debug, Default)]
 pub(super) struct HeldMessages {
     released: BTreeSet<NodeId>,
@@ -20,7 +21,7 @@ impl HeldMessages {
         !self.released.contains(&peer)
     }
 
-    /// Drops the message if the queue is full. Raft tolerates the loss.
+    /// Buffers a message, or drops it if the buffer is full. Raft tolerates the loss.
     pub(super) fn push(&mut self, from: NodeId, key: PartitionKey, message: ReplicaMessage) {
         let bytes = self.bytes + message.size_bytes();
         if self.messages.len() < limits::HELD_MESSAGES_MAX && bytes <= limits::HELD_BYTES_MAX {

@@ -1,4 +1,5 @@
-//! What the I/O layer tells a host: time, messages, which other nodes are up or down, what became of its jobs.
+//! The events that the I/O layer delivers to a host: ticks, messages, peers going up or down, and the results
+//! of disk jobs.
 
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -11,14 +12,15 @@ use crate::disk_space::DiskSpace;
 use crate::message::ReplicaMessage;
 
 impl Host {
-    /// One tick interval passed. After a pause the I/O layer calls this once, not once per missed tick: elections of
-    /// the past serve nobody.
+    /// Advances the host by one tick. After a pause, the I/O layer calls this only once and not once per
+    /// missed tick, because the missed ticks would only trigger needless elections.
     pub fn on_tick(&mut self, now_ms: u64) {
         self.check_disk_space(now_ms);
         let shared = &mut self.replicas.shared;
         self.early.on_tick(now_ms, &shared.env.counters);
-        // Raft's time must not run faster than turns come round: votes and heartbeats would be too late before they
-        // leave, and each election would cause the next. The metadata group has a place in every turn.
+        // Skip the tick while the replicas have a backlog. Otherwise Raft's timers would expire before the
+        // queued votes and heartbeats are even sent, and each election would cause the next one. The metadata
+        // group takes part in every turn, so it is still ticked.
         if shared.queues.dirty.has_backlog() {
             shared.env.counters.ticks_skipped.increment();
             if shared.queues.awake.contains(PartitionKey::META) {
@@ -35,8 +37,8 @@ impl Host {
         self.replicas.shared.queues.dirty.on_ticked();
     }
 
-    /// Measures the free disk space, so that leadership leaves a full disk. Every tick does this. The I/O layer also
-    /// calls it periodically, because a host whose groups all hibernate gets no ticks.
+    /// Measures the free disk space, so that leadership moves away from a full disk. Every tick does this.
+    /// The I/O layer also calls it periodically, because a host whose groups all hibernate gets no ticks.
     pub fn check_disk_space(&mut self, now_ms: u64) {
         let env = &mut self.replicas.shared.env;
         env.advance_clock(now_ms);
@@ -52,8 +54,9 @@ impl Host {
         self.replicas.shared.env.disk_space.space() != DiskSpace::Available
     }
 
-    /// A message from another node's replica. Messages for a group that does not exist here yet are kept for a
-    /// moment; those for one that could not be opened are lost, as they are at a node that is down.
+    /// Delivers a message from a replica on another node. A message for a group that does not exist here yet
+    /// is buffered briefly. A message for a replica that could not be opened is dropped, as if this node were
+    /// down.
     pub fn on_message(&mut self, from: NodeId, key: PartitionKey, message: ReplicaMessage) {
         if let Some(held) = self.held.as_mut().filter(|held| held.should_hold(from)) {
             return held.push(from, key, message);
@@ -67,8 +70,9 @@ impl Host {
         self.replicas.with(key, |replica, shared| replica.on_message(from, message, shared));
     }
 
-    /// What the disk of this node is worth to its groups. A host begins as a voter; whoever does not know yet says so
-    /// before it creates replicas. Those that were designated to lead a new group do so once they may.
+    /// Sets whether the votes and acknowledgements of this node count. The default is `Voter`, so a node that
+    /// does not know its status yet must set `Learner` before it creates replicas. The designated leader of a
+    /// new group campaigns once it becomes a voter.
     pub fn set_voter_status(&mut self, voter_status: VoterStatus) {
         if std::mem::replace(&mut self.replicas.shared.env.voter_status, voter_status) != voter_status {
             self.replicas
@@ -76,8 +80,9 @@ impl Host {
         }
     }
 
-    /// Another node is down. `certain` means that it was killed or stopped on purpose, so that its groups may
-    /// elect at once; else they wait for their own timeouts.
+    /// Notifies the replicas that another node is down. `certain` means that the node is known to have been
+    /// killed or stopped, so the groups that it led start an election immediately. Otherwise they wait for
+    /// their election timeouts.
     pub fn on_peer_down(&mut self, node: NodeId, certain: bool) {
         let shared = &mut self.replicas.shared;
         shared.env.down.insert(node);
@@ -85,44 +90,47 @@ impl Host {
         self.pending_peer_events.broadcast(node, PeerEvent::Down { certain }, &mut self.replicas);
     }
 
-    /// Another node is up, or up again.
+    /// Notifies the replicas that another node is up, or up again.
     pub fn on_peer_up(&mut self, node: NodeId) {
         self.replicas.shared.env.down.remove(&node);
         self.pending_peer_events.broadcast(node, PeerEvent::Up, &mut self.replicas);
     }
 
-    /// A sync job ended. Reports of jobs that are not under way are ignored.
+    /// Delivers the result of a sync job. The report is ignored unless that job is in flight.
     pub fn on_synced(&mut self, report: SyncReport) {
         self.sync.on_synced(report, &mut self.replicas);
     }
 
-    /// What a partition's leader wanted from the disk is in memory.
+    /// Reports that the [`ColdRead`](super::ColdRead) of a partition has finished, so that its leader resumes
+    /// sending.
     pub fn on_cold_read(&mut self, key: PartitionKey) {
         self.replicas.with(key, |replica, shared| replica.raft_member().on_cold_read(&mut shared.queues));
     }
 
-    /// Whether [`take_log_task`](Self::take_log_task) may bring something.
+    /// Whether [`take_log_task`](Self::take_log_task) may return a task of this kind.
     pub fn has_pending_log_task(&self, kind: LogTaskKind) -> bool {
         self.log_tasks.has_pending(kind, &self.replicas.shared.queues)
     }
 
-    /// The next task of a kind; `None` if there is nothing to do or one is under way.
+    /// Starts the next background task of a kind. Returns `None` if there is no work, or if a task of that
+    /// kind is already running.
     pub fn take_log_task(&mut self, kind: LogTaskKind) -> Option<LogTask> {
         self.log_tasks.take(kind, &mut self.replicas)
     }
 
-    /// A task ended. Reports of those that are not under way any more are ignored.
+    /// Delivers the result of a background task. The report is ignored if its replica has been removed since.
     pub fn on_log_task_done(&mut self, report: LogTaskReport) {
         self.log_tasks.on_done(report, &mut self.replicas);
     }
 
-    /// Writes the index files that the logs lack, as far as `should_continue` lets it, so that the next start has little to
-    /// read. Blocks on the disk: for a host that is about to end.
+    /// Writes the missing index files of all logs for as long as `should_continue` returns true, so that the
+    /// next start has little to scan. Blocks on the disk, and is meant for shutdown.
     pub fn write_index_files(&mut self, should_continue: impl Fn() -> bool) {
         self.log_tasks.write_index_files(&should_continue, &mut self.replicas);
     }
 
-    /// Followers whose turn has come are sent entries.
+    /// Grants the free catch-up slots to waiting followers, and makes their leaders send them entries (see
+    /// `catch_up`).
     pub(super) fn grant_catch_up_slots(&mut self) {
         let replicas = &mut self.replicas;
         while let Some((key, follower)) =

@@ -1,8 +1,11 @@
-//! Work on logs beside the turns: compactions, snapshots, and what is to be done about closed segments. At most one
-//! task of each [kind](LogTaskKind) per host at a time, run by the I/O layer step by step, as fast as it pleases.
+//! Schedules the background tasks of a host's logs: compaction, storing snapshots, deleting old segments, and
+//! indexing and verifying closed segments.
 //!
-//! A host that is never asked for one serves everything as right; it opens its logs more slowly and, unless
-//! it syncs [in its turns](crate::SyncMode::Inline), never gives space back.
+//! A host has at most one running task of each [kind](LogTaskKind). The I/O layer runs a task outside the
+//! turns, step by step, and controls its pace.
+//!
+//! A host whose tasks are never run still serves requests correctly. However, its logs open more slowly, and
+//! it never frees disk space unless it uses [`SyncMode::Inline`](crate::SyncMode::Inline).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -15,21 +18,23 @@ use chronik_wire::types::PartitionKey;
 use super::replicas::{Replicas, panic_text};
 use crate::shared::WorkQueues;
 
-/// Tasks of one kind wait for each other, and never for those of the other.
+/// The queue that a background task belongs to. Tasks of one kind run one after another, independently of the
+/// other kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LogTaskKind {
-    /// Compactions, index files and checks, which may take minutes.
+    /// Compacting, indexing or verifying segments, which can take minutes.
     Long,
-    /// Snapshots and removals, without which the disk fills.
+    /// Storing snapshots and deleting old segments. These free disk space, so they must not wait for long
+    /// tasks.
     Short,
 }
 
 impl LogTaskKind {
-    /// Both.
     pub const ALL: [LogTaskKind; 2] = [LogTaskKind::Short, LogTaskKind::Long];
 }
 
-/// Work on one partition's log. Goes to a thread with time, and its report comes back to [`Host::on_log_task_done`].
+/// A background task on one partition's log. The I/O layer runs it on another thread and passes its report to
+/// [`Host::on_log_task_done`](super::Host::on_log_task_done).
 #[derive(Debug)]
 pub struct LogTask {
     key: PartitionKey,
@@ -44,7 +49,7 @@ enum LogJob {
     Snapshot(SnapshotJob),
 }
 
-/// What became of a task.
+/// The result of a finished [`LogTask`].
 #[derive(Debug)]
 pub struct LogTaskReport {
     key: PartitionKey,
@@ -61,12 +66,10 @@ enum LogJobOutput {
 }
 
 impl LogTask {
-    /// The partition.
     pub fn key(&self) -> PartitionKey {
         self.key
     }
 
-    /// Which kind it is of.
     pub fn kind(&self) -> LogTaskKind {
         match self.job {
             LogJob::Compaction(_) | LogJob::Segment(_) => LogTaskKind::Long,
@@ -74,12 +77,13 @@ impl LogTask {
         }
     }
 
-    /// Whether it only reads, for no purpose but to find damage. Nobody waits for that.
+    /// Whether the task only reads a segment to detect corruption. No other work depends on such a task, so
+    /// it can be throttled further.
     pub fn is_verification(&self) -> bool {
         matches!(&self.job, LogJob::Segment(job) if job.is_verification())
     }
 
-    /// Bytes that it has read, passed over and written so far.
+    /// Returns the number of bytes that the task has read, skipped and written so far.
     pub fn processed_bytes(&self) -> u64 {
         match &self.job {
             LogJob::Compaction(job) => job.processed_bytes(),
@@ -88,7 +92,7 @@ impl LogTask {
         }
     }
 
-    /// Of a compaction: how many bytes it has read, and how many it will.
+    /// Returns the bytes read so far and the total bytes to read, if the task is a compaction.
     pub fn compaction_progress(&self) -> Option<(u64, u64)> {
         match &self.job {
             LogJob::Compaction(job) => Some(job.read_and_total_bytes()),
@@ -96,8 +100,8 @@ impl LogTask {
         }
     }
 
-    /// Reads and writes `bytes`, and to the end of the batch at hand; blocks on the disk. The report, once it is over.
-    /// A panic is a failure of the disk.
+    /// Processes about `bytes` bytes, up to the next batch boundary, and blocks on the disk. Returns the
+    /// report once the task has finished. A panic is reported as a disk error.
     pub fn step(&mut self, bytes: u64) -> Option<LogTaskReport> {
         let result = match catch_unwind(AssertUnwindSafe(|| self.job.step(bytes))) {
             Ok(None) => return None,
@@ -126,20 +130,21 @@ impl LogJob {
     }
 }
 
-/// The host's view of its tasks.
+/// Tracks the running background tasks of a host and selects the next ones.
 #[derive(Debug, Default)]
 pub(super) struct LogTaskScheduler {
-    /// Whose tasks are under way.
+    /// The partition and id of the running task of each kind.
     in_progress: BTreeMap<LogTaskKind, (PartitionKey, u64)>,
     last_task_id: u64,
-    /// Who was last asked for an index file. Logs that grow all the time must not keep the others from theirs.
+    /// The partition that was last checked for missing index files. Partitions are served round-robin, so
+    /// that a log that grows constantly cannot starve the others.
     last_indexed: Option<PartitionKey>,
-    /// The same for snapshots.
+    /// The partition that was last checked for a snapshot job; also served round-robin.
     last_snapshotted: Option<PartitionKey>,
 }
 
 impl LogTaskScheduler {
-    /// A replica is gone: what its tasks bring is nobody's.
+    /// Forgets the running tasks of a removed replica, so that their reports are ignored.
     pub(super) fn forget(&mut self, key: PartitionKey) {
         self.in_progress.retain(|_, (running, _)| *running != key);
     }
@@ -151,7 +156,7 @@ impl LogTaskScheduler {
         task
     }
 
-    /// Whether [`take`](Self::take) may bring something.
+    /// Whether [`take`](Self::take) may return a task of this kind.
     pub(super) fn has_pending(&self, kind: LogTaskKind, queues: &WorkQueues) -> bool {
         let WorkQueues { uncompacted, closed_segments, unverified_segments, snapshotting, .. } = queues;
         let idle = match kind {
@@ -163,7 +168,8 @@ impl LogTaskScheduler {
         !idle && !self.in_progress.contains_key(&kind)
     }
 
-    /// The next task of a kind; `None` if there is nothing to do or one is under way.
+    /// Starts the next task of a kind. Returns `None` if there is no work, or if a task of that kind is
+    /// already running.
     pub(super) fn take(&mut self, kind: LogTaskKind, replicas: &mut Replicas) -> Option<LogTask> {
         match kind {
             _ if self.in_progress.contains_key(&kind) => None,
@@ -182,7 +188,8 @@ impl LogTaskScheduler {
         None
     }
 
-    /// Compactions first and checks last.
+    /// Starts the next long task, in order of priority: compactions, then index files, then corruption
+    /// checks.
     fn take_long(&mut self, replicas: &mut Replicas) -> Option<LogTask> {
         while let Some(key) = replicas.shared.queues.uncompacted.pop_first() {
             if let Some(job) =
@@ -211,7 +218,8 @@ impl LogTaskScheduler {
         None
     }
 
-    /// Writes the index files that the logs lack, as far as `should_continue` lets it.
+    /// Writes the missing index files of all logs without a running task, for as long as `should_continue`
+    /// returns true.
     pub(super) fn write_index_files(&self, should_continue: &dyn Fn() -> bool, replicas: &mut Replicas) {
         let is_busy = |key: &PartitionKey| self.in_progress.values().any(|(running, _)| running == key);
         for key in replicas.keys().filter(|key| !is_busy(key)).collect::<Vec<_>>() {
@@ -222,7 +230,8 @@ impl LogTaskScheduler {
         }
     }
 
-    /// A task ended. Reports of those that are not under way any more are ignored.
+    /// Passes the result of a task to its replica. The report is ignored if the task is no longer tracked as
+    /// running.
     pub(super) fn on_done(&mut self, report: LogTaskReport, replicas: &mut Replicas) {
         let LogTaskReport { key, id, kind, result } = report;
         if self.in_progress.get(&kind) != Some(&(key, id)) {
@@ -233,13 +242,14 @@ impl LogTaskScheduler {
             Ok(LogJobOutput::Compaction(done)) => replica.on_compaction_done(Ok(done), shared),
             Ok(LogJobOutput::Segment(report)) => replica.on_segment_job_done(report, shared),
             Ok(LogJobOutput::Snapshot(report)) => replica.on_snapshot_job_done(report, shared),
-            // The other jobs report their own errors, panics apart.
+            // Segment and snapshot jobs include their errors in their reports, so this is a failed compaction
+            // or a panic in any job.
             Err(error) => replica.on_compaction_done(Err(error), shared),
         });
     }
 }
 
-/// Takes the key behind `last` out of the set; after the largest comes the smallest.
+/// Removes and returns the first key after `last`, wrapping around to the smallest key.
 fn take_next(keys: &mut BTreeSet<PartitionKey>, last: Option<PartitionKey>) -> Option<PartitionKey> {
     let after_last = last.and_then(|last| keys.range((Bound::Excluded(last), Bound::Unbounded)).next());
     let next = *after_last.or(keys.first())?;

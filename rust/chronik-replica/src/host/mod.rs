@@ -1,9 +1,10 @@
-//! All replicas of one node on one shard, one turn at a time.
+//! The [`Host`] owns all replicas of one node on one shard, and drives them in turns.
 //!
-//! Inputs come in between turns and only mark replicas dirty; [`Host::turn`] handles the dirty ones, each in the
-//! order of a turn, and hands out the messages and the sync job of all of them together. A replica that panics is
-//! stopped with its error and the others go on.
-//! Must not: know requests, sockets or threads.
+//! Inputs such as ticks, messages and requests arrive between turns and mark the affected replicas as dirty.
+//! [`Host::turn`] then processes the dirty replicas (see `replica/turn`), and returns their outgoing messages
+//! together with one sync job for all of them. A replica that panics is stopped, and the others continue.
+//!
+//! The host knows nothing about Kafka requests, sockets or threads.
 
 mod cold_reads;
 mod early_messages;
@@ -43,15 +44,16 @@ pub use log_tasks::{LogTask, LogTaskKind, LogTaskReport};
 pub use recovery::{LogRecovery, RecoveredLog};
 pub use sync::{LogSync, LogSyncResult, SyncId, SyncJob, SyncReport};
 
-/// What a turn sends out.
+/// The work that a turn leaves to the I/O layer.
 #[derive(Debug, Default)]
 pub struct TurnOutput {
-    /// Messages to other nodes, in the order each peer must see them.
+    /// Messages to other nodes, in the order in which each peer must receive them.
     pub messages: Vec<(NodeId, PartitionKey, ReplicaMessage)>,
-    /// Logs to sync, only with [`SyncMode::Deferred`](crate::SyncMode::Deferred). At most one job is under way per
-    /// host: the next one leaves in a turn after `on_synced`, with what was written meanwhile.
+    /// The logs to sync; only with [`SyncMode::Deferred`](crate::SyncMode::Deferred). At most one job is in
+    /// flight per host. The first turn after `on_synced` returns the next job, which covers what was written
+    /// meanwhile.
     pub sync: Option<SyncJob>,
-    /// What is to be read from the disk elsewhere, at most one read per partition at a time.
+    /// Disk reads to run on another thread. At most one is in flight per partition.
     pub cold_reads: Vec<ColdRead>,
 }
 
@@ -59,20 +61,20 @@ pub struct TurnOutput {
 pub struct Host {
     replicas: Replicas,
     early: EarlyMessages,
-    /// `None` if this start needs no confirmation of its disk.
+    /// `None` if the peers do not have to confirm this node's disk after this start (see `rollback`).
     held: Option<held_messages::HeldMessages>,
     unopened: unopened::UnopenedReplicas,
     sync: sync::SyncState,
     log_tasks: log_tasks::LogTaskScheduler,
     tails: tails::TailBudget,
     pending_peer_events: peer_events::PendingPeerEvents,
-    /// The disk space of which the replicas were last notified.
+    /// The disk space state that the replicas were last notified of.
     published_space: DiskSpace,
 }
 
 impl Host {
-    /// A host without replicas. `wake` is called once whenever the host gets work while no turn is due; the I/O layer
-    /// then calls [`Host::turn`] soon.
+    /// Creates a host without replicas. The host calls `wake` when it gets work and no turn has been
+    /// requested yet. The I/O layer must then call [`Host::turn`] soon.
     pub fn new(
         config: HostConfig,
         disk: Arc<dyn Disk>,
@@ -92,12 +94,12 @@ impl Host {
         }
     }
 
-    /// Opens or creates a replica and replays the messages that came for it too early.
+    /// Opens or creates a replica, and delivers the messages that arrived before it existed.
     ///
     /// # Errors
-    /// The specification cannot work, the log cannot be opened, or its snapshot does not decode. Then the partition
-    /// is refused as one whose replica has stopped, until another call succeeds or the replica is removed; see
-    /// [`ReplicaError::is_transient`].
+    /// The spec is invalid, the log cannot be opened, or its snapshot cannot be decoded. Requests for the
+    /// partition then fail as for a stopped replica, until a later call succeeds or the replica is closed.
+    /// See [`ReplicaError::is_transient`] for when to retry.
     pub fn create_replica(&mut self, spec: ReplicaSpec) -> Result<(), ReplicaError> {
         if self.replicas.contains(spec.key) {
             return Err(ReplicaError::AlreadyHosted(spec.key));
@@ -106,15 +108,16 @@ impl Host {
         self.create_replica_with_log(spec, log)
     }
 
-    /// The part of [`Host::create_replica`] that waits for the disk, for a partition that is not hosted here.
+    /// Prepares the blocking part of [`Host::create_replica`], opening the log, so that another thread can
+    /// run it. The partition must not be hosted here yet.
     pub fn log_recovery(&self, key: PartitionKey, dir: &str, config: &Arc<LogConfig>) -> LogRecovery {
         LogRecovery::new(key, dir, config, &self.replicas.shared.env)
     }
 
-    /// The rest of it.
+    /// Completes [`Host::create_replica`] with the result of a [`LogRecovery`].
     ///
     /// # Errors
-    /// Those of [`Host::create_replica`].
+    /// The same as for [`Host::create_replica`].
     pub fn create_replica_with_log(
         &mut self,
         spec: ReplicaSpec,
@@ -144,8 +147,8 @@ impl Host {
         Ok(())
     }
 
-    /// Takes a replica away; whoever waits for it is answered now. Returns its directory, which stays, if it was hosted
-    /// here.
+    /// Removes a replica from the host and fails its pending requests. Its files are not deleted. Returns its
+    /// directory, or `None` if the partition was not hosted here.
     pub fn close_replica(&mut self, key: PartitionKey) -> Option<String> {
         let unopened = self.unopened.forget(key);
         self.replicas.with(key, |replica, shared| replica.on_removed(&shared.env, &mut shared.outbox));
@@ -155,29 +158,30 @@ impl Host {
         Some(replica.dir().to_owned())
     }
 
-    /// What is under way for a replica says nothing about the next one of that name.
+    /// Forgets the jobs in flight for a partition, so that their results are not applied to a later replica
+    /// of the same partition.
     fn forget_jobs(&mut self, key: PartitionKey) {
         self.sync.forget(key);
         self.log_tasks.forget(key);
         self.tails.forget(key);
     }
 
-    /// The level whose formats the replicas of this host may write.
+    /// Returns the cluster level, which determines the formats that the replicas may write and send.
     pub fn level(&self) -> Level {
         self.replicas.shared.env.level
     }
 
-    /// Sets that level. The caller has already stored it on this node's disk.
+    /// Sets the cluster level. The caller must already have stored it on this node's disk.
     pub fn set_level(&mut self, level: Level) {
         self.replicas.shared.env.level = level;
     }
 
-    /// The disk of this node.
     pub fn disk(&self) -> &Arc<dyn Disk> {
         &self.replicas.shared.env.disk
     }
 
-    /// Names of all directories on this node's disk, whichever shard's replica they belong to, and those of none.
+    /// Returns the names of all directories on this node's disk, including those of other shards and those
+    /// that no replica uses.
     ///
     /// # Errors
     /// The disk cannot be read.
@@ -185,7 +189,8 @@ impl Host {
         self.replicas.shared.env.disk.list_dirs()
     }
 
-    /// Those of the directories that no replica of this host uses, be it open or not.
+    /// Returns the directories on this node's disk that no replica of this host uses. A replica that could
+    /// not be opened still uses its directory.
     ///
     /// # Errors
     /// The disk cannot be read.
@@ -196,32 +201,31 @@ impl Host {
         Ok(directories)
     }
 
-    /// A replica, for inspection.
+    /// Returns the replica of a partition, if it is open on this host.
     pub fn replica(&self, key: PartitionKey) -> Option<&Replica> {
         self.replicas.get(key)
     }
 
-    /// The partitions hosted here, in order.
+    /// Returns the partitions hosted here, in key order.
     pub fn keys(&self) -> impl Iterator<Item = PartitionKey> + '_ {
         self.replicas.keys()
     }
 
-    /// This host's configuration.
     pub fn config(&self) -> &HostConfig {
         &self.replicas.shared.env.config
     }
 
-    /// What its replicas have done so far.
     pub fn counters(&self) -> &Arc<ReplicaCounters> {
         &self.replicas.shared.env.counters
     }
 
-    /// Whether a turn has something to do.
+    /// Whether the host has work for another turn.
     pub fn is_dirty(&self) -> bool {
         self.replicas.shared.needs_turn() || self.sync.needs_turn(&self.replicas.shared.queues)
     }
 
-    /// Whether anything here depends on `on_tick`. Without it, only an input can make a difference.
+    /// Whether the host needs `on_tick` calls. If not, the I/O layer can stop ticking it until the next
+    /// input.
     pub fn needs_ticks(&self) -> bool {
         !self.replicas.shared.queues.awake.is_empty()
             || !self.early.is_empty()
@@ -229,7 +233,8 @@ impl Host {
             || self.replicas.shared.queues.catch_up.has_waiting_followers()
     }
 
-    /// Handles everything that came in: one pass over the dirty replicas.
+    /// Runs one turn: processes the dirty replicas, up to the limit per turn, and returns the resulting
+    /// messages and disk jobs.
     pub fn turn(&mut self, now_ms: u64) -> TurnOutput {
         self.replicas.shared.env.advance_clock(now_ms);
         self.grant_catch_up_slots();
@@ -247,22 +252,25 @@ impl Host {
         TurnOutput { messages: self.replicas.shared.end_turn(), sync, cold_reads }
     }
 
-    /// Whether [`Host::take_leader_changes`], [`Host::take_completed_reassignments`] or [`Host::take_corrupt_replicas`] would return anything.
+    /// Whether [`Host::take_leader_changes`], [`Host::take_completed_reassignments`] or
+    /// [`Host::take_corrupt_replicas`] would return anything.
     pub fn has_reports(&self) -> bool {
         self.replicas.shared.outbox.has_reports()
     }
 
-    /// News about leadership of partitions hosted here, the newest per partition.
+    /// Takes the leader and ISR changes since the last call; only the latest one per partition is kept.
     pub fn take_leader_changes(&mut self) -> Vec<LeaderChange> {
         self.replicas.shared.outbox.take_leader_changes()
     }
 
-    /// Groups led here that have reached their target, each named once per change and leader.
+    /// Takes the groups led here that have reached their target membership. Each leader reports a completed
+    /// reassignment once.
     pub fn take_completed_reassignments(&mut self) -> Vec<PartitionKey> {
         std::iter::from_fn(|| self.replicas.shared.outbox.completed_reassignments.pop_first()).collect()
     }
 
-    /// Replicas that have stopped since the last call because their data is damaged.
+    /// Takes the replicas that have stopped since the last call because their data is corrupt or has
+    /// diverged.
     pub fn take_corrupt_replicas(&mut self) -> Vec<PartitionKey> {
         std::mem::take(&mut self.replicas.shared.outbox.corrupt_replicas)
     }

@@ -1,7 +1,8 @@
-//! A node went down, or came back: groups that are awake hear it at once, sleeping ones a few with each tick.
+//! Notifies the replicas of a host that a node went down or came back, or that the local disk space changed.
 //!
-//! Thousands of groups that wake together elect, or call their members, all at once: for seconds nobody has time for
-//! the few that clients are waiting for.
+//! Groups that are awake are notified immediately. Hibernating groups that the event would wake are notified
+//! a limited number per tick. If thousands of groups woke together, their elections and heartbeats would
+//! delay the few groups that clients are waiting for by seconds.
 
 use std::collections::BTreeMap;
 
@@ -10,21 +11,21 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use super::replicas::Replicas;
 use crate::limits;
 
-/// What became of a node.
+/// A change in the state of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PeerEvent {
-    /// It is up, or up again.
+    /// The node is up, or up again.
     Up,
-    /// It is down.
+    /// The node is down.
     Down {
-        /// It was killed or stopped, not only silent.
+        /// Whether the node is known to have been killed or stopped, as opposed to being unresponsive.
         certain: bool,
     },
-    /// It is this node, and its disk has become full or has space again.
+    /// The disk of the local node has become full or has free space again.
     DiskSpaceChanged,
 }
 
-/// Sleeping groups that are still to hear of a node.
+/// The events that have not been delivered to hibernating groups yet, by group and affected node.
 #[derive(Debug, Default)]
 pub(super) struct PendingPeerEvents(BTreeMap<(PartitionKey, NodeId), PeerEvent>);
 
@@ -34,7 +35,7 @@ impl PendingPeerEvents {
     }
 
     pub(super) fn broadcast(&mut self, node: NodeId, event: PeerEvent, replicas: &mut Replicas) {
-        // There is something newer to say of the node.
+        // The new event supersedes undelivered events about the same node.
         self.0.retain(|(_, other), _| *other != node);
         for key in replicas.keys().collect::<Vec<_>>() {
             if replicas.get(key).is_some_and(|replica| replica.would_wake_for(node)) {
@@ -46,7 +47,7 @@ impl PendingPeerEvents {
         self.deliver_next_batch(replicas);
     }
 
-    /// As many sleeping groups as may wake at a time hear what they have not heard yet.
+    /// Delivers the next batch of pending events to hibernating groups.
     pub(super) fn deliver_next_batch(&mut self, replicas: &mut Replicas) {
         for _ in 0..limits::PEER_EVENTS_PER_TICK_MAX {
             let Some(((key, node), event)) = self.0.pop_first() else { return };

@@ -1,5 +1,5 @@
-//! Opening a log waits for the disk, for as long as it takes to read what no index file describes. Any thread may do
-//! that for a host.
+//! Opens a replica's log as a separate job. Opening scans all segments that have no index file and can block
+//! for a long time, so the job may run on any thread.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -11,7 +11,8 @@ use super::replicas::panic_stop_reason;
 use crate::error::ReplicaError;
 use crate::shared::Environment;
 
-/// The log of a replica that is to be created. Nobody else may touch its directory until it has run.
+/// A job that opens the log of a replica that is about to be created. No other code may access the log's
+/// directory until the job has finished.
 #[derive(Debug)]
 pub struct LogRecovery {
     key: PartitionKey,
@@ -21,7 +22,8 @@ pub struct LogRecovery {
     must_exist: bool,
 }
 
-/// What came of a [`LogRecovery`], for [`Host::create_replica_with_log`](super::Host::create_replica_with_log).
+/// The result of a [`LogRecovery`], to be passed to
+/// [`Host::create_replica_with_log`](super::Host::create_replica_with_log).
 #[derive(Debug)]
 pub struct RecoveredLog(pub(super) Result<PartitionLog, ReplicaError>);
 
@@ -36,7 +38,8 @@ impl LogRecovery {
         LogRecovery { key, disk: Arc::clone(&env.disk), dir: dir.to_owned(), config, must_exist: false }
     }
 
-    /// The replica is [registered](chronik_log::ReplicaRegistry), so a log without files is corrupt instead of new.
+    /// Requires the log to exist. Used for a [registered](chronik_log::ReplicaRegistry) replica, for which a
+    /// log without files is corrupt and not new.
     #[must_use]
     pub fn existing(self) -> LogRecovery {
         LogRecovery { must_exist: true, ..self }

@@ -1,4 +1,5 @@
-//! The replicas of a host, and what they share. A replica that panics is stopped with its error, and the others go on.
+//! Holds the replicas of a host and the state that they share, and isolates their panics: a replica that
+//! panics is stopped, and the others continue.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -8,7 +9,7 @@ use chronik_wire::types::PartitionKey;
 use crate::replica::Replica;
 use crate::shared::Shared;
 
-/// The replicas of a host.
+/// The open replicas of a host, by partition, and their shared state.
 pub(super) struct Replicas {
     by_key: BTreeMap<PartitionKey, Box<Replica>>,
     pub(super) shared: Shared,
@@ -27,12 +28,12 @@ impl Replicas {
         self.by_key.get(&key).map(Box::as_ref)
     }
 
-    /// The partitions, in order.
+    /// Returns the partitions, in key order.
     pub(super) fn keys(&self) -> impl Iterator<Item = PartitionKey> + '_ {
         self.by_key.keys().copied()
     }
 
-    /// Whether the log of one lies in this directory.
+    /// Returns the log directories of all replicas.
     pub(super) fn dirs(&self) -> impl Iterator<Item = &str> {
         self.by_key.values().map(|replica| replica.dir())
     }
@@ -41,15 +42,15 @@ impl Replicas {
         self.by_key.insert(replica.key(), Box::new(replica));
     }
 
-    /// Takes a replica out; the host knows nothing of it any more.
+    /// Removes a replica, including its entries in the work queues and its pending reports.
     pub(super) fn remove(&mut self, key: PartitionKey) -> Option<Box<Replica>> {
         let replica = self.by_key.remove(&key)?;
         self.shared.forget(key);
         Some(replica)
     }
 
-    /// Runs `f` on a replica and contains its panics: raft asserts its invariants, and one broken group must not
-    /// take the others down.
+    /// Runs `f` on a replica. Returns `None` if there is no such replica or if `f` panics. A panic stops only
+    /// that replica: Raft asserts its invariants, and one broken group must not take down the others.
     pub(super) fn with<R>(
         &mut self,
         key: PartitionKey,
@@ -63,7 +64,8 @@ impl Replicas {
                 let reason = panic_stop_reason(panic.as_ref());
                 let stopped = catch_unwind(AssertUnwindSafe(|| replica.stop(reason, shared)));
                 if stopped.is_err() {
-                    // Not even its waiters can be answered in order; dropping it answers them.
+                    // Stopping panicked too. Dropping the replica closes the channels of its pending
+                    // requests, which fails them.
                     self.remove(key);
                 }
                 None
@@ -71,7 +73,7 @@ impl Replicas {
         }
     }
 
-    /// The same with each.
+    /// Runs `f` on every replica, isolating panics as [`with`](Self::with) does.
     pub(super) fn with_each(&mut self, mut f: impl FnMut(&mut Replica, &mut Shared)) {
         for key in self.keys().collect::<Vec<_>>() {
             self.with(key, &mut f);
@@ -79,7 +81,7 @@ impl Replicas {
     }
 }
 
-/// Why a replica that panicked is stopped.
+/// Formats the stop reason for a replica that panicked.
 pub(super) fn panic_stop_reason(panic: &(dyn std::any::Any + Send)) -> String {
     format!("broken invariant: {}", panic_text(panic))
 }

@@ -1,4 +1,6 @@
-//! What the broker asks of a host. Every call returns at once; what takes time comes back through a receiver.
+//! The operations that the broker calls on a host: appends, reads, the read gate and administration. Appends
+//! and the read gate need responses from other replicas, so they return a receiver for their result instead
+//! of blocking.
 
 use std::sync::Arc;
 
@@ -21,8 +23,8 @@ use crate::shared::Shared;
 use crate::waiter::Waiter;
 
 impl Host {
-    /// Appends one record batch that the caller has validated: magic 2, CRC, counts, size. Its base offset and
-    /// leader epoch are set here. The answer comes by `deadline_ms` at the latest.
+    /// Appends one record batch, and sets its base offset and leader epoch. The caller must have validated
+    /// its magic (2), CRC, counts and size. The result arrives by `deadline_ms` at the latest.
     pub fn append(
         &mut self,
         key: PartitionKey,
@@ -40,8 +42,9 @@ impl Host {
         })
     }
 
-    /// Whether a client's batch of a transaction needs the word of its coordinator first: then the guard under which
-    /// it is to be appended afterwards. `None`: append it at once.
+    /// Checks whether a client's transactional batch must first be verified with its transaction coordinator
+    /// (KIP-890). If so, returns the guard to pass to [`Host::append_verified`] afterwards. `None` means that
+    /// the batch can be submitted immediately.
     pub fn begin_verification(
         &mut self,
         key: PartitionKey,
@@ -51,8 +54,9 @@ impl Host {
         self.replicas.with(key, |replica, shared| replica.begin_verification(producer, epoch, &shared.env))?
     }
 
-    /// Whether a producer's transaction is open here, or the guard is in force still: what is appended before this host
-    /// is let go of comes before any marker.
+    /// Whether the producer's transaction is open on this partition, or `guard` is still valid. If so, a
+    /// batch that the caller appends before it releases its borrow of the host precedes the transaction's
+    /// marker.
     pub fn is_transaction_verified(
         &self,
         key: PartitionKey,
@@ -63,9 +67,10 @@ impl Host {
         self.replica(key).is_some_and(|replica| replica.is_transaction_verified(producer, epoch, guard))
     }
 
-    /// As [`Host::append`], for a client's batch of a transaction. It is refused as unverified if its transaction is
-    /// not open here and the guard, if there is one, is not in force any more. `requires_sequence_zero`: the transaction is one of
-    /// version 2, whose first sequence number is 0.
+    /// Appends a client's transactional batch, like [`Host::append`]. The batch is rejected with
+    /// [`AppendError::Unverified`] unless its transaction is already open on this partition or `guard` is
+    /// still valid. `requires_sequence_zero` is set for transaction version 2, in which a producer's first
+    /// sequence number must be 0.
     pub fn append_verified(
         &mut self,
         key: PartitionKey,
@@ -80,8 +85,8 @@ impl Host {
         self.run_append(key, |replica, shared| replica.append(request, &shared.env, &mut shared.queues))
     }
 
-    /// Writes the end of a producer's transaction into a partition; answered like an append with `acks=all`. A marker
-    /// whose transaction has ended already succeeds as a duplicate, without an offset.
+    /// Appends a commit or abort marker, and completes like an append with `acks=all`. A marker for a
+    /// transaction that has already ended succeeds as a duplicate, without an offset.
     pub fn append_marker(
         &mut self,
         key: PartitionKey,
@@ -105,8 +110,9 @@ impl Host {
         })
     }
 
-    /// Enters the read gate. The pass means: everything acknowledged anywhere before this call is applied here.
-    /// The answer comes by `deadline_ms`, or by the configured cap if that is sooner.
+    /// Enters the read gate. A [`GatePass`] guarantees that this replica has applied everything that was
+    /// committed before this call. The result arrives by `deadline_ms`, or after the configured `gate_cap_ms`
+    /// if that is sooner.
     pub fn enter_gate(
         &mut self,
         key: PartitionKey,
@@ -125,20 +131,21 @@ impl Host {
         })
     }
 
-    /// One consistent view of a replica.
+    /// Returns a consistent view of a replica's state.
     ///
     /// # Errors
-    /// It is not hosted here, or could not be opened.
+    /// The replica is not hosted here, or could not be opened.
     pub fn view(&self, key: PartitionKey) -> Result<ReadView, ReplicaError> {
         let replica = self.replicas.get(key).ok_or_else(|| self.unopened.error(key))?;
         Ok(replica.view(&self.replicas.shared.env))
     }
 
-    /// Whole batches from the one that holds `from` up to `up_to`, of at most `max_bytes` in all; with
-    /// `at_least_one` the first is given whatever its size. Never past what is applied here.
+    /// Reads whole batches, from the one that contains `from` up to `up_to`, and never beyond the high
+    /// watermark. Their total size is at most `max_bytes`, except that `at_least_one` returns the first batch
+    /// regardless of its size.
     ///
     /// # Errors
-    /// Not hosted, stopped, outside the log, or damaged bytes.
+    /// The replica is not hosted here or has stopped, `from` is out of range, or the log cannot be read.
     pub fn read(
         &mut self,
         key: PartitionKey,
@@ -153,8 +160,9 @@ impl Host {
         self.check_for_corruption(key, read)
     }
 
-    /// Passes the result of a read on. If the read met a corrupt or missing file, the replica stops and is replaced
-    /// once a second read has confirmed that.
+    /// Returns the result of a read unchanged. If the read found a corrupt or missing file, schedules a
+    /// background check of that file. If the check confirms the corruption, the replica stops and is
+    /// replaced.
     fn check_for_corruption<T>(
         &mut self,
         key: PartitionKey,
@@ -169,10 +177,11 @@ impl Host {
         read
     }
 
-    /// The aborted transactions that may have records in `from..up_to`, in the order of their markers.
+    /// Returns the aborted transactions that may have records in `from..up_to`, in the order of their
+    /// markers.
     ///
     /// # Errors
-    /// Not hosted, or stopped.
+    /// The replica is not hosted here or has stopped.
     pub fn aborted_transactions(
         &self,
         key: PartitionKey,
@@ -182,18 +191,19 @@ impl Host {
         self.replica_for_read(key)?.aborted_transactions(from, up_to)
     }
 
-    /// What is known of the partition's producers, by id.
+    /// Returns the state of the partition's producers, ordered by producer id.
     ///
     /// # Errors
-    /// Not hosted, or stopped.
+    /// The replica is not hosted here or has stopped.
     pub fn producers(&self, key: PartitionKey) -> Result<Vec<ProducerState>, ReadError> {
         self.replica_for_read(key)?.producers()
     }
 
-    /// The first batch below `up_to` whose largest timestamp is at least `timestamp_ms`.
+    /// Returns the base offset and largest timestamp of the first batch below `up_to` whose largest timestamp
+    /// is at least `timestamp_ms`.
     ///
     /// # Errors
-    /// Not hosted, stopped, or damaged bytes.
+    /// The replica is not hosted here or has stopped, or the log cannot be read.
     pub fn offset_for_timestamp(
         &mut self,
         key: PartitionKey,
@@ -205,11 +215,11 @@ impl Host {
             .map(|found| TimestampedOffset { offset: found.base_offset, timestamp_ms: found.max_timestamp }))
     }
 
-    /// As [`Host::offset_for_timestamp`], with the batch itself, for a caller that looks for the exact record, and only
-    /// among batches that reach beyond `from`.
+    /// Like [`Host::offset_for_timestamp`], but returns the batch itself, so that the caller can find the
+    /// exact record. Only batches that end after `from` are considered.
     ///
     /// # Errors
-    /// Not hosted, stopped, or damaged bytes.
+    /// The replica is not hosted here or has stopped, or the log cannot be read.
     pub fn batch_for_timestamp(
         &mut self,
         key: PartitionKey,
@@ -221,10 +231,10 @@ impl Host {
         self.check_for_corruption(key, found)
     }
 
-    /// The batch below `up_to` with the largest timestamp.
+    /// Returns the batch below `up_to` that has the largest timestamp.
     ///
     /// # Errors
-    /// Not hosted, stopped, or damaged bytes.
+    /// The replica is not hosted here or has stopped, or the log cannot be read.
     pub fn max_timestamp(
         &mut self,
         key: PartitionKey,
@@ -234,10 +244,11 @@ impl Host {
         self.check_for_corruption(key, found)
     }
 
-    /// The end of the largest leader epoch not above `epoch`, among applied entries.
+    /// Returns the end offset of the largest leader epoch that is not above `epoch`. Only applied entries are
+    /// considered.
     ///
     /// # Errors
-    /// Not hosted, stopped, or damaged bytes.
+    /// The replica is not hosted here or has stopped, or the log cannot be read.
     pub fn epoch_end_offset(
         &self,
         key: PartitionKey,
@@ -246,8 +257,9 @@ impl Host {
         self.replica_for_read(key)?.epoch_end_offset(epoch)
     }
 
-    /// Parks a waiter: it is woken when the high watermark, the log start, role or leader change, and when the
-    /// replica stops or goes. `false` if the replica is not here or too many wait.
+    /// Registers a long poll on a partition. The waiter is woken when the high watermark, log start offset,
+    /// role or leader changes, and when the replica stops or is removed. Returns false if the replica is not
+    /// open here or has too many waiters.
     pub fn park(&mut self, key: PartitionKey, waiter: &Arc<Waiter>) -> bool {
         self.replicas.with(key, |replica, _| replica.park(waiter)).unwrap_or(false)
     }
@@ -257,40 +269,43 @@ impl Host {
         self.replicas.with(key, |replica, _| replica.unpark(waiter));
     }
 
-    /// Hands leadership of a partition to another voter. Appends are refused until it is decided.
+    /// Starts a leadership transfer to another voter. Appends are rejected until the transfer completes or is
+    /// aborted.
     ///
     /// # Errors
-    /// Not hosted, stopped, not led here, or `to` is no voter or has a full disk.
+    /// The replica is not hosted here, has stopped or is not the leader, or `to` is not a voter or has a full
+    /// disk.
     pub fn transfer_leader(&mut self, key: PartitionKey, to: NodeId) -> Result<(), ReplicaError> {
         self.run_command(key, |replica, shared| replica.transfer_leader(to, &shared.env, &mut shared.queues))
     }
 
-    /// Hands leadership to the live member closest to the log end.
+    /// Starts a leadership transfer to the live voter that is closest to the log end, preferring voters with
+    /// free disk space.
     ///
     /// # Errors
-    /// Not hosted, stopped, or not led here.
+    /// The replica is not hosted here, has stopped or is not the leader.
     pub fn step_down(&mut self, key: PartitionKey) -> Result<(), ReplicaError> {
         self.run_command(key, |replica, shared| replica.step_down(&shared.env, &mut shared.queues))
     }
 
-    /// Hands every leadership of this host over, before a graceful stop.
+    /// Starts a leadership transfer for every group that this host leads, before a graceful shutdown.
     pub fn step_down_all(&mut self) {
         self.replicas.with_each(|replica, shared| {
-            // Groups that are not led here have nothing to hand over.
+            // This fails for groups that are not led here, which have nothing to transfer.
             let _ = replica.step_down(&shared.env, &mut shared.queues);
         });
     }
 
-    /// Proposes that records below `to` are dropped. Visible in the view once applied.
+    /// Proposes `to` as the new log start offset. [`Host::view`] shows it once the entry is applied.
     ///
     /// # Errors
-    /// Not hosted, stopped, not led here, or `to` lies above the high watermark.
+    /// The replica is not hosted here, has stopped or is not the leader, or `to` is above the high watermark.
     pub fn move_log_start(&mut self, key: PartitionKey, to: Offset) -> Result<(), ReplicaError> {
         self.run_command(key, |replica, shared| replica.move_log_start(to, &shared.env, &mut shared.queues))
     }
 
-    /// Lets every leader of this host propose what retention and the age of producers ask for at this wall-clock
-    /// time.
+    /// Makes every leader on this host propose the retention, producer expiry and compaction that are due at
+    /// this wall-clock time.
     pub fn run_retention(&mut self, now_wall_ms: i64) {
         self.replicas.with_each(|replica, shared| replica.run_retention(now_wall_ms, shared));
     }
@@ -306,26 +321,29 @@ impl Host {
         self.replicas.with(key, clean_up).unwrap_or(true)
     }
 
-    /// Size of the volume that the logs are on, and how much of it is free; `None` for logs in memory.
+    /// Returns the total and the free size of the volume that holds the logs, in bytes. Returns `None` for
+    /// in-memory logs, or if the disk cannot be queried.
     pub fn volume_bytes(&self) -> Option<(u64, u64)> {
         let disk = &self.replicas.shared.env.disk;
         Some((disk.volume_bytes().ok()??, disk.available_bytes().ok()??))
     }
 
-    /// Lets every leader of this host look for something to compact, without waiting for the next look at retention.
+    /// Makes every leader on this host propose the compaction that is due, without waiting for the next
+    /// retention check. All replicas also schedule their pending background tasks.
     pub fn run_compaction(&mut self, now_wall_ms: i64) {
         self.replicas.with_each(|replica, shared| replica.run_compaction(now_wall_ms, shared));
     }
 
-    /// Says who shall belong to the group of a replica; unknown partitions are ignored. Its leader sees to it, one step
-    /// after another, and [`Replica::has_reached_target`] tells when it has arrived.
+    /// Sets the target membership of a group; unknown partitions are ignored. The leader moves the group
+    /// there one change at a time, and [`Replica::has_reached_target`] reports when it is done.
     pub fn set_target(&mut self, key: PartitionKey, target: Vec<TargetMember>) {
         self.replicas
             .with(key, |replica, shared| replica.set_target(target, &shared.env, &mut shared.queues));
     }
 
-    /// Has a leader tell again once its group has reached its target ([`Host::take_completed_reassignments`]): also where it had the
-    /// same target before, and another in between that it never heard of.
+    /// Makes the leader report again through [`Host::take_completed_reassignments`] once its group has
+    /// reached its target. This is needed when the target is unchanged for the leader, because it never saw
+    /// an intermediate one.
     pub fn request_completion_report(&mut self, key: PartitionKey) {
         self.replicas
             .with(key, |replica, shared| replica.request_completion_report(&shared.env, &mut shared.queues));
@@ -336,8 +354,8 @@ impl Host {
         self.replicas.with(key, |replica, shared| replica.set_settings(settings, shared));
     }
 
-    /// Replaces the log settings of a replica; unknown partitions are ignored. Whether the log syncs stays what the
-    /// host's [`SyncMode`](crate::SyncMode) says.
+    /// Replaces the log settings of a replica; unknown partitions are ignored. The host's
+    /// [`SyncMode`](crate::SyncMode) overrides the `fsync` flag.
     pub fn set_log_config(&mut self, key: PartitionKey, config: Arc<chronik_log::LogConfig>) {
         self.replicas.with(key, |replica, shared| replica.set_log_config(config, shared));
     }
@@ -367,7 +385,7 @@ impl Host {
 
 fn resolved_receiver<T>(value: T) -> oneshot::Receiver<T> {
     let (sender, receiver) = oneshot::channel();
-    // The receiver is right here.
+    // This cannot fail, because the receiver has not been dropped.
     let _ = sender.send(value);
     receiver
 }

@@ -1,8 +1,9 @@
-//! What a host does for a node whose disk may have been restored from an older copy.
+//! The host's part in handling a disk that may have been rolled back, that is, restored from an older copy.
 //!
-//! After a restart, the messages of each peer are held until that peer has confirmed the history of this disk. A peer
-//! that knows of a rollback therefore never gets a vote or an acknowledgement from it, and a peer that is down delays
-//! nothing.
+//! After a restart, the messages from each peer are held until that peer has confirmed the history of this
+//! disk. A peer that knows of a rollback therefore never gets a vote or an acknowledgement from this node,
+//! and a peer that is down delays nothing. Once a rollback is detected, the votes of all replicas are
+//! suspended (see `replica/suspension`).
 
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -17,7 +18,7 @@ impl Host {
         self.held = Some(HeldMessages::default());
     }
 
-    /// Delivers the held and all later messages of a peer.
+    /// Delivers the held messages of a peer, and stops holding its later ones.
     pub fn release_peer(&mut self, peer: NodeId) {
         let Some(held) = &mut self.held else { return };
         for (from, key, message) in held.release(peer) {
@@ -25,7 +26,7 @@ impl Host {
         }
     }
 
-    /// What the replicas have done to the disk, or found out about it, since the last call.
+    /// Takes what the replicas have reported about the disk since the last call.
     pub fn take_disk_activity(&mut self) -> DiskActivity {
         std::mem::take(&mut self.replicas.shared.outbox.disk_activity)
     }
@@ -36,7 +37,8 @@ impl Host {
         self.replicas.with_each(|replica, shared| replica.suspend(&shared.env, &mut shared.queues));
     }
 
-    /// Lets a suspended replica vote again. The caller has established that it holds all committed entries.
+    /// Lets a suspended replica vote again. The caller must have established that it has all committed
+    /// entries.
     pub fn reinstate(&mut self, key: PartitionKey) {
         self.replicas.with(key, |replica, shared| replica.reinstate(shared));
     }

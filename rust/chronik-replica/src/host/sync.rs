@@ -1,7 +1,8 @@
-//! Group sync: one job per host covers what was written since the last one.
+//! Group commit: one sync job per host covers the logs that were written since the previous job.
 //!
-//! While a job is under way on the disk thread, turns go on and logs collect; the next job takes them. Each
-//! replica's promises leave when its part came back.
+//! While a job runs on a disk thread, turns continue and their writes accumulate for the next job. A replica
+//! sends the votes and acknowledgements that depend on a write only after the report of the covering job has
+//! arrived.
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,32 +16,32 @@ use crate::limits;
 use crate::replica::Replica;
 use crate::shared::WorkQueues;
 
-/// Names one sync job of a host.
+/// Identifies one sync job of a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SyncId(u64);
 
-/// Logs to sync. Goes to a disk thread, runs there, and its report comes back to `Host::on_synced`.
+/// A set of logs to sync. The I/O layer runs it on a disk thread and passes its report to `Host::on_synced`.
 #[derive(Debug)]
 pub struct SyncJob {
     id: SyncId,
     logs: Vec<LogSync>,
 }
 
-/// What became of a sync job.
+/// The results of a [`SyncJob`], one per log.
 #[derive(Debug)]
 pub struct SyncReport {
     id: SyncId,
     logs: Vec<LogSyncResult>,
 }
 
-/// One log of a job. Any thread may sync it.
+/// The sync of one log within a job. It can run on any thread.
 #[derive(Debug)]
 pub struct LogSync {
     key: PartitionKey,
     batch: SyncBatch,
 }
 
-/// What became of one log.
+/// The result of syncing one log.
 #[derive(Debug)]
 pub struct LogSyncResult {
     key: PartitionKey,
@@ -48,7 +49,6 @@ pub struct LogSyncResult {
 }
 
 impl SyncJob {
-    /// Names the job.
     pub fn id(&self) -> SyncId {
         self.id
     }
@@ -59,13 +59,14 @@ impl SyncJob {
         SyncReport { id: self.id, logs }
     }
 
-    /// The logs, for whoever has several threads: a file system commits in one go what it is asked for at the same
-    /// time. [`SyncReport::new`] takes what becomes of them.
+    /// Splits the job so that several threads can sync its logs concurrently, which lets the file system
+    /// combine them into one journal commit. Pass the results to [`SyncReport::new`].
     pub fn into_logs(self) -> Vec<LogSync> {
         self.logs
     }
 
-    /// The report of a job that can never run: no log of it is synced, and its replicas must stop.
+    /// Returns a report in which every log has failed, for a job that cannot be run. The affected replicas
+    /// stop when they receive it.
     pub fn abandon(self, reason: &str) -> SyncReport {
         let abandoned = |LogSync { key, batch }| LogSyncResult {
             key,
@@ -76,8 +77,8 @@ impl SyncJob {
 }
 
 impl LogSync {
-    /// Syncs the log. Blocks on the disk. A panic in the disk is this log's failed sync: without a report its promises
-    /// would wait for ever.
+    /// Syncs the log, blocking on the disk. A panic is reported as a failed sync; without a report, the
+    /// replica's votes and acknowledgements would wait forever.
     pub fn run(self) -> LogSyncResult {
         let LogSync { key, batch } = self;
         let dir = batch.dir().to_owned();
@@ -92,28 +93,28 @@ fn sync_error(dir: String, reason: String) -> LogError {
 }
 
 impl SyncReport {
-    /// The report of a job of which every log has been synced, or has failed to.
+    /// Builds the report of job `id` from the results of all its logs.
     pub fn new(id: SyncId, logs: Vec<LogSyncResult>) -> SyncReport {
         SyncReport { id, logs }
     }
 
-    /// Names the job this reports on.
     pub fn id(&self) -> SyncId {
         self.id
     }
 
-    /// Whether a log could not be synced: its replica stops when it learns of it.
+    /// Whether the sync of any log failed. The replica of such a log stops when it receives the report.
     pub fn has_failed(&self) -> bool {
         self.logs.iter().any(|log| log.result.is_err())
     }
 }
 
-/// The host's view of its sync job.
+/// Tracks the sync job that a host has in flight.
 #[derive(Debug, Default)]
 pub(super) struct SyncState {
     in_flight: Option<SyncId>,
     last_job_id: u64,
-    /// Replicas removed since the job started: its report says nothing about a successor of the same name.
+    /// The replicas that were removed since the job started. Their results must not be applied to a new
+    /// replica of the same partition.
     removed: BTreeSet<PartitionKey>,
 }
 
@@ -122,14 +123,15 @@ impl SyncState {
         self.in_flight.is_none() && !queues.unsynced.is_empty()
     }
 
-    /// A replica is gone.
+    /// Discards the result that the job in flight will report for a removed replica.
     pub(super) fn forget(&mut self, key: PartitionKey) {
         if self.in_flight.is_some() {
             self.removed.insert(key);
         }
     }
 
-    /// Takes what was written since the last job, unless one is under way.
+    /// Starts a job for the logs that were written since the last one. Returns `None` if a job is in flight,
+    /// there is nothing to sync, or syncs are not deferred.
     pub(super) fn start(&mut self, replicas: &mut Replicas) -> Option<SyncJob> {
         if replicas.shared.env.config.sync != SyncMode::Deferred || self.in_flight.is_some() {
             return None;
@@ -142,7 +144,8 @@ impl SyncState {
             }
         }
         if logs.is_empty() {
-            // Those that were left wait for no report.
+            // No report will arrive to trigger the job for the logs that were left over, so request a turn
+            // now.
             schedule_next_job(&mut replicas.shared.queues);
             return None;
         }
@@ -152,7 +155,7 @@ impl SyncState {
         Some(SyncJob { id, logs })
     }
 
-    /// A job ended. Reports of jobs that are not under way are ignored.
+    /// Passes the result of each log to its replica. The report is ignored unless that job is in flight.
     pub(super) fn on_synced(&mut self, report: SyncReport, replicas: &mut Replicas) {
         if self.in_flight != Some(report.id) {
             return;
@@ -167,8 +170,9 @@ impl SyncState {
     }
 }
 
-/// The logs of the next job: all that are in use, and some others. Thousands of idle groups may elect at a time, and
-/// whoever is in one job with all their votes waits for seconds.
+/// Takes the logs for the next job: all that are in use, and a limited number of idle ones. Thousands of idle
+/// groups may hold elections at once, and a produce that shared a job with all their votes would wait for
+/// seconds.
 fn take_unsynced(replicas: &mut Replicas) -> BTreeSet<PartitionKey> {
     let mut keys = std::mem::take(&mut replicas.shared.queues.unsynced);
     if keys.len() > limits::IDLE_LOGS_PER_SYNC_MAX {
@@ -180,7 +184,7 @@ fn take_unsynced(replicas: &mut Replicas) -> BTreeSet<PartitionKey> {
     keys
 }
 
-/// If logs wait, their job leaves with the next turn.
+/// Requests a turn if logs are waiting for a sync, so that the turn starts the next job.
 fn schedule_next_job(queues: &mut WorkQueues) {
     if let Some(key) = queues.unsynced.first().copied() {
         queues.mark_dirty(key);

@@ -1,5 +1,5 @@
-//! One budget for the recent entries that the logs of a host keep in memory. Each log bounds its own, which is not
-//! enough where there are thousands.
+//! Enforces one memory budget for the *tails* of a host's logs, the recent entries that each log caches in
+//! memory. Each log also limits its own tail, but that is not enough for thousands of logs.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,14 @@ use chronik_wire::types::PartitionKey;
 
 use super::replicas::Replicas;
 
-/// The recent entries of one log, as of its replica's last turn.
+/// The size of one log's tail, and the number of the turn in which it was recorded.
 #[derive(Clone, Copy, Debug)]
 struct TailUsage {
     bytes: usize,
     turn: u64,
 }
 
-/// The logs that hold some, and the sum.
+/// The tail size of every log that has cached entries, and the total.
 #[derive(Debug, Default)]
 pub(super) struct TailBudget {
     by_key: BTreeMap<PartitionKey, TailUsage>,
@@ -24,7 +24,7 @@ pub(super) struct TailBudget {
 }
 
 impl TailBudget {
-    /// A replica has had its turn, and its log holds so many bytes.
+    /// Records the size of a log's tail after its replica's turn.
     pub(super) fn record(&mut self, key: PartitionKey, bytes: usize) {
         if bytes == 0 {
             return self.forget(key);
@@ -37,8 +37,8 @@ impl TailBudget {
         self.bytes -= self.by_key.remove(&key).map_or(0, |tail| tail.bytes);
     }
 
-    /// The end of a turn. Beyond the budget the logs that were used longest ago let go, until a quarter of it is free:
-    /// then as much has to be written before the replicas are gone through again.
+    /// Called at the end of a turn. If the budget is exceeded, clears the tails of the least recently used
+    /// logs until a quarter of the budget is free. That margin keeps this scan from running in every turn.
     pub(super) fn enforce(&mut self, replicas: &mut Replicas) {
         self.turn += 1;
         let max_bytes = replicas.shared.env.config.tail_bytes_max;

@@ -1,7 +1,8 @@
-//! Replicas that belong here and could not be opened: their partitions are refused as stopped, not as unknown.
+//! Remembers the replicas that are assigned to this host but could not be opened, so that requests for them
+//! fail as for a stopped replica.
 //!
-//! "Not here" would send a client on in a circle and hide the damage. Owns no file; whether to try again is the
-//! broker's decision.
+//! Reporting such a partition as not hosted would hide the failure: the client would refresh its metadata and
+//! be sent back to this node. The broker decides whether to try opening the replica again.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,7 @@ struct OpenFailure {
     reason: String,
 }
 
-/// What could not be opened, and why.
+/// The replicas that could not be opened, with their directories and errors.
 #[derive(Debug, Default)]
 pub(super) struct UnopenedReplicas {
     failures: BTreeMap<PartitionKey, OpenFailure>,
@@ -26,7 +27,8 @@ impl UnopenedReplicas {
         self.failures.insert(key, OpenFailure { dir, reason: error.to_string() });
     }
 
-    /// Forgets a replica, because it is there now or belongs here no more. Its directory, if it was known.
+    /// Removes a replica that has now been opened or is no longer assigned here. Returns its directory if it
+    /// was listed.
     pub(super) fn forget(&mut self, key: PartitionKey) -> Option<String> {
         self.failures.remove(&key).map(|failure| failure.dir)
     }
@@ -39,7 +41,7 @@ impl UnopenedReplicas {
         self.failures.values().map(|failure| failure.dir.as_str())
     }
 
-    /// What a call about a replica that is not there is told.
+    /// Returns the error for a request to a replica that is not open on this host.
     pub(super) fn error(&self, key: PartitionKey) -> ReplicaError {
         match self.failures.get(&key) {
             Some(failure) => ReplicaError::Stopped { key, reason: failure.reason.clone() },

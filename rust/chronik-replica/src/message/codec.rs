@@ -1,8 +1,9 @@
-//! The bytes of a [`ReplicaMessage`]: a small head, then raw payloads.
+//! The wire format of a [`ReplicaMessage`]: a small header followed by the raw payloads.
 //!
-//! Protobuf must not parse bytes from the network, and encoding through it costs more than all of raft. Only the
-//! raft messages a replica really sends exist here; proposals, forwarded reads and local messages do not decode.
-//! Entries of an append are contiguous, so only the first index travels.
+//! Raft's protobuf codec is not used, because it is not safe for bytes from the network and encoding with it
+//! costs more CPU time than the rest of Raft. Only the Raft messages that replicas actually send can be
+//! encoded; proposals, forwarded reads and local messages are rejected when decoding. The entries of an
+//! append are contiguous, so their indexes are not sent but derived from the index of the message.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_log::compaction::PrefixPosition;
@@ -49,7 +50,7 @@ const DATA: u8 = 0;
 const CONTROL: u8 = 1;
 const MEMBER_CHANGE: u8 = 2;
 
-/// Raft's message types and their bytes. What is missing here is never sent and never accepted.
+/// The wire code of each Raft message type. Types that are not listed are never sent or accepted.
 const RAFT_MESSAGE_TYPES: [(MessageType, u8); 10] = [
     (MessageType::MsgAppend, 1),
     (MessageType::MsgAppendResponse, 2),
@@ -63,34 +64,35 @@ const RAFT_MESSAGE_TYPES: [(MessageType, u8); 10] = [
     (MessageType::MsgRequestPreVoteResponse, 10),
 ];
 
-/// Whether a raft message may leave this node.
+/// Whether Raft messages of this type may be sent to another node.
 pub(crate) fn is_sendable(kind: MessageType) -> bool {
     RAFT_MESSAGE_TYPES.iter().any(|(known, _)| *known == kind)
 }
 
 impl ReplicaMessage {
-    /// The message as pieces: the head first, then the payloads as they are, not copied. A receiver decodes their
-    /// concatenation.
+    /// Encodes the message as a list of buffers: the header, followed by the payloads, which are not copied.
+    /// The receiver decodes their concatenation.
     pub fn encode(&self) -> Vec<Bytes> {
         self.encode_with_header(BytesMut::new())
     }
 
-    /// The same with a first piece that begins with `header`.
+    /// Like [`encode`](Self::encode), but appends the message's header to the bytes already in `header`.
     pub fn encode_with_header(&self, header: BytesMut) -> Vec<Bytes> {
         encode(self, header)
     }
 
-    /// Decodes one whole message. Payloads are slices of `bytes`.
+    /// Decodes exactly one message. Its payloads are slices of `bytes`.
     ///
     /// # Errors
-    /// The bytes are no message of this version; nothing large was allocated.
+    /// The bytes are not a message that this release understands. Lengths are checked before any large
+    /// allocation.
     pub fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
         decode(bytes)
     }
 }
 
 fn encode(message: &ReplicaMessage, mut header: BytesMut) -> Vec<Bytes> {
-    // The head's place, and room for one payload.
+    // Capacity for the header and one payload. The header's buffer is filled in last.
     let mut buffers = Vec::with_capacity(2);
     buffers.push(Bytes::new());
     match message {

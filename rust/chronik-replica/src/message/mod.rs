@@ -1,8 +1,11 @@
-//! What replicas of one group say to each other.
+//! The messages between the replicas of one group.
 //!
-//! Raft's own messages, the read barrier (never raft's ReadIndex, which drops requests in silence), the compacted
-//! beginning of a log piece by piece, and the leader's word that a group may sleep. [`codec`] turns them into bytes; in
-//! one process they travel as they are. [`split`] cuts appends to size before either.
+//! In addition to Raft's own messages, there are messages for the read gate, the transfer of snapshots and
+//! compacted prefixes, log checksums, and hibernation. Followers send their own ReadIndex request instead of
+//! Raft's `MsgReadIndex`, because Raft drops that message silently when it cannot serve it.
+//!
+//! [`codec`] encodes messages for the network; within one process they are passed unencoded. In both cases,
+//! [`split`] first splits oversized appends.
 
 mod codec;
 mod split;
@@ -21,24 +24,24 @@ use crate::snapshot_transfer::SnapshotId;
 
 use crate::checksum::Checkpoint;
 
-/// A leader's answer to a read barrier.
+/// The result of a ReadIndex request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadIndexOutcome {
-    /// The group's commit index at some instant after the request was sent.
+    /// A majority confirmed the leader after it received the request.
     Ok {
-        /// The commit index.
+        /// The group's commit index at some time after the request was sent.
         index: Index,
-        /// The leader's term.
         term: Term,
-        /// The leader's log checksum at or shortly before that index. Requires level 2.
+        /// The leader's log checksum at or shortly before `index`. Requires cluster level 2.
         checkpoint: Option<Checkpoint>,
     },
-    /// The asked node does not lead.
+    /// The replica that received the request is not the leader.
     NotLeader {
-        /// Who does, if known.
+        /// The leader, if one is known.
         hint: Option<NodeId>,
     },
-    /// The asked node leads but could not answer in the time the request gave it.
+    /// The leader could not confirm its leadership within the request's `wait_ms`, or has too many pending
+    /// requests.
     NotReady,
 }
 
@@ -56,72 +59,64 @@ pub enum ChecksumComparison {
 /// One message between two replicas of a group.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ReplicaMessage {
-    /// A raft message.
+    /// A message of the Raft protocol.
     Raft(Message),
-    /// The answer of a member without a vote to an append or a heartbeat: it tells the leader what to send next and
-    /// counts towards no quorum.
+    /// The response of an [unadmitted replica](crate::VoterStatus::Learner) to an append or a heartbeat. The
+    /// leader uses it only to decide what to send next; it counts toward no quorum.
     LearnerResponse(Message),
-    /// "What is the commit index, and do you still lead?"
+    /// A follower's request to the leader to confirm its leadership and return its commit index (see `gate`).
     ReadIndexRequest {
-        /// Chosen by the asker, never used twice.
+        /// Chosen by the follower and never reused.
         request_id: u64,
-        /// How long the asker waits for the answer, in milliseconds.
+        /// How long the follower waits for the response, in milliseconds.
         wait_ms: u32,
     },
-    /// The answer.
-    ReadIndexResponse {
-        /// The request answered.
-        request_id: u64,
-        /// The answer itself.
-        outcome: ReadIndexOutcome,
-    },
-    /// "Send me what your log begins with, from this place on."
+    /// The response to a `ReadIndexRequest`.
+    ReadIndexResponse { request_id: u64, outcome: ReadIndexOutcome },
+    /// Requests the next chunk of the leader's compacted prefix, which a follower needs before it can install
+    /// a snapshot.
     PrefixRequest {
-        /// Which compacted prefix, and where in it.
+        /// Identifies the compacted prefix and the position within it.
         position: PrefixPosition,
     },
-    /// A piece of a compacted prefix.
+    /// One chunk of a compacted prefix.
     PrefixChunk {
-        /// Where it belongs.
+        /// The position from the request.
         position: PrefixPosition,
-        /// The bytes; none if the prefix is another by now.
+        /// Empty if a later compaction has replaced the requested prefix.
         bytes: Bytes,
     },
-    /// Announces a snapshot that the receiver is to fetch in chunks.
+    /// Announces a snapshot that the receiver must fetch in chunks.
     SnapshotOffer {
         /// Raft's snapshot message, without its data.
         message: Message,
-        /// The data that it stands for.
+        /// Identifies the omitted data.
         id: SnapshotId,
     },
     /// Requests one chunk of an offered snapshot.
     SnapshotRequest {
-        /// The snapshot.
         id: SnapshotId,
-        /// The first byte of the chunk.
+        /// Byte position of the chunk in the snapshot.
         position: usize,
-        /// Its length in bytes.
+        /// Length of the chunk, in bytes.
         length: usize,
     },
     /// One chunk of an offered snapshot.
     SnapshotChunk {
-        /// The snapshot.
         id: SnapshotId,
-        /// The first byte of the chunk.
+        /// Byte position of the chunk in the snapshot.
         position: usize,
-        /// Its content.
         bytes: Bytes,
     },
     /// A leader's log checksum, for a follower to compare with its own.
     Checksum {
         /// The leader's term.
         term: Term,
-        /// The checksum and its index.
         checkpoint: Checkpoint,
-        /// Whether the follower also reports a match.
+        /// Whether the follower also replies if the checksums match. It always reports a mismatch.
         wants_reply: bool,
     },
-    /// A follower has compared its log with the leader's.
+    /// A follower's result of comparing its log with the leader's.
     ChecksumReply {
         /// The leader's term.
         term: Term,
@@ -129,44 +124,38 @@ pub enum ReplicaMessage {
         member: u64,
         /// The last entry compared.
         index: Index,
-        /// The result.
         result: ChecksumComparison,
     },
-    /// The log of a member differs from that of the majority. Sent to that member, and by it once it has stopped.
+    /// Announces that a member's log differs from that of the majority. The leader sends it to that member,
+    /// and the member sends it to the other voters once it has stopped.
     Diverged {
-        /// Its Raft id.
+        /// The Raft id of the diverged member.
         member: u64,
     },
-    /// "All is quiet up to this entry: stop ticking until something happens."
+    /// The leader's notice that the group is idle. A follower that has applied `index` stops ticking until it
+    /// is woken.
     Hibernate {
         /// The leader's term.
         term: Term,
-        /// The last entry, committed and held by every live member.
+        /// The leader's last entry, which is committed and which all live members have.
         index: Index,
-        /// The log checksum at that entry. Requires level 2.
+        /// The log checksum at `index`. Requires cluster level 2.
         checksum: Option<u64>,
     },
 }
 
-/// What the sender of a message must not forget, whatever happens to it: leaders count on it.
+/// A granted vote or an acknowledgement. Leaders rely on these, so the sender must remember them even after a
+/// crash. The simulator verifies this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DurableResponse {
-    /// The receiver has its vote.
-    Vote {
-        /// In this term.
-        term: Term,
-    },
-    /// It has persisted the receiver's log.
-    Acknowledgement {
-        /// In this term.
-        term: Term,
-        /// Up to this entry.
-        index: Index,
-    },
+    /// The sender has voted for the receiver.
+    Vote { term: Term },
+    /// The sender has persisted the receiver's log up to and including `index`.
+    Acknowledgement { term: Term, index: Index },
 }
 
 impl ReplicaMessage {
-    /// The lowest cluster level at which this message may be sent.
+    /// Returns the lowest cluster level at which this message may be sent.
     pub fn level(&self) -> Level {
         match self {
             ReplicaMessage::Checksum { .. }
@@ -184,30 +173,31 @@ impl ReplicaMessage {
             | ReplicaMessage::PrefixRequest { .. }
             | ReplicaMessage::PrefixChunk { .. }
             | ReplicaMessage::Hibernate { .. } => Level::V1,
-            // It only responds to an offer, whose sender can read it. The follower may need that very snapshot to
-            // learn the level.
+            // This request only follows an offer, so its receiver understands it. The follower may need the
+            // offered snapshot to learn of the new level.
             ReplicaMessage::SnapshotRequest { .. } => Level::V1,
             ReplicaMessage::SnapshotOffer { .. } | ReplicaMessage::SnapshotChunk { .. } => Level::V2,
         }
     }
 
-    /// Whether it is a heartbeat.
+    /// Whether this is a Raft heartbeat.
     pub fn is_heartbeat(&self) -> bool {
         matches!(self, ReplicaMessage::Raft(message) if message.get_msg_type() == MessageType::MsgHeartbeat)
     }
 
-    /// Whether it is an append.
+    /// Whether this is a Raft append.
     pub fn is_append(&self) -> bool {
         matches!(self, ReplicaMessage::Raft(message) if message.get_msg_type() == MessageType::MsgAppend)
     }
 
-    /// Whether it is an append without entries: it tells what is committed, and nothing else.
+    /// Whether this is a Raft append without entries, which only conveys the commit index or probes the
+    /// follower's log.
     pub fn is_empty_append(&self) -> bool {
         matches!(self, ReplicaMessage::Raft(message) if self.is_append() && message.entries.is_empty())
     }
 
-    /// Takes in what `next` says, where one append can say both. Else false, and both are as they were. The caller
-    /// bounds the size.
+    /// Moves the entries of `next` into this message if the two are consecutive appends. Otherwise returns
+    /// false and changes neither. The caller must limit the resulting size.
     pub fn merge(&mut self, next: &mut ReplicaMessage) -> bool {
         match (self, next) {
             (ReplicaMessage::Raft(first), ReplicaMessage::Raft(next)) => split::merge(first, next),
@@ -215,7 +205,8 @@ impl ReplicaMessage {
         }
     }
 
-    /// Whether the message may overtake appends, snapshots and the word to sleep, which keep their order.
+    /// Whether the message may overtake others in a send queue. Appends, snapshots, checksums and `Hibernate`
+    /// must stay in order.
     pub fn is_urgent(&self) -> bool {
         match self {
             ReplicaMessage::Raft(message) => {
@@ -236,7 +227,7 @@ impl ReplicaMessage {
         }
     }
 
-    /// What the sender promises by this message, if it does.
+    /// Returns the vote that this message grants or the entries that it acknowledges, if any.
     pub fn as_durable_response(&self) -> Option<DurableResponse> {
         let ReplicaMessage::Raft(message) = self else { return None };
         let term = Term(message.term);
@@ -250,7 +241,7 @@ impl ReplicaMessage {
         }
     }
 
-    /// About how many bytes the message holds; exact enough for bounds.
+    /// Returns the approximate size of the message in bytes, for enforcing queue limits.
     pub fn size_bytes(&self) -> usize {
         const HEADER_BYTES: usize = 64;
         match self {

@@ -1,16 +1,16 @@
-//! Appends cut to size, and put together.
+//! Splits oversized Raft appends, and merges consecutive ones.
 //!
-//! With `batch_append` raft merges everything it reads for a member into one append: its bound on message sizes holds
-//! for each read, not for the sum, and a member far behind would get its whole window as one message. No queue
-//! between nodes takes that, so it would be lost and read again for ever. Cut into portions it is what raft would
-//! have sent without merging.
+//! With `batch_append`, Raft merges everything that it reads for a follower into one append. Its size limit
+//! applies to each read and not to the merged message, so a follower that lags far behind would get its whole
+//! window in one message. The send queues between nodes reject such a message, and Raft would read and send
+//! it again forever. Splitting restores the appends that Raft would have sent without merging.
 
 use raft::eraftpb::{Entry, Message, MessageType};
 
 use crate::limits;
 
-/// What an entry counts beside its data. Portions of empty entries stay below
-/// [`MESSAGE_ENTRIES_MAX`](limits::MESSAGE_ENTRIES_MAX), too.
+/// The size that is counted for an entry in addition to its data. It also keeps an append of empty entries
+/// within [`MESSAGE_ENTRIES_MAX`](limits::MESSAGE_ENTRIES_MAX).
 const ENTRY_OVERHEAD_BYTES: u64 = 16;
 
 /// Whether a message has several entries and exceeds [`APPEND_MESSAGE_BYTES_MAX`](limits::APPEND_MESSAGE_BYTES_MAX).
@@ -36,7 +36,8 @@ pub(crate) fn split_append(mut message: Message) -> Vec<Message> {
     chunks
 }
 
-/// An append of `entries`, which follow the position of `template`; the head moves behind them.
+/// Builds an append of `entries` from `template`, and advances the template's index and log term to the last
+/// of these entries.
 fn next_chunk(template: &mut Message, entries: Vec<Entry>) -> Message {
     let mut chunk = template.clone();
     if let Some(last) = entries.last() {
@@ -46,8 +47,9 @@ fn next_chunk(template: &mut Message, entries: Vec<Entry>) -> Message {
     chunk
 }
 
-/// Lets `first` say what `next` says too, if that is an append of the same leader that goes on where it ends. The
-/// result is one that the leader could have sent in place of `next`.
+/// Moves the entries of `next` into `first` if both are appends with the same sender, receiver and term, and
+/// `next` starts where `first` ends. Returns whether it did. The result is an append that the leader could
+/// have sent instead of `next`.
 pub(super) fn merge(first: &mut Message, next: &mut Message) -> bool {
     let is_append = |message: &Message| message.get_msg_type() == MessageType::MsgAppend;
     let follows = is_append(first)

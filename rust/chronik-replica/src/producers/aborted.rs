@@ -1,26 +1,28 @@
-//! The aborted transactions whose records are still in the log: a reader of committed records leaves those out.
+//! The index of aborted transactions whose records are still in the log. `read_committed` consumers use it to
+//! skip those records.
 //!
-//! Part of the replicated state, so that every replica serves such readers alike, whoever led when the marker came.
+//! The index is part of the replicated state, so every replica returns the same aborted transactions,
+//! regardless of which one led when the marker was appended.
 
 use std::collections::VecDeque;
 
 use chronik_wire::types::Offset;
 
-/// A transaction that was aborted.
+/// The offset range of one aborted transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AbortedRange {
-    /// Whose it was.
     pub(crate) producer: i64,
-    /// Offset of its first record.
+    /// Offset of the transaction's first record.
     pub(crate) first: Offset,
-    /// Offset of the marker that ended it.
+    /// Offset of the abort marker.
     pub(crate) last: Offset,
-    /// The last stable offset when it had ended: transactions that ended later begin there or behind it.
+    /// The last stable offset just after the abort. All transactions that end later start at or above it,
+    /// which lets a search stop early.
     pub(crate) last_stable: Offset,
 }
 
-/// Aborted transactions in the order of their markers. Not bounded by itself: a leader opens no transaction while it is
-/// full.
+/// The aborted transactions, in the order of their markers. The list does not limit its own size; the leader
+/// rejects new transactions while it is full.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct AbortedTransactions(pub(super) VecDeque<AbortedRange>);
 
@@ -31,7 +33,7 @@ impl AbortedTransactions {
         self.0.push_back(aborted);
     }
 
-    /// Those that may have records in `from..up_to`, in the order of their markers.
+    /// Returns the transactions that may have records in `from..up_to`, in the order of their markers.
     pub(crate) fn in_range(&self, from: Offset, up_to: Offset) -> impl Iterator<Item = &AbortedRange> {
         let first = self.0.partition_point(|aborted| aborted.last < from);
         let mut is_complete = false;
@@ -41,7 +43,7 @@ impl AbortedTransactions {
             .filter(move |aborted| aborted.first < up_to)
     }
 
-    /// Forgets those whose last record lies below the log start.
+    /// Removes the transactions whose marker is below `log_start`.
     pub(crate) fn forget_below(&mut self, log_start: Offset) {
         let count = self.0.partition_point(|aborted| aborted.last < log_start);
         self.0.drain(..count);
@@ -50,7 +52,6 @@ impl AbortedTransactions {
         }
     }
 
-    /// How many there are.
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }
@@ -64,7 +65,8 @@ mod tests {
         AbortedRange { producer, first: Offset(first), last: Offset(last), last_stable: Offset(last_stable) }
     }
 
-    /// Producer 1 from 0 to 9 while producer 2 is open from 5 to 20, then producer 3 from 15 to 30.
+    /// Returns aborted transactions of producer 1 at offsets 0 to 9, producer 2 at 5 to 20, and producer 3 at
+    /// 15 to 30.
     fn three_overlapping() -> AbortedTransactions {
         let mut list = AbortedTransactions::default();
         list.push(aborted(1, 0, 9, 5));

@@ -1,41 +1,43 @@
-//! Whether a batch or a marker may follow what is known of its producer. Pure rules, one level at a time.
+//! Validates a batch or a transaction marker against the state of its producer: epochs, sequence numbers and
+//! the open transaction. The functions are pure; the caller supplies the state.
 
 use chronik_mutants::{Mutant, is_injected};
 
 use super::{AcceptedBatch, ProducerBatch, ProducerStatus, TransactionMarker, next_sequence};
 
-/// What to do with a batch.
+/// The result of validating a batch against its producer's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BatchDecision {
-    /// The next batch of this producer: append it.
+    /// The batch is valid and can be appended.
     Append,
-    /// A repetition: answer the original offset.
+    /// The batch is a retry of this earlier one, whose offset is returned to the client.
     Duplicate(AcceptedBatch),
-    /// A gap, or a repetition too old to be remembered. Carries the last sequence number accepted, -1 for none.
+    /// The sequence number leaves a gap, or repeats a batch that is too old to be remembered. Holds the last
+    /// accepted sequence number, or -1 if there is none.
     OutOfOrder(i32),
-    /// A newer epoch is known.
+    /// The producer has this newer epoch.
     Fenced(i16),
-    /// The producer's open transaction takes no other records.
+    /// The batch is not transactional, but the producer has an open transaction.
     NotTransactional,
-    /// The transaction of an older epoch is open: its coordinator has ended it elsewhere or is about to. Not final: the
-    /// batch that opened it may be in flight at a leader that is deposed.
+    /// A transaction of an older epoch is still open here; its marker has not arrived yet. The client may
+    /// retry: that transaction may also have been opened by an uncommitted batch at a deposed leader.
     OlderTransactionOpen,
 }
 
-/// What to do with a marker.
+/// The result of validating a transaction marker against its producer's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MarkerDecision {
-    /// Append it.
+    /// The marker is valid and must be appended.
     Append,
-    /// What it ends has ended already.
+    /// The transaction has already ended, so the marker is a duplicate.
     AlreadyEnded,
-    /// A newer epoch of the producer is known.
+    /// The producer has this newer epoch.
     Fenced(i16),
-    /// A newer epoch of the coordinator is known.
+    /// A coordinator with this newer epoch has already written a marker for the producer.
     CoordinatorFenced(i32),
 }
 
-/// Judges a batch against where its producer stands and the batches remembered of that epoch, oldest first.
+/// Validates a batch against its producer's status and the recent batches of the current epoch, oldest first.
 pub(super) fn check_batch<'a>(
     batch: &ProducerBatch,
     status: ProducerStatus,
@@ -81,11 +83,12 @@ fn check_sequence<'a>(
     }
 }
 
-/// Judges a marker against where its producer stands; `None` if nothing is known of the producer. `bumps_epoch`: the
-/// marker's epoch is one above that of the transaction it ends (KIP-890), so whoever stands there has seen the marker.
+/// Validates a marker against its producer's status, which is `None` for an unknown producer. `bumps_epoch`
+/// means that the marker's epoch is one above that of the transaction that it ends (KIP-890), so a producer
+/// that already has the marker's epoch has already seen the marker.
 ///
-/// A newer coordinator's repetition is written although nothing is open: from then on it fences the older one, whose
-/// delayed markers would end the next transaction of the same epoch.
+/// Otherwise, a duplicate from a newer coordinator is appended even though no transaction is open. It fences
+/// the older coordinator, whose delayed markers could end the next transaction of the same producer epoch.
 pub(crate) fn check_marker(
     marker: &TransactionMarker,
     bumps_epoch: bool,

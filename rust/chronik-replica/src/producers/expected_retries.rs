@@ -1,15 +1,20 @@
-//! Which batch a producer begins with that is not known here.
+//! Preserves the order of an unknown producer's batches when the first one is rejected and retried.
 //!
-//! It may begin at any sequence number, as its past may lie in a topic that was deleted, or in records that are gone.
-//! But a batch that was refused comes again, and what its client has sent behind it must not take its place. Soft state
-//! of one replica: where it is lost, a retry is out of order, and its client is told so.
+//! A producer that this partition does not know may start at any sequence number, because its earlier batches
+//! may be in a deleted topic or in deleted records. That is unsafe when its first batch is rejected with a
+//! retriable error. Suppose that the batch with sequence 4 is rejected while the one with sequence 5 is
+//! already in flight: 5 would be accepted as the first batch, and the retry of 4 would then be out of order.
+//! The replica therefore remembers the rejected batch, and rejects later ones until the retry arrives.
+//!
+//! This state is not replicated. If it is lost, the retry can fail with an out-of-order sequence error.
 
 use std::collections::BTreeMap;
 
 use super::ProducerBatch;
 use crate::limits;
 
-/// A refused batch.
+/// The producer epoch and first sequence number of a rejected batch, and the time until which its retry is
+/// expected.
 #[derive(Clone, Copy, Debug)]
 struct RejectedBatch {
     epoch: i16,
@@ -17,14 +22,14 @@ struct RejectedBatch {
     until_ms: u64,
 }
 
-/// For each producer the first batch that was refused and has not come again.
+/// For each unknown producer, the earliest batch that was rejected and has not been retried yet.
 #[derive(Debug, Default)]
 pub(crate) struct ExpectedRetries {
     by_producer: BTreeMap<i64, RejectedBatch>,
 }
 
 impl ExpectedRetries {
-    /// The batch was refused with an error after which clients repeat it.
+    /// Records that the batch was rejected with a retriable error.
     pub(crate) fn on_rejected(&mut self, batch: &ProducerBatch, now_ms: u64) {
         let Some(sequences) = batch.sequences else { return };
         if self.by_producer.len() >= limits::EXPECTED_RETRIES_MAX {
@@ -43,7 +48,7 @@ impl ExpectedRetries {
         self.by_producer.insert(batch.producer, updated);
     }
 
-    /// Whether the batch was sent behind one that has to come first.
+    /// Whether the batch comes after a rejected batch whose retry must be appended first.
     pub(crate) fn is_ahead_of_retry(&self, batch: &ProducerBatch, now_ms: u64) -> bool {
         let rejected = self.by_producer.get(&batch.producer);
         rejected.zip(batch.sequences).is_some_and(|(rejected, sequences)| {
@@ -51,7 +56,8 @@ impl ExpectedRetries {
         })
     }
 
-    /// A batch of the producer is appended: from now on its sequence numbers are known.
+    /// Stops expecting a retry, because a batch of the producer is being appended and its sequence numbers
+    /// are tracked from now on.
     pub(crate) fn on_appended(&mut self, producer: i64) {
         self.by_producer.remove(&producer);
     }

@@ -1,11 +1,19 @@
-//! Producer state: what makes a repeated batch harmless, and which transactions are open or were aborted.
+//! The producer state of a partition, which detects duplicate batches and tracks open and aborted
+//! transactions.
 //!
-//! Per partition and producer id the newest epoch, the last five batches, and where its open transaction began.
-//! [`AppliedProducers`] and [`AbortedTransactions`] are the replicated level: a pure function of the applied entries, part of
-//! every snapshot. [`PendingProducers`] is the leader's second level: its own proposals in flight. A pipelined retry or
-//! a marker is checked against both; with one level the answer would be wrong. [`Verifications`] are promises a leader
-//! keeps between asking a transaction's coordinator and appending. [`ExpectedRetries`] are batches that were refused.
-//! Must not: read a clock. Age comes in by control entries.
+//! For each producer id, it holds the latest epoch, the last five batches, and the start offset of the open
+//! transaction. It has two layers:
+//!
+//! - [`AppliedProducers`] and [`AbortedTransactions`] are replicated. They depend only on the applied entries
+//!   and are stored in every snapshot.
+//! - [`PendingProducers`] exists only at the leader and covers its proposals in flight. Clients pipeline
+//!   their requests, so a batch, retry or marker must be validated against both layers.
+//!
+//! Two more structures are local to a replica. [`Verifications`] guards the time between verifying a
+//! transaction with its coordinator and appending its first batch. [`ExpectedRetries`] remembers the rejected
+//! first batches of unknown producers.
+//!
+//! The replicated state never reads a clock; producers expire through control entries.
 
 mod aborted;
 mod check;
@@ -25,20 +33,20 @@ pub(crate) use verifications::Verifications;
 
 use chronik_wire::types::Offset;
 
-/// A batch of records as its producer labelled it.
+/// The producer fields of a record batch's header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ProducerBatch {
-    /// The producer id; not negative.
+    /// The producer id; never negative.
     pub(crate) producer: i64,
-    /// The producer's epoch.
     pub(crate) epoch: i16,
-    /// Its sequence numbers. A coordinator that writes records of a transaction into its own partition numbers nothing.
+    /// `None` for the transactional records that a coordinator writes to its own partition, which have no
+    /// sequence numbers.
     pub(crate) sequences: Option<SequenceRange>,
-    /// Whether the records count only once the transaction is committed.
+    /// Whether the batch is part of a transaction.
     pub(crate) transactional: bool,
 }
 
-/// The sequence numbers of a batch.
+/// The inclusive range of sequence numbers in a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SequenceRange {
     /// Sequence number of the first record.
@@ -47,52 +55,51 @@ pub(crate) struct SequenceRange {
     pub(crate) last: i32,
 }
 
-/// The end of a producer's transaction.
+/// A commit or abort marker, which ends a producer's transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TransactionMarker {
-    /// The producer id; not negative.
+    /// The producer id; never negative.
     pub(crate) producer: i64,
-    /// The producer's epoch from here on.
+    /// The producer's epoch after the marker.
     pub(crate) epoch: i16,
-    /// Whether the records count.
+    /// True for a commit, false for an abort.
     pub(crate) commit: bool,
-    /// Epoch of the coordinator that decided it.
+    /// Epoch of the transaction coordinator that sent the marker.
     pub(crate) coordinator_epoch: i32,
 }
 
-/// A batch that was accepted, and where it went.
+/// The sequence numbers and offset of an appended batch, kept to recognize its retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AcceptedBatch {
-    /// Sequence numbers.
     pub(crate) sequences: SequenceRange,
     /// Offset of the first record.
     pub(crate) base_offset: Offset,
 }
 
-/// Where one producer stands after its newest batch or marker.
+/// The epochs and the open transaction of one producer, as of its latest batch or marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ProducerStatus {
-    /// Its newest epoch.
+    /// The producer's latest epoch.
     pub(crate) epoch: i16,
-    /// Epoch of the coordinator that ended its newest transaction, -1 before the first end.
+    /// Epoch of the coordinator that wrote the producer's latest marker, or -1 if there is none.
     pub(crate) coordinator_epoch: i32,
-    /// Where its open transaction began.
+    /// Offset of the first record of the open transaction, if there is one.
     pub(crate) transaction_start: Option<Offset>,
 }
 
 impl ProducerStatus {
-    /// Of a producer nothing is known of but its epoch.
+    /// Returns the status of a new producer with this epoch.
     pub(crate) fn new(epoch: i16) -> ProducerStatus {
         ProducerStatus { epoch, coordinator_epoch: -1, transaction_start: None }
     }
 
-    /// After a batch at `base_offset`.
+    /// Returns the status after a batch is appended at `base_offset`.
     pub(crate) fn after_batch(self, batch: &ProducerBatch, base_offset: Offset) -> ProducerStatus {
         let opens = batch.transactional.then_some(base_offset);
         ProducerStatus { epoch: batch.epoch, transaction_start: self.transaction_start.or(opens), ..self }
     }
 
-    /// After a marker.
+    /// Returns the status after a marker is appended.
     pub(crate) fn after_marker(self, marker: &TransactionMarker) -> ProducerStatus {
         ProducerStatus {
             epoch: marker.epoch,
@@ -107,7 +114,7 @@ impl ProducerStatus {
     }
 }
 
-/// The sequence number after `sequence`: after `i32::MAX` comes 0.
+/// Returns the sequence number after `sequence`, wrapping from `i32::MAX` to 0.
 pub(crate) fn next_sequence(sequence: i32) -> i32 {
     sequence.checked_add(1).unwrap_or(0)
 }

@@ -1,7 +1,7 @@
-//! The leader's level of producer state: its own proposals in flight.
+//! The leader's layer of producer state: the batches and markers that it has proposed and not yet applied.
 //!
-//! Only meaningful after the leader applied its own-term no-op: then every entry of older terms is applied, and
-//! applied state plus this list is everything the log holds.
+//! The layer is valid only after the leader has applied the no-op entry of its own term. All entries of older
+//! terms are applied by then, so the applied state and this layer together cover the whole log.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -15,51 +15,52 @@ use super::{
     TransactionMarker, check_marker,
 };
 
-/// A batch or a marker in flight, and where its producer stands once it is applied.
+/// A batch or marker in flight, and its producer's status once it is applied.
 #[derive(Clone, Copy, Debug)]
 struct PendingEntry {
     index: Index,
     status_after: ProducerStatus,
     accepted: Option<AcceptedBatch>,
-    /// It is the first batch of its transaction.
+    /// Whether this is the first batch of its transaction.
     opens_transaction: bool,
 }
 
-/// Batches and markers of producers proposed in this term and not yet applied, per producer in log order. Bounded by
-/// the number of proposals in flight.
+/// The batches and markers that were proposed in this term and are not yet applied, per producer and in log
+/// order. The limit on proposals in flight bounds its size.
 #[derive(Debug, Default)]
 pub(crate) struct PendingProducers {
     by_id: BTreeMap<i64, VecDeque<PendingEntry>>,
-    /// Transactions that are opened by what is in flight.
+    /// The number of transactions that the entries in flight open.
     opening_count: usize,
 }
 
-/// Where a repeated batch's original is.
+/// The location of the batch that a duplicate repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OriginalBatch {
-    /// Applied.
+    /// The original is applied and has this base offset.
     Applied(Offset),
-    /// In flight; its fate is this repetition's fate.
+    /// The original is in flight at this index. The duplicate succeeds or fails with it.
     InFlight(Index),
 }
 
 /// Why a batch is not appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BatchRejection {
-    /// A repetition.
+    /// The batch is a retry of an earlier one.
     Duplicate(OriginalBatch),
-    /// A gap; carries the last sequence number accepted, -1 for none.
+    /// The sequence number does not follow the last accepted one. Holds that number, or -1 if there is none.
     OutOfOrder(i32),
-    /// A newer epoch is known.
+    /// The producer has this newer epoch.
     Fenced(i16),
-    /// The producer's open transaction takes no other records.
+    /// The batch is not transactional, but the producer has an open transaction.
     NotTransactional,
-    /// The transaction of an older epoch is open, as far as this leader knows.
+    /// A transaction of an older epoch is still open, as far as this leader knows.
     OlderTransactionOpen,
 }
 
 impl PendingProducers {
-    /// Judges a batch against both levels. `Err` is a refusal or a repetition.
+    /// Validates a batch against the applied state and the entries in flight. `Err` means that the batch is
+    /// invalid or a duplicate.
     pub(crate) fn check(
         &self,
         applied: &AppliedProducers,
@@ -94,7 +95,7 @@ impl PendingProducers {
         }
     }
 
-    /// Judges a marker against both levels.
+    /// Validates a marker against the applied state and the entries in flight.
     pub(crate) fn check_marker(
         &self,
         applied: &AppliedProducers,
@@ -104,19 +105,19 @@ impl PendingProducers {
         check_marker(marker, bumps_epoch, self.status(applied, marker.producer))
     }
 
-    /// Where a producer stands once everything in flight is applied.
+    /// Returns the status that a producer will have once all entries in flight are applied.
     pub(crate) fn status(&self, applied: &AppliedProducers, producer: i64) -> Option<ProducerStatus> {
         let newest =
             self.pending_entries(producer).and_then(VecDeque::back).map(|proposed| proposed.status_after);
         newest.or_else(|| applied.status(producer))
     }
 
-    /// Transactions that will be open at most once everything in flight is applied.
+    /// Returns an upper bound for the number of open transactions once all entries in flight are applied.
     pub(crate) fn open_count(&self, applied: &AppliedProducers) -> usize {
         applied.open_count() + self.opening_count
     }
 
-    /// A batch was proposed.
+    /// Records a proposed batch.
     pub(crate) fn push_batch(
         &mut self,
         applied: &AppliedProducers,
@@ -132,7 +133,7 @@ impl PendingProducers {
         self.push(batch.producer, PendingEntry { index, status_after, accepted, opens_transaction });
     }
 
-    /// A marker was proposed.
+    /// Records a proposed marker.
     pub(crate) fn push_marker(
         &mut self,
         applied: &AppliedProducers,
@@ -148,7 +149,7 @@ impl PendingProducers {
         );
     }
 
-    /// A batch or marker of `producer` was applied.
+    /// Removes the entries of `producer` up to `index`, which has been applied.
     pub(crate) fn on_applied(&mut self, producer: i64, index: Index) {
         if let Some(pending) = self.by_id.get_mut(&producer) {
             while let Some(applied) = pending.front().filter(|proposed| proposed.index <= index) {
@@ -161,7 +162,7 @@ impl PendingProducers {
         }
     }
 
-    /// Leadership is lost: nothing here is ours any more.
+    /// Discards all entries. Called when leadership begins or ends.
     pub(crate) fn clear(&mut self) {
         self.by_id.clear();
         self.opening_count = 0;
@@ -180,12 +181,12 @@ impl PendingProducers {
         }
     }
 
-    /// Whether something of the producer is in flight.
+    /// Whether the producer has a batch or marker in flight.
     pub(crate) fn has_pending(&self, producer: i64) -> bool {
         self.pending_entries(producer).is_some()
     }
 
-    /// A producer's proposals, if it has any.
+    /// Returns the producer's entries in flight, if it has any.
     fn pending_entries(&self, producer: i64) -> Option<&VecDeque<PendingEntry>> {
         let pending = self.by_id.get(&producer).filter(|pending| !pending.is_empty());
         pending.filter(|_| !is_injected(Mutant::SequenceIgnoresInFlight))

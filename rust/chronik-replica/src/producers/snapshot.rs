@@ -1,5 +1,5 @@
-//! Producer state as bytes: part of every snapshot, so that a retry is recognised and an open or aborted transaction
-//! known whatever replica leads.
+//! Encodes and decodes the producer state for snapshots, so that every replica recognizes retries and knows
+//! the open and aborted transactions, also after it has restored a snapshot.
 
 use std::collections::VecDeque;
 
@@ -14,7 +14,7 @@ use super::{AbortedRange, AbortedTransactions, AcceptedBatch, ProducerStatus, Se
 use crate::limits;
 
 impl AppliedProducers {
-    /// Appends the whole table.
+    /// Appends the encoded table to `out`.
     pub(crate) fn encode(&self, out: &mut BytesMut) {
         put_varlong(out, self.clock_ms);
         out.put_u8(u8::from(self.has_removed_producers));
@@ -34,7 +34,7 @@ impl AppliedProducers {
         }
     }
 
-    /// Reads what [`AppliedProducers::encode`] wrote.
+    /// Decodes what [`AppliedProducers::encode`] wrote.
     pub(crate) fn decode(reader: &mut Reader) -> Result<AppliedProducers, DecodeError> {
         const PRODUCER_BYTES_MIN: usize = 8;
         reader.set_context("producers");
@@ -56,7 +56,8 @@ impl AppliedProducers {
 }
 
 impl AbortedTransactions {
-    /// Appends the whole list. Markers ascend, so each is told by its distance from the one before.
+    /// Appends the encoded list to `out`. Marker offsets ascend, so each is stored as the difference from the
+    /// previous one.
     pub(crate) fn encode(&self, out: &mut BytesMut) {
         put_unsigned_varlong(out, self.0.len() as u64);
         let mut previous = Offset::ZERO;
@@ -69,12 +70,12 @@ impl AbortedTransactions {
         }
     }
 
-    /// Reads what [`AbortedTransactions::encode`] wrote.
+    /// Decodes what [`AbortedTransactions::encode`] wrote.
     pub(crate) fn decode(reader: &mut Reader) -> Result<AbortedTransactions, DecodeError> {
         const ABORTED_BYTES_MIN: usize = 4;
         reader.set_context("aborted transactions");
-        // The leader enforces the limit on its own list. A replica that compacts later than the leader has a longer
-        // one, so only the length of the input bounds the count.
+        // The leader enforces the limit on its own list. A replica that compacts later than the leader has a
+        // longer list, so only the length of the input bounds the count.
         let count = reader.read_count(usize::MAX, ABORTED_BYTES_MIN)?;
         let mut list = VecDeque::with_capacity(count);
         let mut last = 0i64;
@@ -137,7 +138,7 @@ fn read_optional(reader: &mut Reader) -> Result<Option<i64>, DecodeError> {
     }
 }
 
-/// An epoch or a sequence number.
+/// Reads a varlong that must fit into a narrower type, such as an epoch or a sequence number.
 fn read_narrow<T: TryFrom<i64>>(reader: &mut Reader) -> Result<T, DecodeError> {
     let value = reader.read_varlong()?;
     T::try_from(value).map_err(|_| DecodeError::unknown("epoch or sequence of a producer", value as u64))

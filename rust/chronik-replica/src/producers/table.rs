@@ -1,4 +1,4 @@
-//! The replicated level of producer state: what the applied entries say.
+//! The replicated layer of producer state: the table of producers that results from the applied entries.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,17 +9,19 @@ use super::check::check_batch;
 use super::{AcceptedBatch, BatchDecision, ProducerBatch, ProducerStatus, TransactionMarker};
 use crate::limits;
 
-/// One producer.
+/// The applied state of one producer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ProducerEntry {
     pub(super) status: ProducerStatus,
-    /// The newest batches of its epoch, oldest first.
+    /// The most recent batches of the current epoch, oldest first.
     pub(super) batches: VecDeque<AcceptedBatch>,
-    /// Largest timestamp of its newest batch or marker, in milliseconds.
+    /// Largest timestamp in the producer's latest batch or marker, in milliseconds.
     pub(super) timestamp_ms: i64,
-    /// Index of its newest batch or marker: the smallest one makes room when there are too many producers.
+    /// Index of the producer's latest batch or marker. The producer with the lowest one is evicted when the
+    /// table is full.
     pub(super) last_used_index: Index,
-    /// Wall clock at the first clock entry after its newest batch; `None` until that entry.
+    /// The time of the first `ProducerClock` entry after the producer's latest batch or marker; `None` until
+    /// there is such an entry.
     pub(super) last_used_ms: Option<i64>,
 }
 
@@ -27,24 +29,27 @@ pub(super) struct ProducerEntry {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct AppliedProducers {
     pub(super) by_id: BTreeMap<i64, ProducerEntry>,
-    /// Those that may be forgotten: a producer with an open transaction is not among them.
+    /// The producers that may be evicted, by the index of their last use. Producers with an open transaction
+    /// are excluded.
     pub(super) by_last_use: BTreeMap<Index, i64>,
-    /// Where the open transactions begin, and whose they are.
+    /// The producers with an open transaction, by the offset of its first record.
     pub(super) open: BTreeMap<Offset, i64>,
-    /// The newest clock entry.
+    /// The latest time from a `ProducerClock` entry, in milliseconds.
     pub(super) clock_ms: i64,
-    /// A producer was forgotten once. Until then a transaction of version 2 must start at sequence 0 where its producer
-    /// is unknown: anything else is a batch whose predecessor got lost on its way here.
+    /// Whether any producer has ever expired or been evicted. Until then, an unknown producer that uses
+    /// transaction version 2 must start at sequence 0, because any other number means that an earlier batch
+    /// was lost.
     pub(super) has_removed_producers: bool,
 }
 
 impl AppliedProducers {
-    /// A table that has forgotten everybody: whatever comes first is accepted.
+    /// Returns an empty table that accepts any first sequence number, as if all producers had expired. Used
+    /// only by mutants.
     pub(crate) fn all_expired() -> AppliedProducers {
         AppliedProducers { has_removed_producers: true, ..AppliedProducers::default() }
     }
 
-    /// Judges a batch against the applied state alone.
+    /// Validates a batch against the applied state only. Any batch of an unknown producer is accepted.
     pub(crate) fn check(&self, batch: &ProducerBatch) -> BatchDecision {
         if let Some(producer) = self.by_id.get(&batch.producer) {
             return check_batch(batch, producer.status, producer.batches.iter());
@@ -52,22 +57,22 @@ impl AppliedProducers {
         BatchDecision::Append
     }
 
-    /// Whether a producer that is unknown here may have been known once.
+    /// Whether an unknown producer may have been removed from this table earlier.
     pub(crate) fn has_removed_producers(&self) -> bool {
         self.has_removed_producers
     }
 
-    /// Where a producer stands.
+    /// Returns the status of a producer, if it is known.
     pub(crate) fn status(&self, producer: i64) -> Option<ProducerStatus> {
         self.by_id.get(&producer).map(|producer| producer.status)
     }
 
-    /// The remembered batches of a producer's newest epoch, oldest first.
+    /// Returns the recent batches of a producer's current epoch, oldest first.
     pub(super) fn batches(&self, producer: i64) -> impl Iterator<Item = &AcceptedBatch> {
         self.by_id.get(&producer).into_iter().flat_map(|producer| &producer.batches)
     }
 
-    /// Every producer, by id: where it stands, its last sequence number, its last timestamp.
+    /// Returns the id, status, last sequence number and last timestamp of every producer, ordered by id.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (i64, ProducerStatus, Option<i32>, i64)> + '_ {
         self.by_id.iter().map(|(id, producer)| {
             let last = producer.batches.back().map(|batch| batch.sequences.last);
@@ -75,7 +80,8 @@ impl AppliedProducers {
         })
     }
 
-    /// Records an applied batch. Judging happened before it was proposed; what is in the log counts.
+    /// Records an applied batch. It is not validated again, because the leader did that before it proposed
+    /// the batch.
     pub(crate) fn apply_batch(
         &mut self,
         batch: &ProducerBatch,
@@ -95,7 +101,7 @@ impl AppliedProducers {
         self.evict_least_recently_used();
     }
 
-    /// Records an applied marker. Returns where the transaction began that it ended, if one was open.
+    /// Records an applied marker. Returns the start offset of the transaction that it ended, if one was open.
     pub(crate) fn apply_marker(
         &mut self,
         marker: &TransactionMarker,
@@ -108,18 +114,19 @@ impl AppliedProducers {
         before.transaction_start
     }
 
-    /// Where the oldest open transaction begins.
+    /// Returns the start offset of the oldest open transaction.
     pub(crate) fn first_open(&self) -> Option<Offset> {
         self.open.first_key_value().map(|(offset, _)| *offset)
     }
 
-    /// Open transactions.
+    /// Returns the number of open transactions.
     pub(crate) fn open_count(&self) -> usize {
         self.open.len()
     }
 
-    /// Applies a clock entry: producers used since the last one get its time, old ones are forgotten, those with an
-    /// open transaction excepted.
+    /// Applies a `ProducerClock` entry. Producers that were used since the previous such entry get `now_ms`
+    /// as their time of last use. Producers last used before `forget_before_ms` are removed, unless they have
+    /// an open transaction.
     pub(crate) fn apply_clock(&mut self, now_ms: i64, forget_before_ms: i64) {
         self.clock_ms = self.clock_ms.max(now_ms);
         let before = self.by_id.len();
@@ -135,17 +142,16 @@ impl AppliedProducers {
         self.has_removed_producers |= self.by_id.len() < before;
     }
 
-    /// The time of the newest clock entry.
+    /// Returns the latest time from a `ProducerClock` entry.
     pub(crate) fn clock_ms(&self) -> i64 {
         self.clock_ms
     }
 
-    /// Producers remembered.
     pub(crate) fn len(&self) -> usize {
         self.by_id.len()
     }
 
-    /// Puts a producer where it stands after the entry at `index`, and keeps the two other tables in step.
+    /// Sets a producer's status after the entry at `index`, and updates the `by_last_use` and `open` indexes.
     fn update_status(
         &mut self,
         id: i64,

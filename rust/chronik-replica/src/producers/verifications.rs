@@ -1,19 +1,23 @@
-//! What a leader remembers between asking a transaction's coordinator and appending the transaction's first batch.
+//! Guards the time between verifying a transaction with its coordinator and appending its first batch
+//! (KIP-890).
 //!
-//! The coordinator says "this partition belongs to the producer's open transaction", and until the batch comes the
-//! transaction may end: its marker is appended here first, the batch behind it would open a transaction that nobody
-//! ends. So each question has a guard, and a marker makes the producer's guard worthless (KIP-890).
-//! Soft state of one leadership: a lost guard costs the client a retry.
+//! The coordinator confirms that the partition is part of the producer's open transaction, but the
+//! transaction can end before the batch is appended. The batch would then follow the marker and open a
+//! hanging transaction that no coordinator ever ends. Each verification therefore has a guard. A marker
+//! invalidates the producer's guard, and a batch with an invalid guard is rejected.
+//!
+//! Guards are not replicated and last for one leadership. A lost guard only costs the client a retry.
 
 use std::collections::BTreeMap;
 
 use crate::limits;
 
-/// Proof that no marker of the producer was appended here since the question was asked. Never given out twice.
+/// A unique token for one verification. It stays valid until a marker of the producer is appended, its
+/// transaction opens, it is evicted or leadership changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct VerificationGuard(pub(crate) u64);
 
-/// The guards in force, at most one per producer.
+/// The valid guards, at most one per producer.
 #[derive(Debug, Default)]
 pub(crate) struct Verifications {
     by_producer: BTreeMap<i64, VerificationGuard>,
@@ -21,8 +25,8 @@ pub(crate) struct Verifications {
 }
 
 impl Verifications {
-    /// The producer's guard, or `fresh` if it has none. Guards are given out in ascending order, so the first one is
-    /// the oldest and makes room.
+    /// Returns the producer's guard, after registering `fresh` if it has none. At the limit, the smallest
+    /// guard is evicted; guards are issued in ascending order, so that is the oldest.
     pub(crate) fn begin(&mut self, producer: i64, fresh: VerificationGuard) -> VerificationGuard {
         if let Some(guard) = self.by_producer.get(&producer) {
             return *guard;
@@ -37,12 +41,13 @@ impl Verifications {
         fresh
     }
 
-    /// Whether no marker came since.
+    /// Whether `guard` is still the producer's guard, which proves that no marker was appended since it was
+    /// issued.
     pub(crate) fn is_valid(&self, producer: i64, guard: VerificationGuard) -> bool {
         self.by_producer.get(&producer) == Some(&guard)
     }
 
-    /// A marker of the producer is appended, or its transaction is open now.
+    /// Invalidates the producer's guard, because a marker is being appended or its transaction is now open.
     pub(crate) fn end(&mut self, producer: i64) {
         if let Some(guard) = self.by_producer.remove(&producer) {
             self.by_guard.remove(&guard);

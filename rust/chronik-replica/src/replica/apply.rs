@@ -1,8 +1,11 @@
-//! Committed entries become visible state: producers, machine, log start, high watermark, in log order.
+//! Applies committed entries in log order to the producer state, the state machine, the log start offset and
+//! the high watermark, and installs snapshots.
 //!
-//! Apply is pure: time and ids come in entries. An entry that cannot be applied stops the replica, because to skip
-//! it would let replicas differ. At every segment boundary the state is saved, so that the segments before it may
-//! be dropped one day and a follower can start there.
+//! Applying is deterministic, because timestamps and ids are part of the entries. An entry that cannot be
+//! applied stops the replica; skipping it would let the replicas diverge.
+//!
+//! The state is saved as a snapshot at every segment boundary, so that the earlier segments can be deleted
+//! later and a follower can start from there.
 
 use bytes::Bytes;
 use chronik_log::{EntryKind, Index, LogError, Snapshot, Term};
@@ -22,7 +25,7 @@ use crate::producers::{AbortedRange, TransactionMarker};
 use crate::shared::{Environment, Shared, WorkQueues};
 
 impl Replica {
-    /// Applies committed entries and wakes whoever waited for them.
+    /// Applies committed entries and completes the appends and reads that waited for them.
     pub(super) fn apply_entries(&mut self, entries: Vec<Entry>, shared: &mut Shared) {
         let Some(last) = entries.last().map(|entry| entry.index) else { return };
         shared.env.counters.entries_applied.add(entries.len() as u64);
@@ -33,8 +36,8 @@ impl Replica {
                 self.applied().0 + 1,
                 "entries must be applied in order, each exactly once"
             );
-            // A segment is closed by the entry that does not fit any more, after its last entry was applied: so
-            // the state at its end is taken here, before the next entry changes it.
+            // A segment is closed only when the next entry does not fit, which may be after its last entry
+            // was applied. Save the state at the segment's end now, before this entry changes it.
             if let Err(error) = self.save_boundary_snapshot(&shared.env, &mut shared.queues) {
                 return self.stop_on_log_error("cannot save snapshot", &error, shared);
             }
@@ -43,7 +46,7 @@ impl Replica {
             }
             self.run_due_checksum_checks(&shared.env, &mut shared.outbox);
         }
-        // The last move of the log start may have closed the active segment.
+        // The last entry may have moved the log start offset and thereby closed the active segment.
         if let Err(error) = self.save_boundary_snapshot(&shared.env, &mut shared.queues) {
             return self.stop_on_log_error("cannot save snapshot", &error, shared);
         }
@@ -96,7 +99,8 @@ impl Replica {
         self.state.state_machine.as_mut().map_or(Ok(()), |machine| machine.apply(data, base_offset, index))
     }
 
-    /// The transaction is decided here: readers of committed records may go on behind its first record.
+    /// Applies a commit or abort marker. The transaction no longer holds back the last stable offset, and an
+    /// aborted one is recorded for `read_committed` consumers.
     fn apply_marker(
         &mut self,
         marker: &TransactionMarker,
@@ -143,7 +147,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Gives the log the start that was applied. If the disk is full, the next periodic check tries again.
+    /// Writes the applied log start offset to the log and drops the segments below it. If the disk is full,
+    /// the next periodic check retries.
     pub(super) fn write_log_start(
         &mut self,
         env: &Environment,
@@ -163,7 +168,7 @@ impl Replica {
         snapshots::schedule_job(member, env, queues)
     }
 
-    /// The state as of the applied index.
+    /// Returns a snapshot of the state at the applied index.
     pub(super) fn snapshot(&self, level: Level) -> Snapshot {
         let member = &self.member;
         Snapshot {
@@ -177,8 +182,8 @@ impl Replica {
         }
     }
 
-    /// Saves the state as of the applied index, if a segment ends there. A full disk costs the chance to drop
-    /// segments, nothing else.
+    /// Saves a snapshot if a closed segment ends at the applied index. A full disk is not an error: the
+    /// missing snapshot only delays the deletion of that segment.
     pub(super) fn save_boundary_snapshot(
         &mut self,
         env: &Environment,
@@ -190,7 +195,8 @@ impl Replica {
         }
         let snapshot = self.snapshot(env.level);
         if !snapshot.is_storable() {
-            // The replica continues, so that deletions can still shrink the state. The log keeps its segments meanwhile.
+            // The replica keeps running, so that deletions can still shrink the state. Until then the log
+            // keeps its segments.
             env.counters.snapshots_too_large.increment();
             if env.should_log_limit() {
                 tracing::error!(
@@ -211,7 +217,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Takes over a leader's snapshot: the log has no entry behind it.
+    /// Replaces the log and the state with a snapshot from the leader. Afterwards the log has no entries
+    /// after the snapshot's index.
     pub(super) fn install_snapshot(
         &mut self,
         snapshot: &RaftSnapshot,
@@ -243,7 +250,8 @@ impl Replica {
         Ok(())
     }
 
-    /// The applied index moved: opens the gate for whom it holds, wakes long polls, notices a confirmed leader.
+    /// Reacts to a new applied index: releases the reads that waited for it, wakes long polls if the readable
+    /// offsets changed, and announces a leader that has just applied the first entry of its term.
     fn after_apply(&mut self, visible_before: (Offset, Offset), shared: &mut Shared) {
         self.read_index.on_applied(&self.member, &shared.env);
         if visible_before != (self.high_watermark, self.log().log_start()) {

@@ -1,5 +1,8 @@
-//! Compaction at one replica: what was decided is carried out by a job that runs elsewhere (see `host/log_tasks`), and
-//! members far behind get its result.
+//! Runs log compaction on one replica.
+//!
+//! The leader decides each compaction and replicates the plan as a control entry. Every replica then executes
+//! the plan in a background job (see `host/log_tasks`). A follower that is too far behind receives the
+//! compacted files instead (see `prefix_transfer`).
 
 use chronik_log::compaction::{AbortedRecords, CompactionDone, CompactionJob};
 use chronik_log::{DiskError, LogError};
@@ -12,17 +15,19 @@ use crate::disk_space::DiskSpace;
 use crate::shared::{Shared, WorkQueues};
 
 impl Replica {
-    /// Asks for a job if the plan in force is not carried out here.
+    /// Requests a compaction job if this replica has not executed the latest applied plan.
     pub(super) fn request_compaction_job(&self, queues: &mut WorkQueues) {
         if !self.member.is_stopped() && !self.state.compaction.is_plan_executed(self.log()) {
             queues.uncompacted.insert(self.key());
         }
     }
 
-    /// The job that carries out the plan in force. Not while a member fetches the files that it would replace.
+    /// Returns the job that executes the latest applied plan. Returns `None` while a follower may be fetching
+    /// the files that the job would replace.
     pub(crate) fn take_compaction_job(&mut self, shared: &mut Shared) -> Option<CompactionJob> {
         let member = &self.member;
-        // A member with a full disk may never finish, and must not stop compaction here.
+        // A follower with a full disk may never finish its transfer, so it must not block compaction on the
+        // leader.
         let is_prefix_in_transfer =
             member.snapshot_receivers().any(|node| member.space_of(node) == DiskSpace::Available);
         if member.is_stopped() || is_prefix_in_transfer {
@@ -43,7 +48,8 @@ impl Replica {
         }
     }
 
-    /// The job ended. What damage it met is told to whoever reads there; what it could not write is tried again.
+    /// Installs the result of a compaction job. If the disk was full, the periodic check retries the job. Any
+    /// other error stops the replica, except for a missing file.
     pub(crate) fn on_compaction_done(
         &mut self,
         result: Result<CompactionDone, LogError>,
@@ -60,7 +66,7 @@ impl Replica {
                 self.request_compaction_job(&mut shared.queues);
                 self.request_snapshot_job(shared);
             }
-            // The log went another way meanwhile.
+            // The log changed while the job ran, so the result was discarded.
             Ok(false) => {}
             // The log may have dropped the file since the job began. It is checked only if the log still needs it.
             Err(LogError::Disk(DiskError::NotFound { file })) => {
@@ -71,9 +77,9 @@ impl Replica {
         }
     }
 
-    /// Aborted transactions whose markers are compacted away are remembered for nobody: their records went with them,
-    /// here and wherever a snapshot of this state is installed together with this log. Or else the list would only
-    /// grow.
+    /// Forgets the aborted transactions whose markers compaction has removed; otherwise the list would grow
+    /// without bound. Their records are gone too, both here and on any replica that installs a snapshot of
+    /// this state with its compacted files.
     fn forget_compacted_aborts(&mut self) {
         let tombstones_below = self.log().compacted().map(|compacted| compacted.tombstones_below);
         if let Some(tombstones_below) =

@@ -9,12 +9,12 @@ use raft::eraftpb::Entry;
 
 use crate::entry::{self, Control};
 
-/// One kind of control entry.
+/// The state of one kind of control entry.
 #[derive(Debug, Default)]
 struct ControlSlot {
-    /// Waits to be proposed.
+    /// The entry that waits to be proposed.
     waiting: Option<Control>,
-    /// The index of the last one that was proposed.
+    /// The index of the last proposed entry of this kind.
     proposed_at: Index,
 }
 
@@ -24,7 +24,7 @@ impl ControlSlot {
     }
 }
 
-/// The control entries of one leadership.
+/// The control entries that are pending during one leadership.
 #[derive(Debug, Default)]
 pub(super) struct PendingControls {
     log_start: ControlSlot,

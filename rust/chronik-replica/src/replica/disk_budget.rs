@@ -1,4 +1,12 @@
-//! Room on the disk. What clients write ends while some is left, so that the cluster can still do what frees space.
+//! Decides which writes a replica may make when the disk is nearly full.
+//!
+//! Client writes are rejected while some space is left, so that the cluster can still perform the operations
+//! that free space. There are two margins:
+//!
+//! - The *reserve* (`disk_reserve_bytes`) is free space that appends must leave. Followers may use half of
+//!   it, and metadata and coordinator partitions most of it.
+//! - The *set-aside space* is allocated on the volume in advance, in case other programs fill the volume. It
+//!   is released only for metadata, coordinator and housekeeping entries.
 
 use chronik_log::{DiskFullCause, LogError};
 use chronik_wire::types::PartitionKey;
@@ -9,16 +17,16 @@ use crate::entry;
 use crate::limits;
 use crate::shared::Environment;
 
-/// What one replica may take of the disk.
+/// The disk space policy of one replica.
 #[derive(Debug)]
 pub(super) struct DiskBudget {
-    /// Groups with a machine are the cluster's own: without them no topic can be deleted, no setting changed and no
-    /// group go on, which is what people need when the disk is full.
+    /// Whether this is a metadata or coordinator partition. These may use most of the reserve, because
+    /// deleting topics, changing configurations and running consumer groups must keep working on a full disk.
     has_state_machine: bool,
     is_metadata: bool,
-    /// The disk was full when this replica last wanted to write.
+    /// Whether the disk was full when this replica last tried to write.
     was_disk_full: bool,
-    /// What this replica last reported to a leader.
+    /// The disk space that this replica last reported to a leader.
     reported: DiskSpace,
 }
 
@@ -32,13 +40,14 @@ impl DiskBudget {
         }
     }
 
-    /// The disk space as far as it matters to this group: an ordinary partition cannot use the reserve anyway.
+    /// Returns the disk space as it affects this partition. An ordinary partition cannot use the reserve, so
+    /// it sees `Exhausted` as `Full`.
     pub(super) fn space(&self, env: &Environment) -> DiskSpace {
         let space = env.disk_space.space();
         if self.has_state_machine { space } else { space.max(DiskSpace::Full) }
     }
 
-    /// The same, for a response to the leader.
+    /// Returns the disk space for a response to the leader, and remembers it as reported.
     pub(super) fn report_space(&mut self, env: &Environment) -> DiskSpace {
         self.reported = self.space(env);
         self.reported
@@ -53,8 +62,8 @@ impl DiskBudget {
         env.has_free_space(bytes, self.reserve_bytes(env)) || self.may_use_reserved(bytes, false, env)
     }
 
-    /// Whether a member may write what its leader sends. It goes nearer to the end than the leader does, so that what
-    /// is appended anywhere has room here.
+    /// Whether a follower may write the entries that its leader sent. A follower may use more of the reserve
+    /// than a leader, so that it has space for what a leader with an equally full disk has accepted.
     pub(super) fn has_space_to_replicate(&self, entries: &[Entry], env: &Environment) -> bool {
         let bytes = data_bytes(entries);
         let is_housekeeping = entries.iter().all(is_housekeeping_entry);
@@ -64,13 +73,13 @@ impl DiskBudget {
             || self.may_use_reserved(bytes, is_housekeeping, env)
     }
 
-    /// Whether a member may write a piece of a file that it is sent.
+    /// Whether a follower may write a chunk of a compacted file.
     pub(super) fn has_space_for_chunk(&self, bytes: usize, env: &Environment) -> bool {
         env.has_free_space(bytes, self.reserve_bytes(env) / 2)
     }
 
-    /// Whether the space that is set aside has `bytes` for this group. Coordinators get half of it, and entries that
-    /// help another quarter; the rest is the metadata's.
+    /// Whether this partition may use `bytes` of the set-aside space. Coordinator partitions may use half of
+    /// it, housekeeping entries a further quarter, and the metadata partition all of it.
     fn may_use_reserved(&self, bytes: usize, is_housekeeping: bool, env: &Environment) -> bool {
         let kept_bytes = match (self.is_metadata, is_housekeeping, self.has_state_machine) {
             (true, _, _) => 0,
@@ -81,7 +90,8 @@ impl DiskBudget {
         env.disk.reserved_bytes() > kept_bytes + bytes as u64
     }
 
-    /// The disk did not take these entries. True if it has been given room for another try, which must follow at once.
+    /// Releases set-aside space for entries whose write failed, if they may use it. Returns true if it did;
+    /// the caller must then retry the write immediately.
     pub(super) fn release_reserved_space(
         &self,
         entries: &[Entry],
@@ -94,33 +104,34 @@ impl DiskBudget {
             && env.disk.release_reserved(bytes as u64 + limits::RESERVE_RELEASE_OVERHEAD_BYTES)
     }
 
-    /// Free bytes that appends leave.
+    /// Returns the free bytes that a leader's appends to this partition must leave.
     fn reserve_bytes(&self, env: &Environment) -> u64 {
         let reserve_bytes = env.config.disk_reserve_bytes;
         if self.has_state_machine { reserve_bytes / limits::DISK_RESERVE_DIVISOR } else { reserve_bytes }
     }
 
-    /// The disk is full: what this replica wanted of it has to wait or is refused.
+    /// Records that a write was postponed or rejected because the disk is full.
     pub(super) fn record_disk_full(&mut self, env: &Environment) {
         env.counters.disk_full_refusals.increment();
         self.was_disk_full = true;
     }
 
-    /// Entries were written.
+    /// Records a successful write of entries, and counts it as a recovery if the disk was full before.
     pub(super) fn record_entries_written(&mut self, env: &Environment) {
         if std::mem::take(&mut self.was_disk_full) {
             env.counters.disk_full_recoveries.increment();
         }
     }
 
-    /// Something else was written.
+    /// Clears the full-disk flag after a successful write of something other than entries.
     pub(super) fn clear_disk_full(&mut self) {
         self.was_disk_full = false;
     }
 }
 
-/// Moves of the log start free space, and so does a member that goes elsewhere; both need a leader's first entry. All
-/// such entries are small.
+/// Whether an entry may be needed to free disk space. Control entries move the log start offset, membership
+/// changes move replicas away, and both require the empty first entry of a leader's term. All of these are
+/// small.
 fn is_housekeeping_entry(entry: &Entry) -> bool {
     entry::is_control(entry) || entry::is_member_change(entry) || entry.data.is_empty()
 }
@@ -129,7 +140,8 @@ fn data_bytes(entries: &[Entry]) -> usize {
     entries.iter().map(|entry| entry.data.len()).sum()
 }
 
-/// A full disk is a condition, not a fault: the replica waits for space instead of stopping.
+/// Whether an error is transient, which mostly means a full disk but includes a lack of file descriptors. The
+/// replica then waits and retries instead of stopping.
 pub(super) fn is_disk_full(error: &LogError) -> bool {
     error.is_transient()
 }

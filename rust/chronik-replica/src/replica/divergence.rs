@@ -1,14 +1,27 @@
 //! Detects replicas whose committed logs differ, and stops those in the minority.
 //!
-//! 1. A leader sends a [`Checkpoint`] to its followers before each probe, periodically, when it hibernates, and with
-//!    every ReadIndex response. A follower compares it when it has applied that entry, before any waiting read passes.
-//! 2. A follower that finds a mismatch, or a conflicting append (see `raft_member/conflicts`), is *in conflict*. It
-//!    rejects reads, ignores that leader, and reports the mismatch. It changes nothing on its disk.
-//! 3. The leader then has all followers compare, and keeps a [`ChecksumTally`]. Whichever side is in the minority has
-//!    *diverged*: it stops, and is replaced like a corrupt replica, but its directory is kept.
-//! 4. A conflict ends when the replica's log matches that of a later leader.
+//! Raft assumes that a disk never loses what it has synced. A disk that is restored from a copy breaks this
+//! assumption, so two replicas can commit different entries at the same index. Each replica therefore keeps a
+//! running checksum of its applied entries, and the group compares them:
 //!
-//! At level 1 no message can be sent, so a conflict stays undecided.
+//! 1. The leader sends a [`Checkpoint`] (an index and the checksum there) to its followers: periodically,
+//!    before each probe, when the group hibernates, and with every ReadIndex response. A follower compares it
+//!    when it has applied that entry, before it releases any read that waits for the entry.
+//! 2. A follower that finds a mismatch, or receives a conflicting append (see `raft_member/conflicts`), is
+//!    *in conflict*. It rejects reads, ignores that leader's Raft messages and reports the mismatch. It
+//!    changes nothing on its disk.
+//! 3. A mismatch does not show which side is wrong. The leader therefore requests a comparison from all
+//!    followers and counts the results in a [`ChecksumTally`].
+//! 4. A replica whose log differs from that of a majority of the voters has *diverged*. It stops and is
+//!    replaced like a corrupt replica, but its directory is kept, because it may hold acknowledged records.
+//! 5. A replica that has not diverged leaves the conflict when its log matches that of a later leader, or
+//!    when it becomes the leader and a majority matches its log.
+//!
+//! For example, leader A sends its checksum at index 100, and follower B reports a mismatch. If follower C
+//! reports a match, A sends `Diverged` to B, and B stops. If C also reports a mismatch, A stops, and B and C
+//! elect a new leader. While C is down, the conflict stays undecided and B serves no reads.
+//!
+//! These messages require cluster level 2. At level 1 a conflict stays undecided.
 
 use chronik_log::{Index, Term, mark_diverged};
 use chronik_mutants::{Mutant, is_injected};
@@ -26,7 +39,7 @@ use crate::message::{ChecksumComparison, ReplicaMessage};
 use crate::shared::{Environment, Outbox, Shared, WorkQueues};
 use crate::tally::ChecksumTally;
 
-/// A leader in one term.
+/// The Raft id of a leader and the term in which it leads.
 #[derive(Clone, Copy, Debug)]
 struct LeaderTerm {
     id: u64,
@@ -41,21 +54,21 @@ struct ChecksumCheck {
     wants_reply: bool,
 }
 
-/// This log differs from that of a leader, at or before `index`.
+/// Records that this replica's log differs from that of `leader` at or before `index`.
 #[derive(Clone, Copy, Debug)]
 struct LogConflict {
     leader: u64,
     index: Index,
 }
 
-/// What a replica knows about differences between its log and the others.
+/// What a replica knows about differences between its log and those of the other replicas.
 #[derive(Debug, Default)]
 pub(super) struct Divergence {
     /// Checks whose entries are not applied yet.
     pending: Vec<ChecksumCheck>,
     conflict: Option<LogConflict>,
     has_diverged: bool,
-    /// Used only while this replica leads.
+    /// The followers' comparison results. Used only while this replica is the leader.
     tally: ChecksumTally,
     ticks_until_check: usize,
 }
@@ -98,7 +111,7 @@ impl Replica {
         let known = self.divergence.conflict.filter(|conflict| conflict.leader == message.from);
         let index = known.map(|conflict| conflict.index).or_else(|| self.member.find_conflict(message));
         let Some(index) = index.filter(|_| !is_injected(Mutant::DivergenceIgnored)) else { return true };
-        // Reporting it for every message makes up for lost reports.
+        // Report the conflict for every message, in case earlier reports were lost.
         self.enter_conflict(
             LeaderTerm { id: message.from, term: Term(message.term) },
             index,
@@ -108,7 +121,8 @@ impl Replica {
         false
     }
 
-    /// A checkpoint arrived from `from`, which leads in `term`.
+    /// Compares a checkpoint of `from`, the leader in `term`, with this log. If its entry is not applied yet,
+    /// the check is deferred.
     pub(super) fn on_checkpoint(
         &mut self,
         (from, term): (NodeId, Term),
@@ -117,7 +131,7 @@ impl Replica {
         env: &Environment,
         outbox: &mut Outbox,
     ) {
-        // The checkpoint of a probe arrives before the append that tells Raft who leads.
+        // The checkpoint of a probe arrives before the append from which Raft learns the leader's id.
         let is_following = self.member.other_leader() == Some(from);
         let id = if is_following { self.member.leader_id() } else { self.member.id_of(from) };
         if term < self.term() || id == raft::INVALID_ID {
@@ -127,7 +141,7 @@ impl Replica {
         if checkpoint.index <= self.applied() {
             return self.compare_checksum(check, env, outbox);
         }
-        // The oldest checks stay, so that a follower that always lags still reaches one.
+        // Keep the oldest checks, so that a follower that always lags still reaches one of them.
         self.divergence.pending.truncate(limits::PENDING_CHECKPOINTS_MAX - 1);
         self.divergence.pending.push(check);
     }
@@ -213,7 +227,8 @@ impl Replica {
         tracing::info!(key = ?self.key(), node = %self.member.node(), "the log conflict is resolved; serving reads again");
     }
 
-    /// A leader's tick.
+    /// Sends a leader's periodic checkpoint when it is due, and restarts the checksum if the leader does not
+    /// know its own.
     pub(super) fn tick_checksums(&mut self, shared: &mut Shared) {
         let is_undecided = self.divergence.is_undecided();
         if !self.member.is_leader()
@@ -237,7 +252,8 @@ impl Replica {
         let (wants_reply, config) = (self.divergence.is_undecided(), &env.config);
         self.divergence.ticks_until_check =
             if wants_reply { config.heartbeat_ticks } else { config.election_ticks };
-        // Thousands of new groups may be elected at once, and their first entry is always the same no-op.
+        // Skip a log with only one entry: it is always the same no-op, and thousands of new groups may elect
+        // a leader at the same time.
         let is_useful = env.level >= Level::V2 && (wants_reply || self.applied() > Index(1));
         let Some(checkpoint) = self.member.checksum.checkpoint(self.applied()).filter(|_| is_useful) else {
             return;
@@ -248,7 +264,8 @@ impl Replica {
         }
     }
 
-    /// Proposes a common starting point, because a replica does not know its checksum at `index`.
+    /// Proposes an entry at which all replicas restart their checksums, because one of them does not know its
+    /// checksum at `index`.
     fn restart_checksum(&mut self, index: Index, env: &Environment, queues: &mut WorkQueues) {
         if !self.controls.is_checksum_restart_pending(index) {
             self.controls.request(Control::RestartChecksum);
@@ -257,7 +274,8 @@ impl Replica {
         }
     }
 
-    /// The follower with Raft id `member` compared its log with this leader's, up to `index`.
+    /// Records the result of comparing the log of the follower with Raft id `member` with this leader's, up
+    /// to `index`.
     pub(super) fn on_checksum_reply(
         &mut self,
         (from, term): (NodeId, Term),
@@ -296,7 +314,8 @@ impl Replica {
         }
     }
 
-    /// Stops the members that the tally shows to be in the minority.
+    /// Stops the replicas that the tally shows to be in the minority, which may be this leader. Ends this
+    /// leader's own conflict if a majority matches its log.
     fn resolve_conflicts(&mut self, shared: &mut Shared) {
         let Replica { member, divergence, .. } = self;
         let (tally, voters) = (&mut divergence.tally, member.members().voters());
@@ -321,7 +340,8 @@ impl Replica {
         }
     }
 
-    /// The member with Raft id `diverged` is in the minority.
+    /// Handles the notification that the member with Raft id `diverged`, either this replica or the sender,
+    /// is in the minority.
     pub(super) fn on_diverged(&mut self, from: NodeId, diverged: u64, shared: &mut Shared) {
         if diverged == self.member.id() {
             self.stop_diverged(shared);
@@ -330,7 +350,9 @@ impl Replica {
         }
     }
 
-    /// A request for a vote shows a diverged replica that its group lacks a leader. A suspended voter may be the reason.
+    /// Notifies the other voters that this replica has diverged, if `received` is a pre-vote request. Such a
+    /// request shows that the group has no leader, possibly because a suspended voter waits for a majority
+    /// that can no longer form (see `suspension`).
     pub(super) fn announce_if_diverged(
         &self,
         received: &ReplicaMessage,
@@ -371,7 +393,8 @@ impl Replica {
             self.dir
         );
         self.stop(reason, shared);
-        // Without the marker, the replacement would delete the directory.
+        // Request a replacement only if the directory is marked. Without the marker file, the replacement
+        // would delete the directory.
         if marked.is_ok() {
             shared.outbox.corrupt_replicas.push(self.key());
             shared.queues.mark_dirty(self.key());

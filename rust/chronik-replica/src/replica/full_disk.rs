@@ -1,7 +1,7 @@
-//! A leader whose disk is full transfers its leadership while a majority of the voters has more space.
+//! Moves leadership away from a replica whose disk is full, if a majority of the voters has more space.
 //!
-//! Without such a majority no other leader could commit for long either, so leadership stays where it is. Every
-//! transfer goes to a member with strictly more space, so leadership cannot circulate among full disks.
+//! Without such a majority no other leader could commit for long either, so leadership stays where it is.
+//! Every transfer goes to a member with strictly more space, so leadership cannot circulate among full disks.
 
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::NodeId;
@@ -13,7 +13,7 @@ use crate::limits;
 use crate::shared::{Environment, Shared, WorkQueues};
 
 impl Replica {
-    /// The member that should lead instead of this one because of its disk space.
+    /// Returns the voter that should replace this leader because it has more disk space.
     pub(super) fn successor_with_space(&self, env: &Environment, queues: &WorkQueues) -> Option<NodeId> {
         let Replica { member, followers, reassignment, settings, .. } = self;
         let own = member.disk_budget.space(env);
@@ -26,7 +26,8 @@ impl Replica {
         let has_more_space = |node: &NodeId| {
             member.space_of(*node) > own
                 && followers.may_lead(*node, env)
-                // A new leader assumes that all members are in sync, but has a report only from those that responded.
+                // A new leader assumes that all followers are in sync, but has space reports only from those
+                // that have responded.
                 && member.matched(*node).0 > 0
                 && followers.isr.has_responded_within(*node, queues.unresponsive_timeout_ms(env), env.now_ms)
         };
@@ -40,7 +41,7 @@ impl Replica {
         best_successor(member.other_voters().filter(has_more_space).filter(is_eligible), member)
     }
 
-    /// A leader's tick: starts the transfer if one is due.
+    /// Starts a leadership transfer if one is due. Called on every tick of a leader.
     pub(super) fn transfer_leadership_if_full(&mut self, env: &Environment, queues: &mut WorkQueues) {
         if self.member.transferee().is_some() || env.now_ms < self.followers.next_transfer_ms {
             return;
@@ -59,7 +60,8 @@ impl Replica {
         }
     }
 
-    /// This node's disk has become full, or has space again. Groups that are awake notice that without this call.
+    /// Handles this node's disk becoming full or having space again. Only hibernating groups need this call;
+    /// the others notice the change on their next tick or response.
     pub(crate) fn on_space_changed(&mut self, shared: &mut Shared) {
         self.wake_for_full_disk_transfer(&shared.env, &mut shared.queues);
         self.member.report_changed_space(&shared.env, &mut shared.outbox);

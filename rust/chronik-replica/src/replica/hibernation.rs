@@ -1,8 +1,26 @@
-//! Hibernation: a quiet group gets no ticks.
+//! Hibernation: an idle Raft group gets no ticks, so it sends no heartbeats and holds no elections. This lets
+//! a node host thousands of idle partitions at almost no CPU cost.
 //!
-//! A leader puts its group to sleep when every live member holds everything and nothing is pending. Members that
-//! are down do not keep a group awake. Any proposal, barrier or message wakes it, and so does the death of the
-//! leader's node. A barrier never relies on sleep: it always asks the leader, and asking wakes the group.
+//! A group is *quiet* when its leader has no pending work and every live follower has the whole log. A group
+//! hibernates as follows:
+//!
+//! 1. The leader counts consecutive quiet ticks up to `hibernate_after_ticks`. A group that no client has
+//!    used since it last hibernated waits only for one round of heartbeats.
+//! 2. At the end of its next turn, the leader checks again that the group is quiet and freezes the ISR. It
+//!    sends `Hibernate` with its term and last index to all followers except voters outside the ISR, and
+//!    hibernates.
+//! 3. A follower hibernates if the message is from its current leader and it has applied exactly that index.
+//!    Otherwise, or if the message is lost, it stays awake until its election timeout expires, and its
+//!    pre-vote request wakes the leader.
+//!
+//! A replica wakes for an append, a read that needs a ReadIndex round, any Raft message but a heartbeat
+//! response, or a notification that a relevant node went down or came back. Without heartbeats, hibernating
+//! followers depend on that notification to replace a failed leader. A follower that is down keeps the group
+//! awake only until it is expelled from the ISR or its allowed lag has passed.
+//!
+//! Reads never rely on hibernation as proof that nothing has changed. For example, a fetch at a hibernating
+//! follower wakes it and sends a ReadIndex request. That wakes the leader, whose heartbeats wake the other
+//! followers, and the read is confirmed as usual (see `read_index`).
 
 use chronik_log::{Index, Term};
 use chronik_wire::level::Level;
@@ -14,7 +32,8 @@ use crate::message::ReplicaMessage;
 use crate::shared::{Environment, Shared, WorkQueues};
 
 impl Replica {
-    /// A replica's tick: an idle one may miss the next, and a leader counts how long all has been quiet.
+    /// Reduces the tick rate of an idle replica if many are awake. On a leader, counts the quiet ticks and
+    /// schedules hibernation when it is due.
     pub(super) fn tick_hibernation(&mut self, env: &Environment, queues: &mut WorkQueues) {
         if self.is_idle(env) {
             queues.awake.slow_down(self.key(), &env.config);
@@ -32,19 +51,20 @@ impl Replica {
         }
     }
 
-    /// Whether a client has wanted something of the group since it last slept, or it is one of the cluster's own.
+    /// Whether a client has used the group since it last hibernated. Metadata and coordinator partitions are
+    /// always in use.
     pub(crate) fn is_in_use(&self) -> bool {
         self.member.hibernation.is_in_use() || self.state.state_machine.is_some()
     }
 
-    /// Whether nobody uses this replica, and it has no leader to replace.
+    /// Whether the replica is not in use and its leader is not known to be down.
     fn is_idle(&self, env: &Environment) -> bool {
         !self.is_in_use() && !self.member.leader().is_some_and(|leader| env.down.contains(&leader))
     }
 
-    /// Whether no client has wanted anything of a quiet group, which was only elected or moved, and a heartbeat has
-    /// shown that everybody is there. Thousands may be elected at a time: a host that ticks them all has time for
-    /// nothing else.
+    /// Whether a quiet group may hibernate before `hibernate_after_ticks`: no client has used it, and all ISR
+    /// members have responded since it became quiet. Thousands of groups may wake together for an election or
+    /// a reassignment, and ticking them all for the full period would saturate the host.
     fn may_hibernate_early(&self, env: &Environment) -> bool {
         let (hibernation, isr) = (&self.member.hibernation, &self.followers.isr);
         let quiet_ms = hibernation.quiet_ms(env.now_ms);
@@ -55,7 +75,8 @@ impl Replica {
                 .all(|node| isr.has_responded_within(node, quiet_ms, env.now_ms))
     }
 
-    /// The end of a turn: the word to sleep follows the turn's own messages, else it would be taken back by them.
+    /// Hibernates the group if that is due and it is still quiet. Must run at the end of a turn, because a
+    /// message sent after `Hibernate` would wake the follower again.
     pub(super) fn hibernate_if_due(&mut self, shared: &mut Shared) {
         let due = self.member.hibernation.take_due();
         if !due || !self.member.is_leader() || !self.is_quiet(&shared.env, &shared.queues) {
@@ -75,7 +96,8 @@ impl Replica {
         self.hibernate(&shared.env, &mut shared.queues);
     }
 
-    /// Wakes a hibernating leader for a response from a voter that it had given up on, so that the voter rejoins the ISR.
+    /// Wakes a hibernating leader for a message from a voter outside the ISR, so that the voter can rejoin
+    /// the ISR.
     pub(super) fn wake_for_out_of_sync_voter(
         &mut self,
         from: NodeId,
@@ -91,7 +113,7 @@ impl Replica {
         }
     }
 
-    /// Whether nothing is pending here and every live member holds everything.
+    /// Whether this leader has no pending work and every live follower has the whole log.
     fn is_quiet(&self, env: &Environment, queues: &WorkQueues) -> bool {
         let Replica { member, followers, .. } = self;
         let last = member.last_index();
@@ -110,14 +132,15 @@ impl Replica {
                 if let Some(has_responded) =
                     followers.learners.has_responded_within(node, contact_timeout_ms, env.now_ms)
                 {
-                    // Whoever waits for its turn is called when it comes.
+                    // A learner that waits for a catch-up slot does not keep the group awake: getting the
+                    // slot wakes the leader.
                     let waits_for_slot = queues.catch_up.is_waiting(member.key(), node);
                     return !has_responded
                         || waits_for_slot
                         || followers.learners.last_index_of(node) == Some(last);
                 }
                 if !member.is_voter(node) {
-                    // Heartbeats keep feeding a follower that is there and behind.
+                    // A joining member that responds but lags needs heartbeats to catch up.
                     let progress = member.progress(member.id_of(node));
                     return progress
                         .is_none_or(|progress| !progress.recent_active || progress.matched == last.0);
@@ -125,7 +148,9 @@ impl Replica {
                 let isr = &followers.isr;
                 if env.down.contains(&node) || !isr.has_responded_within(node, contact_timeout_ms, env.now_ms)
                 {
-                    // One that is only cut off from here would win an election among sleepers.
+                    // An unresponsive in-sync voter may only be partitioned from this node, and could win an
+                    // election among hibernating followers. Stay awake until it is expelled or its allowed
+                    // lag has passed.
                     !isr.is_in_sync_or_suspected(node, lag_max_ms, env.now_ms)
                 } else {
                     member.matched(node) == last
@@ -133,7 +158,8 @@ impl Replica {
             })
     }
 
-    /// Whether this replica has applied exactly up to `last`, its last entry, and nobody waits for anything.
+    /// Whether the log ends at `last`, all entries are committed and applied, and no sync, read, append or
+    /// log conflict is pending.
     fn is_drained_at(&self, last: Index) -> bool {
         let member = &self.member;
         member.last_index() == last
@@ -145,8 +171,8 @@ impl Replica {
             && !self.divergence.is_undecided()
     }
 
-    /// Whether this is a replica without a vote that lags, and nobody waits for it to catch up. Its entries will wake
-    /// it.
+    /// Whether this replica is a learner that lags behind `index` and has no pending sync or read. It may
+    /// hibernate, because the leader's next append wakes it.
     fn is_idle_lagging_learner(&self, index: Index, env: &Environment) -> bool {
         self.member.voter_status(env) == VoterStatus::Learner
             && self.member.last_index() < index
@@ -154,7 +180,8 @@ impl Replica {
             && self.read_index.is_gate_idle()
     }
 
-    /// The leader says that all is quiet. Believed only if it is true here.
+    /// Handles the leader's `Hibernate` message. The follower hibernates only if its own state confirms that
+    /// the group is quiet.
     pub(super) fn on_hibernate_message(
         &mut self,
         from: NodeId,
@@ -164,7 +191,7 @@ impl Replica {
     ) {
         let member = &self.member;
         let is_from_leader = member.leader() == Some(from) && !member.is_leader() && member.term() == term;
-        // Long polls do not keep a group awake: whatever would answer them arrives as a message.
+        // Long polls do not keep a follower awake, because new records arrive in a message that wakes it.
         if is_from_leader && (self.is_drained_at(index) || self.is_idle_lagging_learner(index, &shared.env)) {
             self.hibernate(&shared.env, &mut shared.queues);
             self.member.report_changed_space(&shared.env, &mut shared.outbox);
@@ -183,7 +210,8 @@ impl Replica {
         }
     }
 
-    /// Whether news of a node will wake this group: it sleeps, and the node leads it or is looked after from here.
+    /// Whether a change in the status of `node` would wake this hibernating replica: `node` is a voter, and
+    /// either it or this replica is the leader.
     pub(crate) fn would_wake_for(&self, node: NodeId) -> bool {
         let member = &self.member;
         member.hibernation.is_hibernating()
@@ -191,8 +219,8 @@ impl Replica {
             && (member.is_leader() || member.leader() == Some(node))
     }
 
-    /// A node went down: it is in sync no more. If it is certain and the node led, this member elects without waiting for a
-    /// timeout.
+    /// Handles a voter's node going down. A leader removes it from the ISR. If the node was the leader and
+    /// `certain` is true, a follower starts an election without waiting for the timeout.
     pub(crate) fn on_peer_down(
         &mut self,
         node: NodeId,
@@ -210,7 +238,7 @@ impl Replica {
             } else {
                 self.followers.isr.suspect(node);
             }
-            // A leader that slept on might be one without a majority.
+            // The leader may have lost its majority, which it would not notice while hibernating.
             return member.wake_up(env, queues);
         }
         if member.leader() == Some(node) {
@@ -221,8 +249,9 @@ impl Replica {
         }
     }
 
-    /// A node came back: its leader looks after it. If it led, it may have forgotten that, and even that it was a
-    /// member.
+    /// Wakes the replica when a voter's node comes back. A leader must bring that follower up to date. A
+    /// follower must check on a returning leader, which may have lost its leadership or even its membership
+    /// in the restart.
     pub(crate) fn on_peer_up(&mut self, node: NodeId, env: &Environment, queues: &mut WorkQueues) {
         let member = &mut self.member;
         let is_affected = member.is_leader() || member.leader() == Some(node);

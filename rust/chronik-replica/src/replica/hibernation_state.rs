@@ -1,15 +1,15 @@
-//! The hibernation state of one replica. `sleep` decides when it changes.
+//! The hibernation state of one replica. `hibernation` decides when it changes.
 
-/// Whether the group sleeps here, and for how long it has been quiet.
+/// Whether a replica is hibernating, and for how long its group has been quiet.
 #[derive(Debug, Default)]
 pub(super) struct HibernationState {
     is_hibernating: bool,
     quiet_ticks: usize,
-    /// When the first of these ticks came.
+    /// The time of the first of the consecutive quiet ticks.
     quiet_since_ms: u64,
-    /// A client has wanted something of the group since it last slept, and may want more.
+    /// Whether a client has used the group since it last hibernated.
     in_use: bool,
-    /// Quiet for long enough: sleeps at the end of the next turn.
+    /// Whether the group has been quiet for long enough to hibernate at the end of the next turn.
     due: bool,
 }
 
@@ -26,7 +26,7 @@ impl HibernationState {
         self.quiet_ticks = 0;
     }
 
-    /// True if the group slept.
+    /// Ends hibernation. Returns whether the replica was hibernating.
     pub(super) fn wake(&mut self) -> bool {
         std::mem::take(&mut self.is_hibernating)
     }
@@ -48,7 +48,7 @@ impl HibernationState {
         self.quiet_ticks
     }
 
-    /// The time since the first of the consecutive quiet ticks.
+    /// Returns the time since the first of the consecutive quiet ticks.
     pub(super) fn quiet_ms(&self, now_ms: u64) -> u64 {
         now_ms.saturating_sub(self.quiet_since_ms)
     }

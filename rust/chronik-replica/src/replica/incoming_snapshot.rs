@@ -1,12 +1,14 @@
-//! Receiving a snapshot in chunks (level 2).
+//! Receives a snapshot in chunks (cluster level 2).
 //!
-//! In place of a snapshot that is larger than one chunk, the leader sends a `SnapshotOffer`: Raft's message without its
-//! data. The follower requests a window of chunks, and another chunk for each one that it can put in order, so it sets
-//! the pace. After an election timeout without a chunk it requests the missing ones again. An offer of the same
-//! content, from any leader, continues the transfer; an offer of other content replaces it.
+//! Instead of a snapshot that is larger than one chunk, the leader sends a `SnapshotOffer`, which is Raft's
+//! snapshot message without its data. The follower requests a window of chunks, and one more for each chunk
+//! that it can put in order, so the follower sets the pace. After an election timeout without a chunk, it
+//! requests the missing ones again. An offer of the same content, from any leader, continues the transfer; an
+//! offer of other content replaces it.
 //!
-//! The complete message then takes the path of one that arrived whole, which verifies its CRC. To Raft the transfer is
-//! a delayed message. Nothing is written before that, so a crash only loses the progress.
+//! The reassembled message is then handled like a snapshot that arrived in one message, which includes the
+//! CRC check. To Raft, the transfer looks like a delayed message. Nothing is written before it completes, so
+//! a crash only loses the progress.
 
 use bytes::Bytes;
 use chronik_wire::types::NodeId;
@@ -51,8 +53,8 @@ impl IncomingSnapshot {
         self.0 = None;
     }
 
-    /// Starts or continues a transfer. If this replica does not need the snapshot, returns a message for Raft whose
-    /// response tells the leader so.
+    /// Starts or continues a transfer. If this replica does not need the snapshot, returns an empty append to
+    /// pass to Raft, whose response shows the leader that the snapshot is unnecessary.
     pub(super) fn on_offer(
         &mut self,
         from: NodeId,
@@ -120,7 +122,8 @@ impl IncomingSnapshot {
     }
 }
 
-/// An append without entries at the position of the offered snapshot, which the same leader could have sent.
+/// Returns an append without entries at the position of the offered snapshot. The same leader could have sent
+/// it, so it is safe to pass to Raft.
 fn empty_append_after(offer: &Message) -> Message {
     let metadata = offer.get_snapshot().get_metadata();
     let mut append = Message::default();

@@ -1,4 +1,5 @@
-//! What only a leader does: tell the cluster that it leads, keep the in-sync set, and hand leadership over.
+//! The duties of a leader: announcing its leadership to the cluster, maintaining the ISR, and transferring
+//! leadership.
 
 use std::cmp::Reverse;
 
@@ -14,39 +15,39 @@ use crate::ids::epoch_of;
 use crate::isr::IsrTracker;
 use crate::shared::{Environment, LeaderChange, Outbox, WorkQueues};
 
-/// A member as its leader sees it.
+/// The replication progress of one follower, as its leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FollowerProgress {
-    /// The member's node.
+    /// The node that hosts the follower.
     pub node: NodeId,
-    /// The last entry it is known to hold.
+    /// The index of the last entry that the follower is known to have.
     pub matched: Index,
-    /// Entries of the leader's log it is not known to hold.
+    /// The number of entries in the leader's log after `matched`.
     pub lag_entries: u64,
-    /// Heard within an election timeout and its node is not known to be down.
+    /// Whether the follower has responded within an election timeout and its node is not known to be down.
     pub active: bool,
-    /// Counts for `min.isr.replicas`.
+    /// Whether the follower is in the ISR.
     pub in_sync: bool,
-    /// How long ago it was heard and how long ago it certainly held everything, in milliseconds, where the leader
-    /// keeps account of it.
+    /// The time since the follower last responded and the time since it was last known to be caught up, in
+    /// milliseconds. `None` for a member that is not a voter.
     pub last_contact_and_lag_ms: Option<(u64, u64)>,
 }
 
-/// The other members as this leader sees them.
+/// A leader's view of the other members of its group.
 #[derive(Default)]
 pub(super) struct Followers {
-    /// Who is close enough behind to count.
     pub(super) isr: IsrTracker,
-    /// Whose answers count for nothing.
+    /// The followers whose responses count toward no quorum.
     pub(super) learners: Learners,
-    /// The in-sync set as last announced; `None` while the term is not confirmed.
+    /// The ISR that was last announced. `None` until the leader has applied an entry of its own term.
     announced_isr: Option<Vec<NodeId>>,
     /// The earliest time for the next attempt to transfer leadership because of a full disk.
     pub(super) next_transfer_ms: u64,
 }
 
 impl Followers {
-    /// This replica leads from now on: everybody begins with a fresh clock.
+    /// Resets the state for a new term as leader. All voters start in the ISR, except those whose nodes are
+    /// known to be down.
     pub(super) fn begin_leadership(&mut self, member: &RaftMember, env: &Environment) {
         *self = Followers::default();
         let others: Vec<NodeId> = member.other_voters().collect();
@@ -54,12 +55,11 @@ impl Followers {
         env.down.iter().for_each(|node| self.isr.expel(*node));
     }
 
-    /// Or no longer.
     pub(super) fn end_leadership(&mut self) {
         *self = Followers::default();
     }
 
-    /// Members in sync, sorted, the leader among them.
+    /// Returns the ISR, including the leader, sorted by node id.
     pub(super) fn isr_members(&self, lag_max_ms: u64, member: &RaftMember, now_ms: u64) -> Vec<NodeId> {
         let mut isr: Vec<NodeId> = self.isr.iter(lag_max_ms, now_ms).collect();
         isr.push(member.node());
@@ -67,7 +67,7 @@ impl Followers {
         isr
     }
 
-    /// All of them, for inspection.
+    /// Returns the progress of every other member.
     pub(super) fn progress(
         &self,
         lag_max_ms: u64,
@@ -93,7 +93,8 @@ impl Followers {
         member.others().map(progress).collect()
     }
 
-    /// The first entry of the leader's own term is applied: it may be announced, and queued appends proposed.
+    /// Announces the leader once it has applied the first entry of its term, and schedules a turn to propose
+    /// the queued appends.
     pub(super) fn announce_if_newly_confirmed(
         &mut self,
         lag_max_ms: u64,
@@ -108,7 +109,7 @@ impl Followers {
         }
     }
 
-    /// Announces the in-sync set of a confirmed leader if it changed.
+    /// Announces the ISR of a confirmed leader if it has changed.
     pub(super) fn announce_isr(
         &mut self,
         lag_max_ms: u64,
@@ -132,7 +133,8 @@ impl Followers {
         }
     }
 
-    /// Whether a member is a voter that has yet to show that it is in sync. It does not hibernate with its group.
+    /// Whether `node` is a voter outside the ISR, and not a learner. Such a voter does not hibernate with its
+    /// group.
     pub(super) fn is_out_of_sync_voter(
         &self,
         node: NodeId,
@@ -146,7 +148,8 @@ impl Followers {
             && !is_injected(Mutant::MissingVoterHibernates)
     }
 
-    /// A voter of this leader's group answered.
+    /// Updates the ISR and the catch-up queue after Raft has processed a follower's append or heartbeat
+    /// response.
     pub(super) fn on_response(
         &mut self,
         from: NodeId,
@@ -161,7 +164,7 @@ impl Followers {
         self.learners.end_catch_up_if_done(from, member, queues);
     }
 
-    /// A member without a vote answered.
+    /// Handles a learner's append or heartbeat response.
     pub(super) fn on_learner_response(
         &mut self,
         from: NodeId,
@@ -174,17 +177,19 @@ impl Followers {
             self.isr.expel(from);
             self.learners.on_response(from, message, member, env, queues);
         } else if message.term > member.term().0 {
-            // Answers of the past are nobody's; a higher term ends this leadership, whoever brings it.
+            // A higher term ends this leadership even if a learner reports it. Responses from older terms are
+            // ignored.
             member.step(message, env, queues);
         }
     }
 
-    /// Whether a member may take over: its node lives, and its acknowledgements count.
+    /// Whether `node` can take over leadership: it is not known to be down and is not a learner.
     pub(super) fn may_lead(&self, node: NodeId, env: &Environment) -> bool {
         !env.down.contains(&node) && self.learners.last_index_of(node).is_none()
     }
 
-    /// Hands leadership to another voter. Returns at once; appends are refused until it is decided.
+    /// Starts a leadership transfer to another voter and returns immediately. Appends are rejected until the
+    /// transfer completes or is aborted.
     pub(super) fn transfer_leader(
         &self,
         to: NodeId,
@@ -200,7 +205,8 @@ impl Followers {
             return Ok(());
         }
         if member.space_of(to) < member.disk_budget.space(env) {
-            // If the member's latest report was lost, the next heartbeat fetches it for the caller's retry.
+            // The member's latest space report may have been lost. Waking the group sends a heartbeat, whose
+            // response updates the report before the caller retries.
             member.wake_up(env, queues);
             return Err(ReplicaError::DiskFull { key: member.key(), node: to });
         }
@@ -208,7 +214,8 @@ impl Followers {
         Ok(())
     }
 
-    /// Hands leadership to the live member closest to the log end. A group of one keeps its leader.
+    /// Starts a leadership transfer to the live voter that [`best_successor`] chooses. Does nothing if there
+    /// is none.
     pub(super) fn step_down(
         &self,
         member: &mut RaftMember,
@@ -217,7 +224,7 @@ impl Followers {
     ) -> Result<(), ReplicaError> {
         member.require_leader()?;
         let live = member.other_voters().filter(|node| self.may_lead(*node, env));
-        // Even a successor with a full disk is better than none: it serves reads.
+        // Even a successor with a full disk is better than none, because it can serve reads.
         if let Some(successor) = best_successor(live, member) {
             member.transfer_leader(successor, env, queues);
         }
@@ -225,7 +232,7 @@ impl Followers {
     }
 }
 
-/// Notes who leads the partition now.
+/// Reports the partition's current leader and ISR to the I/O layer.
 pub(super) fn report_leader_change(
     leader: Option<NodeId>,
     isr: Vec<NodeId>,
@@ -239,7 +246,8 @@ pub(super) fn report_leader_change(
     outbox.record_leader_change(LeaderChange { key, leader, epoch, isr });
 }
 
-/// Of those of these voters that have the most disk space, the one that is closest to the log end.
+/// Returns the node with the most disk space. Ties go to the node with the most entries, and then to the
+/// lowest node id.
 pub(super) fn best_successor(nodes: impl Iterator<Item = NodeId>, member: &RaftMember) -> Option<NodeId> {
     nodes.max_by_key(|node| (member.space_of(*node), member.matched(*node), Reverse(*node)))
 }

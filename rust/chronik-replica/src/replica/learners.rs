@@ -1,9 +1,14 @@
-//! What a leader does about members whose acknowledgements count for nothing, and about members that hold less than
-//! they once acknowledged.
+//! How a leader replicates to learners, and to followers that have lost entries they had acknowledged.
 //!
-//! Raft's progress of such a member says what to send next, while its `matched`, from which
-//! commits, in-sync members and promises to clients are counted, stays at nothing. So a commit, a confirmed read and a
-//! leader's belief that it still leads rest on voters alone.
+//! A *learner* here is a replica with the status [`Learner`](crate::VoterStatus::Learner): its disk was
+//! replaced or rolled back, so its responses must not count toward any quorum. It marks them as
+//! `ReplicaMessage::LearnerResponse`. This differs from a joining member, which has no vote in Raft's
+//! configuration and responds normally (see `members`).
+//!
+//! Raft's configuration may still list a learner as a voter. The leader therefore keeps the learner's
+//! `matched` index in Raft at 0, uses Raft's progress only to decide what to send next, and tracks the real
+//! position here. Commits, the ISR, ReadIndex confirmations and the leader's quorum check thus depend on real
+//! voters only.
 
 use chronik_log::Index;
 use chronik_wire::types::NodeId;
@@ -13,26 +18,26 @@ use smallvec::SmallVec;
 use super::raft_member::RaftMember;
 use crate::shared::{Environment, WorkQueues};
 
-/// A member without a vote, as its leader sees it.
+/// The leader's record of one learner.
 #[derive(Clone, Copy, Debug)]
 struct Learner {
     node: NodeId,
-    /// The last entry it said it holds.
+    /// The index of the last entry that the learner has acknowledged.
     last_index: Index,
     last_contact_ms: u64,
 }
 
-/// The members without a vote that a leader has heard of.
+/// The learners that have responded to this leader.
 #[derive(Debug, Default)]
 pub(super) struct Learners(SmallVec<[Learner; 1]>);
 
 impl Learners {
-    /// What such a member holds; `None` for a voter.
+    /// Returns the last index that `node` has acknowledged, or `None` if it is not a learner.
     pub(super) fn last_index_of(&self, node: NodeId) -> Option<Index> {
         self.0.iter().find(|learner| learner.node == node).map(|learner| learner.last_index)
     }
 
-    /// Whether such a member was heard within `within_ms`; `None` for a voter.
+    /// Returns whether `node` has responded within `within_ms`, or `None` if it is not a learner.
     pub(super) fn has_responded_within(&self, node: NodeId, within_ms: u64, now_ms: u64) -> Option<bool> {
         let learner = self.0.iter().find(|learner| learner.node == node)?;
         Some(now_ms.saturating_sub(learner.last_contact_ms) <= within_ms)
@@ -50,12 +55,12 @@ impl Learners {
         }
     }
 
-    /// The member answers as a voter: it has been told that it is one.
+    /// Stops treating `node` as a learner, because it sent an unmarked message or its membership changed.
     pub(super) fn forget(&mut self, node: NodeId) {
         self.0.retain(|learner| learner.node != node);
     }
 
-    /// A member without a vote answered this leader, in its term.
+    /// Handles a learner's response from the leader's current term.
     pub(super) fn on_response(
         &mut self,
         from: NodeId,
@@ -78,7 +83,9 @@ impl Learners {
                 member.restart_probe(from, message.index);
                 member.step(message, env, queues);
             }
-            // Without its context it confirms no read. Whoever is level gets nothing, or the group would never sleep.
+            // Clear the context, so that the response confirms no read. If the learner is caught up, drop the
+            // response instead: Raft would send another append each time, and the group would never
+            // hibernate.
             (MessageType::MsgHeartbeatResponse, _) if !self.is_caught_up(from, &message, member) => {
                 message.context.clear();
                 member.step(message, env, queues);
@@ -86,16 +93,18 @@ impl Learners {
             _ => {}
         }
         self.end_catch_up_if_done(from, member, queues);
-        // Raft sends snapshots to active members only, and counts the active ones to see whether it still leads.
+        // The learner was marked active above, because Raft sends snapshots only to active members. Undo
+        // that, because Raft's quorum check counts the active members.
         member.set_active(from, false);
     }
 
-    /// Whether a learner holds everything and knows that it is committed.
+    /// Whether a learner has the leader's whole log and its commit index.
     fn is_caught_up(&self, node: NodeId, response: &Message, member: &RaftMember) -> bool {
         self.last_index_of(node) == Some(member.last_index()) && response.commit == member.committed().0
     }
 
-    /// A follower answered: whoever holds everything makes room for the next.
+    /// Releases a follower's catch-up slot if it has the whole log, so that another follower can use the
+    /// slot.
     pub(super) fn end_catch_up_if_done(
         &self,
         follower: NodeId,
@@ -109,8 +118,9 @@ impl Learners {
     }
 }
 
-/// A voter rejected an append below what it had acknowledged: with durability `os` a power cut takes entries back.
-/// Raft would take the rejection for an old one and never send what is missing.
+/// Resets a voter's progress if its rejection of an append shows that it has fewer entries than it had
+/// acknowledged. With durability `os`, a power failure can lose acknowledged entries. Raft would treat the
+/// rejection as stale and never resend them.
 pub(super) fn detect_lost_entries(
     from: NodeId,
     message: &Message,

@@ -1,4 +1,5 @@
-//! What a leader proposes because time passed or the log grew: a new log start, the producers' clock, a compaction.
+//! Periodic log maintenance. The leader proposes control entries that move the log start offset for
+//! retention, expire idle producers and start a compaction, so that all replicas perform the same cleanup.
 
 use chronik_log::compaction::CompactionRules;
 use chronik_mutants::{Mutant, is_injected};
@@ -12,15 +13,16 @@ use crate::shared::{Environment, Shared, WorkQueues};
 /// The extent of a cleanup that a test waits for.
 #[derive(Clone, Copy, Debug)]
 pub struct Cleanup {
-    /// The cleanup is over when the records below this offset are dealt with. Later records must not prolong it: after
-    /// the clock has advanced, everything that a producer appends may be past its retention already.
+    /// The cleanup is complete when the records below this offset have been processed. Later records must not
+    /// prolong it: after a test has advanced the clock, every new record may already be past its retention
+    /// time.
     pub end: Offset,
     /// Whether to compact regardless of the age of the active segment and the dirty ratio.
     pub is_forced: bool,
 }
 
 impl Replica {
-    /// Proposes a new log start. Readable once the entry is applied.
+    /// Proposes a new log start offset, which takes effect when its entry is applied.
     pub(crate) fn move_log_start(
         &mut self,
         to: Offset,
@@ -38,7 +40,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Retention, compaction and the producers' clock.
+    /// Runs the periodic checks for retention, producer expiry and compaction.
     pub(crate) fn run_retention(&mut self, now_wall_ms: i64, shared: &mut Shared) {
         self.propose_expiry(now_wall_ms, &shared.env, &mut shared.queues);
         self.run_compaction(now_wall_ms, shared);
@@ -71,8 +73,8 @@ impl Replica {
         }
     }
 
-    /// Retention by size where a segment ends: a producer in a hurry fills a disk, or memory, long before the next
-    /// regular check.
+    /// Checks `retention.bytes` when a segment is closed. A fast producer could otherwise fill the disk, or
+    /// memory, long before the next periodic check.
     pub(super) fn enforce_retention_bytes(&mut self, env: &Environment, queues: &mut WorkQueues) {
         let limit_bytes = self.settings.retention_bytes;
         if limit_bytes.is_none() || !self.member.is_confirmed() {
@@ -90,7 +92,8 @@ impl Replica {
         }
     }
 
-    /// Proposes to compact, if this replica leads and it is time; makes sure that what was decided is carried out.
+    /// Runs the periodic check that retries postponed writes and requests pending background jobs. On a
+    /// leader, also proposes a compaction if one is due.
     pub(crate) fn run_compaction(&mut self, now_wall_ms: i64, shared: &mut Shared) {
         if self.member.is_stopped() {
             return self.repeat_stop_notice(&shared.env, &mut shared.outbox);
@@ -110,14 +113,14 @@ impl Replica {
         self.propose_compaction(now_wall_ms, &rules, limit, &shared.env, &mut shared.queues);
     }
 
-    /// Whether a compaction is proposed here, or decided and not carried out here yet.
+    /// Whether a compaction is proposed but not applied, or applied but not yet executed on this replica.
     fn is_compacting(&self) -> bool {
         self.controls.is_compaction_pending(self.applied())
             || !self.state.compaction.is_plan_executed(self.log())
     }
 
-    /// Whether this replica has carried out every compaction that it has applied and, if it leads, no further one is
-    /// due for its closed segments at this wall-clock time.
+    /// Whether this replica has executed every compaction that it has applied and, if it is the leader, no
+    /// further one is due for its closed segments at this wall-clock time.
     pub fn is_compaction_caught_up(&self, now_wall_ms: i64) -> bool {
         let rules = self.settings.compaction.filter(|_| self.is_leader());
         let next_plan = |rules| {
@@ -131,10 +134,11 @@ impl Replica {
         !self.controls.is_any_pending(self.applied()) && !self.is_compacting()
     }
 
-    /// One step of a cleanup that a test waits for; see [`Host::clean_up`](crate::Host::clean_up).
+    /// Runs one step of a cleanup that a test waits for, and returns whether it is complete; see
+    /// [`Host::clean_up`](crate::Host::clean_up).
     ///
-    /// Unlike the periodic cleanup, it waits neither for a pause in the appends nor for a follower that lags, which may be
-    /// frozen. Such a follower catches up from a snapshot.
+    /// Unlike the periodic cleanup, it waits neither for a pause in the appends nor for a lagging follower,
+    /// which may be frozen. Such a follower catches up from a snapshot.
     pub(crate) fn clean_up(
         &mut self,
         now_wall_ms: i64,
@@ -182,7 +186,8 @@ impl Replica {
         }
     }
 
-    /// A segment that nobody appends to any more is closed by age, so that what is in it can be compacted.
+    /// Closes the active segment if it is older than `segment.ms` and fully applied, so that the records of
+    /// an idle partition can be compacted.
     fn close_idle_segment(&mut self, now_wall_ms: i64, shared: &mut Shared) {
         let Some(age_ms) = self.log().config().segment_ms else { return };
         if self.applied() != self.log().last_index() {
@@ -198,8 +203,8 @@ impl Replica {
         }
     }
 
-    /// The offset up to which every member in sync holds the log. Beyond it nothing is compacted: whoever is only a
-    /// little behind goes on with entries.
+    /// Returns the offset up to which every ISR member has the log. Compaction stops there, so that a
+    /// follower that lags slightly can still catch up from entries instead of a snapshot.
     fn isr_replicated_offset(&self, env: &Environment) -> Offset {
         let (member, applied) = (&self.member, self.applied());
         let lag_max_ms = self.settings.replica_lag_max_ms;

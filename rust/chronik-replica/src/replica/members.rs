@@ -1,10 +1,27 @@
-//! How members come and go: the leader moves its group step by step to its target, everybody applies the steps.
+//! Membership changes: how a Raft group adds and removes replicas.
 //!
-//! The target comes from outside and may be old; it only decides what a leader proposes. Who belongs to the group
-//! is a function of the applied entries, and takes effect where an entry is applied. A leader proposes one step at a
-//! time, after it has applied everything of the past: so an entry behind a step proves to whoever holds it that the
-//! step before is committed. For the same reason no replica campaigns that knows of a committed step it has not
-//! applied.
+//! The broker sets the *target* members from the cluster metadata. The target may be outdated, so it only
+//! decides what the leader proposes (see `reassignment`). The actual membership is a function of the applied
+//! entries. Each entry changes one member, so two successive majorities always overlap, and it takes effect
+//! on a replica when that replica applies it.
+//!
+//! For example, leader 1 moves a partition from nodes 1, 2, 3 to nodes 1, 2, 4:
+//!
+//! 1. It proposes `Add(4)`. Node 4 receives the log, but has no vote.
+//! 2. When node 4 has nearly caught up, the leader proposes `Promote(4)`. The group then has four voters.
+//! 3. When a majority of nodes 1, 2 and 4 is live, it proposes `Remove(3)`.
+//! 4. When a majority knows that this change is committed, it reports the reassignment as complete.
+//!
+//! A leader that is not in the target transfers leadership to a target voter, which then removes it.
+//!
+//! Three rules keep a replica from winning an election with an outdated configuration:
+//!
+//! - A leader proposes a change only after it has applied the previous change and an entry of its own term. A
+//!   change in a replica's log therefore proves that the previous one is committed.
+//! - A replica that writes a change syncs its commit index with it, so that it still knows this after a
+//!   restart (see `persist`).
+//! - A replica does not campaign while it has a committed change that it has not applied (see
+//!   `raft_member/election`).
 
 use chronik_log::Index;
 use chronik_mutants::{Mutant, is_injected};
@@ -19,7 +36,7 @@ use crate::ids::raft_id;
 use crate::members::{MemberChange, TargetMember};
 use crate::shared::{Environment, Shared, WorkQueues};
 
-/// The entry that carries a change.
+/// Returns the Raft entry that encodes a membership change.
 pub(super) fn change_to_entry(change: MemberChange) -> Entry {
     let mut entry = Entry { data: change.encode(), ..Entry::default() };
     entry::mark_member_change(&mut entry);
@@ -42,7 +59,8 @@ impl Replica {
         self.reassignment.request_completion_report(&mut self.member, env, queues);
     }
 
-    /// A committed change of members.
+    /// Applies the committed membership change at `index`, and persists the commit index so that the change
+    /// is applied again after a restart.
     pub(super) fn apply_member_change(
         &mut self,
         change: MemberChange,
@@ -57,7 +75,7 @@ impl Replica {
             .and_then(|()| sync_or_schedule(member, &shared.env, &mut shared.queues))
         {
             Ok(()) => {}
-            // The next change writes it again.
+            // The next membership change persists the commit index again.
             Err(error) if is_disk_full(&error) => member.disk_budget.record_disk_full(&shared.env),
             Err(error) => return Err(error.to_string()),
         }

@@ -1,7 +1,8 @@
-//! Messages from other members, and what raft must not be given.
+//! Dispatches the messages from other replicas, and filters out those that Raft must not see.
 //!
-//! Raft panics on messages that break its invariants and cannot refuse what it has stepped, so everything that
-//! could not be persisted or installed is dropped before: raft takes loss, and its sender tries again.
+//! Raft panics on a message that violates its invariants, and a message cannot be taken back once Raft has
+//! processed it. Messages whose entries could not be written, or whose snapshot could not be installed, are
+//! therefore dropped first. This is safe because Raft tolerates message loss and the sender retries.
 
 use chronik_log::Snapshot;
 use chronik_wire::types::NodeId;
@@ -21,7 +22,7 @@ use crate::shared::{Environment, Shared, WorkQueues};
 use crate::snapshot;
 
 impl Replica {
-    /// Takes one message of another member in.
+    /// Handles one message from another replica of the group.
     pub(crate) fn on_message(&mut self, from: NodeId, message: ReplicaMessage, shared: &mut Shared) {
         if matches!(message, ReplicaMessage::Raft(_) | ReplicaMessage::LearnerResponse(_)) {
             self.wake_for_out_of_sync_voter(from, &shared.env, &mut shared.queues);
@@ -53,7 +54,7 @@ impl Replica {
                 self.on_checksum_reply((from, term), (member, index), result, shared);
             }
             ReplicaMessage::Diverged { member } => self.on_diverged(from, member, shared),
-            // A follower with another log must not serve reads.
+            // Ignore the request, because a follower whose log differs must not serve reads.
             ReplicaMessage::ReadIndexRequest { .. } if self.divergence.differs_from(member.id_of(from)) => {}
             ReplicaMessage::ReadIndexRequest { request_id, wait_ms } => {
                 member.wake_for_client(&shared.env, &mut shared.queues);
@@ -175,7 +176,7 @@ impl Replica {
         }
     }
 
-    /// A member answered whose word counts for nothing.
+    /// Handles a response that is marked as coming from a learner (see `learners`).
     fn on_learner_response(&mut self, from: NodeId, message: Message, shared: &mut Shared) {
         let Replica { member, readies, .. } = self;
         wake_for_message(member, &message, &shared.env, &mut shared.queues);
@@ -196,8 +197,10 @@ impl Replica {
         }
     }
 
-    /// This log ends before an index that its leader knows it acknowledged. With durability `os` a power cut does that: the
-    /// leader is told. With synced entries the disk was rolled back, and the replica is suspended.
+    /// Handles a log that ends before an index which, according to the leader, this replica has acknowledged.
+    ///
+    /// With durability `os` this is expected after a power failure, so the replica only notifies the leader.
+    /// If entries are synced, the disk must have been rolled back, so the replica's vote is suspended.
     fn handle_lost_entries(&mut self, from: NodeId, acknowledged: u64, shared: &mut Shared) {
         let member = &self.member;
         if shared.env.config.sync == SyncMode::Never {
@@ -207,21 +210,24 @@ impl Replica {
     }
 }
 
-/// A message wakes the group, but the answer to the last heartbeat before sleep says nothing new.
+/// Wakes the replica for any message but a heartbeat response, which may belong to the last heartbeat before
+/// hibernation.
 fn wake_for_message(member: &mut RaftMember, message: &Message, env: &Environment, queues: &mut WorkQueues) {
     if message.get_msg_type() != MessageType::MsgHeartbeatResponse {
         member.resume_ticks(env, queues);
     }
 }
 
-/// Whether the message is one that members send, and meant for this one.
+/// Whether the message really is from node `from`, has a type that replicas send to each other, and is
+/// addressed to this member.
 fn is_valid_for_member(member: &mut RaftMember, from: NodeId, message: &Message, env: &Environment) -> bool {
     node_of(message.from) == Some(from)
         && is_sendable(message.get_msg_type())
         && member.is_recipient(message, env)
 }
 
-/// Whether raft may see this message. What it steps it must be able to persist and install.
+/// Whether Raft may process this message. The disk must have space for an append, a snapshot must be valid,
+/// and a leadership transfer must not assume more disk space than there is.
 fn can_accept(member: &mut RaftMember, message: &Message, env: &Environment) -> bool {
     match message.get_msg_type() {
         MessageType::MsgAppend => {
@@ -246,7 +252,8 @@ fn can_accept(member: &mut RaftMember, message: &Message, env: &Environment) -> 
     }
 }
 
-/// A snapshot may be older than this member. Raft installs none that does not name it.
+/// Adds this replica as a non-voter to the configuration of a snapshot that was taken before it joined. Raft
+/// does not install a snapshot whose configuration lacks the receiver.
 fn add_self_to_snapshot_members(member: &RaftMember, message: &mut Message) {
     if message.get_msg_type() == MessageType::MsgSnapshot
         && let Ok(stored) = Snapshot::decode(&message.get_snapshot().data)
@@ -257,8 +264,8 @@ fn add_self_to_snapshot_members(member: &RaftMember, message: &mut Message) {
     }
 }
 
-/// Whether a message answers one of its leader. Nothing else proves that a member hears what it is told: one that can
-/// call and cannot be called sends requests for votes.
+/// Whether the message type is a response to an append or a heartbeat. Only these prove that a follower
+/// receives the leader's messages: a follower that can send but not receive still sends vote requests.
 fn is_replication_response(kind: MessageType) -> bool {
     matches!(kind, MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse)
 }

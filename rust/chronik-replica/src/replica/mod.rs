@@ -1,19 +1,28 @@
-//! One raft member and what follows from the entries that it applied.
+//! One replica of a partition: a Raft member and the state that results from its applied entries.
 //!
-//! [`Replica`] puts parts together, each of which owns its state and is told by the others' results what it needs:
-//! [`raft_member`] is raft, its log, and who may vote; [`persist`] holds promises back until what they rest on is
-//! synced; [`appends`] carries batches from request to answer; [`read_index`] is the read gate at work; [`leader`] and
-//! [`learners`] are the other members as their leader sees them; [`reassignment`] and [`members`] are how members come
-//! and go; [`maintenance`] is what a leader proposes because time passed, and [`controls`] tracks those entries until they
-//! are applied; [`compact`] runs compaction jobs and [`prefix_transfer`] fetches compacted files; [`segments`] sees to
-//! closed segments, and [`snapshots`] to those that go; [`disk_budget`] says who may still write when the disk fills, and
-//! [`full_disk`] who leads then; [`hibernation`] is hibernation; [`divergence`] compares logs between replicas;
-//! [`suspension`] withholds the vote of a rolled-back disk.
+//! [`Replica`] combines components that each own their state:
 //!
-//! What concerns all of them has an order, which stands in one place each: [`turn`] for a turn and a tick, [`role`] for
-//! a change of role, leader or term, [`messages`] for a message, [`apply`] for committed entries, [`open`] and [`stop`]
-//! for the beginning and the end. [`read`] answers questions. Must not: know sockets, threads or clocks. Time comes
-//! with the [`Environment`].
+//! - [`raft_member`]: the Raft state machine, its log, and the rules for votes and elections.
+//! - [`persist`]: writes each `Ready`, and holds back votes and acknowledgements until it is synced.
+//! - [`appends`]: record batches from the append request to its result.
+//! - [`read_index`]: the read gate and the ReadIndex exchange.
+//! - [`leader`] and [`learners`]: a leader's view of its followers, including the ISR.
+//! - [`members`] and [`reassignment`]: membership changes.
+//! - [`maintenance`] and [`controls`]: the control entries for retention, compaction and producer expiry.
+//! - [`compact`], [`segments`] and [`snapshots`]: background jobs on the log's files.
+//! - [`incoming_snapshot`] and [`prefix_transfer`]: the transfer of snapshots and compacted files.
+//! - [`disk_budget`] and [`full_disk`]: which writes a nearly full disk still accepts, and which replica
+//!   leads then.
+//! - [`hibernation`]: stops the ticks of idle groups.
+//! - [`divergence`]: compares the committed logs of the replicas.
+//! - [`suspension`]: withholds the vote of a replica whose disk was rolled back.
+//!
+//! Each event that affects several components has one module that defines the order of its steps: [`turn`]
+//! for turns and ticks, [`role`] for a change of role, leader or term, [`messages`] for incoming messages,
+//! [`apply`] for committed entries, and [`open`] and [`stop`] for startup and shutdown. [`read`] serves
+//! queries.
+//!
+//! This code uses no sockets, threads or clocks. The current time comes from the [`Environment`].
 
 mod appends;
 mod apply;
@@ -70,14 +79,14 @@ pub use maintenance::Cleanup;
 pub use read::{EpochEnd, ReadView, Role, TimestampedOffset};
 pub use transactions::{AbortedTransaction, EndMarker, ProducerState};
 
-/// One replica of a partition: a member of its raft group.
+/// One replica of a partition, and a member of its Raft group.
 pub struct Replica {
     member: RaftMember,
     state: ReplicatedState,
     high_watermark: Offset,
     settings: TopicSettings,
     dir: String,
-    /// Whether this is the member that campaigns at once in a new group.
+    /// Whether this replica campaigns immediately in a new group, without waiting for an election timeout.
     is_designated_leader: bool,
     last_leadership: role::Leadership,
 
@@ -92,75 +101,77 @@ pub struct Replica {
     last_index_sample: segments::LastIndexSample,
     divergence: divergence::Divergence,
     parked: ParkedWaiters,
-    /// A log start that is applied, but that the full disk did not take.
+    /// A log start offset that is applied, but could not be written because the disk was full.
     unwritten_log_start: Option<Offset>,
-    /// How often this replica, once stopped, still wakes its group.
+    /// The number of times that this replica, after it has stopped, will still wake the rest of its group.
     stop_notices_left: u8,
 }
 
 impl Replica {
-    /// The partition this replica belongs to.
+    /// Returns the partition that this replica belongs to.
     pub fn key(&self) -> PartitionKey {
         self.member.key()
     }
 
-    /// Where its log lies on the node's disk.
+    /// Returns the directory of the log on the node's disk.
     pub(crate) fn dir(&self) -> &str {
         &self.dir
     }
 
-    /// Why the replica stopped, if it did.
+    /// Returns why the replica stopped, or `None` while it is running.
     pub fn stop_reason(&self) -> Option<&str> {
         self.member.stop_reason()
     }
 
-    /// The raw raft term. Clients never see it; they see the leader epoch.
+    /// Returns the current Raft term. Clients see the [leader epoch](Self::leader_epoch) instead.
     pub fn term(&self) -> Term {
         self.member.term()
     }
 
-    /// Whether raft says that this replica leads. Only a barrier proves that it still does.
+    /// Whether Raft considers this replica the leader. It may have been deposed without noticing; only a
+    /// ReadIndex round rules that out.
     pub fn is_leader(&self) -> bool {
         self.member.is_leader()
     }
 
-    /// The leader as raft knows it here.
+    /// Returns the leader that this replica knows of.
     pub fn leader(&self) -> Option<NodeId> {
         self.member.leader()
     }
 
-    /// The last entry applied here.
+    /// Returns the index of the last applied entry.
     pub fn applied(&self) -> Index {
         self.member.applied()
     }
 
-    /// The term of the last applied entry, as clients see it.
+    /// Returns the leader epoch that clients see, which is the term of the last applied entry.
     pub fn leader_epoch(&self) -> LeaderEpoch {
         epoch_of(self.member.applied_term())
     }
 
-    /// Next offset after the last applied record.
+    /// Returns the offset after the last applied record.
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
-    /// Whether its vote is suspended because the disk was rolled back.
+    /// Whether the replica's vote is suspended because its disk was rolled back.
     pub fn is_suspended(&self) -> bool {
         self.member.is_suspended()
     }
 
-    /// The checksum of the applied entries, if it is known.
+    /// Returns the checksum of the applied entries, if it is known.
     pub fn checksum(&self) -> Option<u64> {
         self.member.checksum.current()
     }
 
-    /// Whether the group sleeps here: it gets no ticks.
+    /// Whether the replica is hibernating, so that it gets no ticks.
     pub fn is_hibernating(&self) -> bool {
         self.member.hibernation.is_hibernating()
     }
 
-    /// Whether enough other followers are ahead of this one for this leader to acknowledge without it. Of equals, those
-    /// with the lower ids count as ahead: so all groups of a node choose alike.
+    /// Whether this leader can acknowledge `acks=all` appends using only the followers that are ahead of
+    /// `follower`. Among followers with equal progress, a lower node id counts as ahead, so that all groups
+    /// on a node choose the same ones.
     pub fn can_commit_without(&self, follower: NodeId) -> bool {
         let member = &self.member;
         let majority = member.members().voters().len() / 2 + 1;
@@ -171,37 +182,39 @@ impl Replica {
             && 1 + ahead >= majority.max(self.required_in_sync())
     }
 
-    /// The partition's log, for inspection.
+    /// Returns the partition's log.
     pub fn log(&self) -> &PartitionLog {
         self.member.log()
     }
 
-    /// Which member of its group this replica is.
+    /// Returns this replica's member id in its group.
     pub fn member(&self) -> MemberId {
         self.member.member_id()
     }
 
-    /// The members of the group as applied here.
+    /// Returns the members of the group according to the entries that this replica has applied.
     pub fn membership(&self) -> Membership {
         self.member.members().to_membership()
     }
 
-    /// Whether the group consists of exactly its target members, as applied at this confirmed leader.
+    /// Whether this replica is a confirmed leader, its group consists of exactly the target members, and a
+    /// majority knows that the last change is committed.
     pub fn has_reached_target(&self) -> bool {
         self.reassignment.is_complete(&self.member)
     }
 
-    /// Aborted transactions remembered here, for inspection.
+    /// Returns the number of aborted transactions that this replica remembers.
     pub fn aborted_count(&self) -> usize {
         self.state.aborted.len()
     }
 
-    /// Raft and its log, for what concerns nothing else.
+    /// Returns the Raft member, for operations that involve no other component of the replica.
     pub(crate) fn raft_member(&mut self) -> &mut RaftMember {
         &mut self.member
     }
 
-    /// Takes a batch in. It is answered in any case, by its deadline at the latest.
+    /// Queues a batch to be appended. The receiver always gets a result, at the latest at the request's
+    /// deadline.
     pub(crate) fn append(
         &mut self,
         request: AppendRequest,
@@ -212,8 +225,8 @@ impl Replica {
         self.appends.append(request, is_stalled, &self.state.producers, &mut self.member, env, queues)
     }
 
-    /// Whether a client's batch of a transaction needs the word of its coordinator first: then the guard under which it
-    /// is to be appended.
+    /// Returns a guard if the producer's transaction must be verified with its coordinator before a batch is
+    /// appended (KIP-890). The caller passes the guard with the append.
     pub(crate) fn begin_verification(
         &mut self,
         producer: i64,
@@ -223,7 +236,7 @@ impl Replica {
         self.appends.begin_verification((producer, epoch), &self.state.producers, &self.member, env)
     }
 
-    /// Whether a producer's transaction is open here, or the guard is in force still.
+    /// Whether the producer's transaction is open on this partition, or `guard` is still valid.
     pub(crate) fn is_transaction_verified(
         &self,
         producer: i64,
@@ -233,7 +246,7 @@ impl Replica {
         self.appends.is_verified((producer, epoch), guard, &self.state.producers)
     }
 
-    /// Lets a request into the read gate. It is answered in any case, by `deadline_ms` at the latest.
+    /// Adds a read to the read gate. The receiver always gets a result, at the latest at `deadline_ms`.
     pub(crate) fn enter_gate(
         &mut self,
         deadline_ms: u64,
@@ -256,7 +269,8 @@ impl Replica {
         self.followers.transfer_leader(to, &mut self.member, env, queues)
     }
 
-    /// Starts a leadership transfer to the live voter that is closest to the log end.
+    /// Starts a leadership transfer to the live voter with the most disk space and, among those, the most
+    /// entries.
     pub(crate) fn step_down(
         &mut self,
         env: &Environment,
@@ -300,13 +314,14 @@ impl Replica {
         self.followers.announce_isr(self.settings.replica_lag_max_ms, &self.member, env, outbox, queues);
     }
 
-    /// Members that must hold an `acks=all` batch: never more than there are, so that a topic with one replica can be
-    /// written whatever the cluster's default asks for.
+    /// Returns the number of replicas that must have persisted an `acks=all` batch: `min.insync.replicas`,
+    /// capped at the size of the group. The cap keeps a topic with one replica writable whatever the cluster
+    /// default is.
     fn required_in_sync(&self) -> usize {
         self.settings.min_insync_replicas.min(self.member.members().ids().count())
     }
 
-    /// Answers appends for which enough became true since the last look.
+    /// Completes the appends that have reached their `acks` level.
     fn complete_ready_appends(&mut self) {
         let required = self.required_in_sync();
         self.appends.complete_ready_appends(required, &self.member);

@@ -1,4 +1,5 @@
-//! Birth of a replica: take the opened log, restore the newest snapshot, start raft at the restored index.
+//! Starts a replica from its opened log: restores the newest snapshot and starts Raft at that snapshot's
+//! index.
 
 use chronik_log::{Index, LogError, PartitionLog};
 use chronik_mutants::{Mutant, is_injected};
@@ -33,7 +34,8 @@ use crate::storage::{LogStorage, term_of};
 use crate::waiter::ParkedWaiters;
 
 impl Replica {
-    /// Starts raft on the log of `spec`. The designated voter campaigns at once.
+    /// Creates the replica for `spec` on an opened log. The designated leader and a sole voter campaign
+    /// immediately.
     pub(crate) fn open(
         spec: ReplicaSpec,
         opened: Result<PartitionLog, ReplicaError>,
@@ -45,7 +47,7 @@ impl Replica {
         let log_error = |source| ReplicaError::Log { key, source };
         count_repairs(&opened, &env.counters);
         let mut log = opened?;
-        // The settings may have changed while the log was read.
+        // The settings may have changed while the log was being opened.
         log.set_config(env.config.sync.log_config(spec.log)).map_err(log_error)?;
         let mut state = ReplicatedState { state_machine: spec.state_machine, ..ReplicatedState::default() };
         let mut members = Members::from_voters(spec.voters.iter().copied().map(MemberId::initial));
@@ -57,8 +59,8 @@ impl Replica {
             members = Members::decode(stored.conf_state)
                 .map_err(|source| ReplicaError::Snapshot { key, source })?;
             applied = stored.index;
-            // The log start is written without a sync: a crash may have taken it back to before the snapshot, and
-            // the entry that moved it is not replayed any more.
+            // The log start offset is written without a sync, so a crash may have reverted it. The entry that
+            // moved it precedes the snapshot and is not replayed, so restore the offset from the snapshot.
             log.set_log_start(stored.log_start).map_err(log_error)?;
         }
         if is_injected(Mutant::ProducersNotReplayed) && state.state_machine.is_none() {
@@ -70,7 +72,8 @@ impl Replica {
         let node = env.config.node;
         let successor = spec.successor.map(|generation| raft_id(MemberId { node, generation }));
         let configured_id = raft_id(MemberId { node, generation: spec.generation });
-        // A disk that its group took in place of a lost one is that member since.
+        // If the group has admitted this disk as the replacement for a lost one, the replica runs under its
+        // successor id.
         let admitted_id =
             successor.filter(|successor| *successor != configured_id && members.contains(*successor));
         let voter_status = if admitted_id.is_some() { Some(VoterStatus::Voter) } else { spec.voter_status };
@@ -184,7 +187,8 @@ fn start_raft(
         config.read_only_option = ReadOnlyOption::LeaseBased;
     }
     let mut raw = RawNode::new(&config, store, &env.logger)?;
-    // Raft sets aside two kilobytes per peer for its window of messages in flight. Idle groups are many.
+    // Raft allocates 2 KB per peer for its window of in-flight messages. Free them, because a node may host
+    // many idle groups.
     raw.raft.maybe_free_inflight_buffers();
     Ok(raw)
 }

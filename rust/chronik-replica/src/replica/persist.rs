@@ -1,8 +1,8 @@
-//! From a ready to durable bytes, and only then to the promises that rest on them.
+//! Writes each Raft `Ready` to the log, and holds back the messages that depend on it until it is durable.
 //!
-//! A follower's acknowledgements and votes wait here until the log says that their ready is synced, in the order
-//! of the readies. A ready that needs no sync of its own still waits behind one that does: its messages may speak
-//! of entries that are not synced yet.
+//! A follower's votes and acknowledgements wait here until the log reports that their `Ready` is synced, and
+//! are released in the order of the `Ready` numbers. A `Ready` that needs no sync of its own still waits
+//! behind an earlier one that does, because its messages may refer to entries that are not synced yet.
 
 use std::collections::VecDeque;
 
@@ -18,7 +18,7 @@ use crate::entry;
 use crate::limits;
 use crate::shared::{Environment, Outbox, WorkQueues};
 
-/// A ready that is written and waits for its sync.
+/// A `Ready` that is written, with the messages that must wait for its sync.
 #[derive(Debug)]
 struct UnsyncedReady {
     number: u64,
@@ -26,38 +26,38 @@ struct UnsyncedReady {
     messages: Vec<Message>,
 }
 
-/// Readies on their way to the disk.
+/// Tracks every `Ready` that is not durable yet.
 #[derive(Default)]
 pub(super) struct PendingReadies {
     unsynced: VecDeque<UnsyncedReady>,
-    /// Number of the newest ready covered by the sync in flight.
+    /// The number of the newest `Ready` that the sync in flight covers.
     syncing: Option<u64>,
-    /// A ready the full disk did not take. Raft stands still until it does.
+    /// A `Ready` that could not be written because the disk is full. Raft is paused until the write succeeds.
     stalled: Option<Box<Ready>>,
 }
 
 impl PendingReadies {
-    /// Whether everything is written and synced.
+    /// Whether every `Ready` is written and synced.
     pub(super) fn is_idle(&self) -> bool {
         self.unsynced.is_empty() && self.stalled.is_none()
     }
 
-    /// Whether the full disk holds raft up.
+    /// Whether Raft is paused because a `Ready` could not be written.
     pub(super) fn is_stalled(&self) -> bool {
         self.stalled.is_some()
     }
 
-    /// The full disk did not take this one.
+    /// Keeps a `Ready` that could not be written, for a later retry.
     pub(super) fn stall(&mut self, ready: Ready) {
         self.stalled = Some(Box::new(ready));
     }
 
-    /// The ready to try again.
+    /// Takes the stalled `Ready` in order to retry it.
     pub(super) fn take_stalled(&mut self) -> Option<Ready> {
         self.stalled.take().map(|ready| *ready)
     }
 
-    /// The replica has stopped: nothing of this leaves.
+    /// Discards all pending messages unsent, because the replica has stopped.
     pub(super) fn clear(&mut self) {
         self.unsynced.clear();
         self.stalled = None;
@@ -67,7 +67,8 @@ impl PendingReadies {
         self.unsynced.shrink_to_fit();
     }
 
-    /// The log was just opened, and its last vote may not be on the disk: nothing that rests on it leaves before.
+    /// Syncs a log that was just opened, and holds back votes and acknowledgements until then. The previous
+    /// process may have written its last vote without syncing it.
     pub(super) fn sync_recovered_state(
         &mut self,
         member: &mut RaftMember,
@@ -80,10 +81,10 @@ impl PendingReadies {
         sync_or_schedule(member, env, queues)
     }
 
-    /// Tells raft that a ready is written, and syncs it or leaves it to the next sync job.
+    /// Reports a written `Ready` to Raft, and either syncs it now or leaves it to the next sync job.
     ///
     /// # Errors
-    /// The sync failed: the replica must stop.
+    /// Returns an error if the sync failed. The replica must then stop.
     pub(super) fn finish(
         &mut self,
         mut ready: Ready,
@@ -100,7 +101,7 @@ impl PendingReadies {
             member.send_all(early, env, outbox);
             messages = kept;
         }
-        // A log that never syncs (durability `os`) is never dirty: written is persisted there.
+        // With durability `os` the log is never dirty, so a written `Ready` counts as persisted.
         let mut needs_sync = ready.must_sync() && member.log().is_dirty();
         if is_injected(Mutant::WrittenCountsAsPersisted) {
             needs_sync = false;
@@ -126,7 +127,7 @@ impl PendingReadies {
         Ok(())
     }
 
-    /// Everything up to ready `number` is durable.
+    /// Marks every `Ready` up to `number` as durable and sends the messages that waited for it.
     fn on_persisted(&mut self, number: u64, member: &mut RaftMember, env: &Environment, outbox: &mut Outbox) {
         for unsynced in &mut self.unsynced {
             if unsynced.number <= number {
@@ -136,7 +137,8 @@ impl PendingReadies {
         self.release_synced(member, env, outbox);
     }
 
-    /// Lets go of the promises at the front that wait for nothing.
+    /// Sends the messages of each `Ready` at the front of the queue that needs no further sync, and reports
+    /// it to Raft as persisted.
     fn release_synced(&mut self, member: &mut RaftMember, env: &Environment, outbox: &mut Outbox) {
         let mut newest = None;
         while self.unsynced.front().is_some_and(|unsynced| !unsynced.needs_sync) {
@@ -149,14 +151,14 @@ impl PendingReadies {
         }
     }
 
-    /// The host builds a sync job: this replica's part, if it has one.
+    /// Returns this replica's part of the host's next sync job, if it has anything to sync.
     pub(super) fn take_sync(&mut self, member: &mut RaftMember) -> Option<SyncBatch> {
         let batch = member.log_mut().take_sync()?;
         self.syncing = self.unsynced.back().map(|unsynced| unsynced.number);
         Some(batch)
     }
 
-    /// The sync in flight has ended well.
+    /// Handles the successful completion of the sync in flight.
     pub(super) fn on_synced(
         &mut self,
         done: SyncDone,
@@ -172,7 +174,7 @@ impl PendingReadies {
     }
 }
 
-/// Writes a ready's entries and hard state, in this order.
+/// Writes the entries of a `Ready`, and then its hard state.
 pub(super) fn write_entries_and_state(
     ready: &Ready,
     member: &mut RaftMember,
@@ -187,7 +189,8 @@ pub(super) fn write_entries_and_state(
         member.disk_budget.record_entries_written(env);
         outbox.disk_activity.has_written = true;
         if entries.iter().any(|entry| entry.kind == EntryKind::Batch) {
-            // That is how a follower learns of it.
+            // A follower does not see produce requests, so new batches are its sign that clients use the
+            // group.
             member.hibernation.mark_in_use();
         }
     }
@@ -202,8 +205,10 @@ pub(super) fn write_entries_and_state(
     Ok(())
 }
 
-/// Who holds a change of members knows durably that the one before it is committed. Else it could start again with
-/// members of long ago and win an election among them.
+/// Writes the commit index and includes it in the next sync.
+///
+/// A replica that stores a membership change must durably know that the previous change is committed.
+/// Otherwise it could restart with an outdated configuration and win an election among those members.
 pub(super) fn persist_commit_index(log: &mut PartitionLog, commit: Index) -> Result<(), LogError> {
     if commit <= log.commit_marked_for_sync() || is_injected(Mutant::MembersForgotten) {
         return Ok(());
@@ -212,8 +217,9 @@ pub(super) fn persist_commit_index(log: &mut PartitionLog, commit: Index) -> Res
     log.set_hard_state(HardState { commit: commit.max(written.commit), ..written }, true)
 }
 
-/// Term and vote are promises: written and synced. The commit index is only a help for the next start, which learns the
-/// rest from the leader, so it is written now and then and never synced for its own sake.
+/// Writes the hard state if necessary. A new term or vote is always written and synced. The commit index only
+/// speeds up the next start, since the leader resends it, so on its own it is written only when it lags far
+/// behind, and without a sync.
 fn write_hard_state(log: &mut PartitionLog, mut state: HardState) -> Result<(), LogError> {
     if is_injected(Mutant::VoteForgotten) {
         state.vote = raft::INVALID_ID;
@@ -226,7 +232,8 @@ fn write_hard_state(log: &mut PartitionLog, mut state: HardState) -> Result<(), 
     Ok(())
 }
 
-/// Every tick: writes down how far the group has come. A full disk is met by whoever writes next.
+/// Writes the applied index as the commit index, without a sync. Called on every tick. A full disk is ignored
+/// here, because the next regular write detects it.
 pub(super) fn write_commit_index(member: &mut RaftMember) -> Result<(), LogError> {
     let (written, applied) = (member.log().hard_state(), member.applied());
     if applied <= written.commit {
@@ -238,7 +245,7 @@ pub(super) fn write_commit_index(member: &mut RaftMember) -> Result<(), LogError
     }
 }
 
-/// Syncs what was promised outside a ready, or leaves it to the next sync job.
+/// Syncs what was written outside a `Ready`, either now or in the next sync job.
 pub(super) fn sync_or_schedule(
     member: &mut RaftMember,
     env: &Environment,
@@ -254,7 +261,7 @@ pub(super) fn sync_or_schedule(
     member.log_mut().sync_now().inspect_err(|_| env.counters.sync_failures.increment())
 }
 
-/// The planted bugs that let a promise leave before its sync.
+/// Whether a mutant (injected bug) sends this vote or acknowledgement before its sync.
 fn is_sent_early_by_mutant(message: &Message) -> bool {
     match message.get_msg_type() {
         MessageType::MsgAppendResponse => is_injected(Mutant::AckBeforeSync),

@@ -1,7 +1,8 @@
 //! Transfers the compacted prefix of a log to a follower.
 //!
-//! A replica that has to install a snapshot whose log begins compacted fetches those files first: raft sees the
-//! snapshot when they are there.
+//! The snapshot of a compacted log names the files that hold the compacted records. A follower that receives
+//! such a snapshot first fetches these files from the leader, one chunk at a time, and passes the snapshot to
+//! Raft only when it has all of them.
 
 use bytes::Bytes;
 use chronik_log::compaction::PrefixPosition;
@@ -15,10 +16,11 @@ use crate::limits;
 use crate::message::ReplicaMessage;
 use crate::shared::{Environment, Outbox};
 
-/// Answers a member that fetches the compacted prefix; with nothing if it has changed since.
+/// Sends the requested chunk of the compacted prefix. The chunk is empty if that prefix has been replaced in
+/// the meantime.
 ///
 /// # Errors
-/// Why it cannot be read: the replica must stop.
+/// Returns an error if the prefix cannot be read. The replica must then stop.
 pub(super) fn send_prefix_chunk(
     from: NodeId,
     position: PrefixPosition,
@@ -38,18 +40,18 @@ pub(super) fn send_prefix_chunk(
     }
 }
 
-/// A snapshot that waits for the compacted prefix it begins with.
+/// A snapshot message that waits until its compacted prefix has been fetched.
 #[derive(Debug)]
 struct PrefixDownload {
     from: NodeId,
     message: Message,
     requested: PrefixPosition,
     requested_ms: u64,
-    /// Times the present piece was asked for again.
+    /// The number of times that the current chunk has been requested again.
     retries: u32,
 }
 
-/// The prefix that is being fetched, if one is.
+/// The compacted prefix that is being fetched, if any.
 #[derive(Debug, Default)]
 pub(super) struct PrefixTransfer(Option<Box<PrefixDownload>>);
 
@@ -58,11 +60,11 @@ impl PrefixTransfer {
         self.0 = None;
     }
 
-    /// Whether a message has to wait: a snapshot whose log begins with compacted files that are not here. Asks for
-    /// them.
+    /// Defers a snapshot whose compacted files this replica lacks, and requests them. Returns true if the
+    /// message must not be passed to Raft now.
     ///
     /// # Errors
-    /// Why they cannot be written: the replica must stop.
+    /// Returns the reason if the files cannot be written. The replica must then stop.
     pub(super) fn defer_snapshot(
         &mut self,
         from: NodeId,
@@ -114,10 +116,10 @@ impl PrefixTransfer {
             Some(Box::new(PrefixDownload { from, message, requested, requested_ms: env.now_ms, retries }));
     }
 
-    /// A piece came. With the last one the snapshot that waited for it is returned.
+    /// Stores a chunk and requests the next one. After the last chunk, returns the deferred snapshot message.
     ///
     /// # Errors
-    /// Why it cannot be written: the replica must stop.
+    /// Returns the reason if the chunk cannot be written. The replica must then stop.
     pub(super) fn on_chunk(
         &mut self,
         from: NodeId,
@@ -130,7 +132,7 @@ impl PrefixTransfer {
             |transfer: &mut Box<PrefixDownload>| transfer.from == from && transfer.requested == position;
         let Some(transfer) = self.0.take_if(expected) else { return Ok(None) };
         if bytes.is_empty() {
-            // The prefix was replaced: the leader sends another snapshot when it hears that this one went nowhere.
+            // The leader has replaced the prefix. It sends a new snapshot when the current one times out.
             return Ok(None);
         }
         if !member.disk_budget.has_space_for_chunk(bytes.len(), env) {
@@ -146,7 +148,7 @@ impl PrefixTransfer {
         Ok(is_complete.then_some(transfer.message))
     }
 
-    /// Asks again for a piece that did not come, a bounded number of times: the leader may be another by now.
+    /// Requests a chunk again after a timeout. The retries are limited, because the leader may have changed.
     pub(super) fn tick(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
         let timeout_ms = env.config.round_timeout_ms();
         let is_timed_out = |transfer: &mut Box<PrefixDownload>| {
@@ -160,7 +162,8 @@ impl PrefixTransfer {
     }
 }
 
-/// What is wanted next, if something is and the disk is not in the way.
+/// Returns the position to request next, given the log's result. Returns `None` if the prefix is complete,
+/// the disk is full or the data cannot be decoded.
 fn next_position(
     received: Result<Option<PrefixPosition>, LogError>,
     member: &mut RaftMember,
@@ -175,7 +178,7 @@ fn next_position(
             member.disk_budget.record_disk_full(env);
             Ok(None)
         }
-        // What is no manifest comes from a node of another version.
+        // A manifest that cannot be decoded comes from a node that runs another version.
         Err(LogError::Corrupt { .. }) => Ok(None),
         Err(error) => Err(format!("cannot write compacted files: {error}")),
     }

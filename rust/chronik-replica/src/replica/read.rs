@@ -1,6 +1,8 @@
-//! Answers about one replica: a consistent view, record bytes, offsets by time and by epoch.
+//! Read queries on one replica: a consistent view of its state, record batches, and offset lookups by
+//! timestamp and by leader epoch.
 //!
-//! Nothing here passes the read gate. The caller enters it first and then takes one view.
+//! These functions do not enter the read gate. For a linearizable read, the caller passes the gate first and
+//! then takes one [`ReadView`].
 
 use bytes::Bytes;
 use chronik_log::{FoundBatch, Index, LogError, Term};
@@ -16,45 +18,46 @@ use crate::error::ReadError;
 use crate::ids::epoch_of;
 use crate::shared::Environment;
 
-/// What a replica is to its group.
+/// The role of a replica in its Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Raft says that it leads. Only a barrier proves that it still does.
+    /// Raft considers the replica the leader. It may have been deposed without noticing; only a ReadIndex
+    /// round rules that out.
     Leader,
-    /// Anything else.
+    /// Any replica that is not the leader, including a candidate and a stopped replica.
     Follower,
 }
 
-/// One replica at one instant. Everything in it belongs together.
+/// The state of one replica at a single instant, so that all fields are consistent with each other.
 #[derive(Clone, Debug)]
 pub struct ReadView {
-    /// Role.
+    /// Whether the replica is the leader or a follower.
     pub role: Role,
-    /// The leader known here.
+    /// The leader that this replica knows of.
     pub leader: Option<NodeId>,
-    /// Term of the last applied entry.
+    /// The term of the last applied entry.
     pub leader_epoch: LeaderEpoch,
-    /// A leader that applied an entry of its own term.
+    /// Whether the replica is the leader and has applied an entry of its own term.
     pub confirmed: bool,
-    /// Last entry applied.
+    /// The index of the last applied entry.
     pub applied: Index,
-    /// Next offset after the last applied record.
+    /// The offset after the last applied record.
     pub high_watermark: Offset,
-    /// End of what `read_committed` may see.
+    /// The offset up to which `read_committed` consumers may read, exclusive.
     pub last_stable_offset: Offset,
-    /// First readable offset.
+    /// The first readable offset.
     pub log_start: Offset,
-    /// The replica stopped after a storage fault or a broken invariant.
+    /// Whether the replica has stopped after a storage error or a violated invariant.
     pub stopped: bool,
-    /// Topic settings in force.
+    /// The current topic settings.
     pub settings: TopicSettings,
-    /// Members in sync, sorted, this node included; empty unless this node leads.
+    /// The ISR, including this node, sorted by node id. Empty unless this replica is the leader.
     pub in_sync: Vec<NodeId>,
-    /// The other members; empty unless this node leads.
+    /// The progress of the other members. Empty unless this replica is the leader.
     pub followers: Vec<FollowerProgress>,
 }
 
-/// The first batch at or after a time.
+/// The first batch at or after a timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimestampedOffset {
     /// Offset of the batch's first record.
@@ -63,12 +66,12 @@ pub struct TimestampedOffset {
     pub timestamp_ms: i64,
 }
 
-/// Where an epoch ends.
+/// The end of a leader epoch, as OffsetForLeaderEpoch returns it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EpochEnd {
-    /// The largest epoch not above the requested one.
+    /// The largest epoch that is not above the requested one.
     pub epoch: LeaderEpoch,
-    /// Next offset after its last record.
+    /// The offset after the last record of that epoch.
     pub end_offset: Offset,
 }
 
@@ -98,24 +101,26 @@ impl Replica {
         }
     }
 
-    /// End of what anybody may see.
+    /// Returns the offset up to which consumers may read: the high watermark, unless a mutant is active.
     fn visible_end(&self) -> Offset {
         if is_injected(Mutant::UncommittedVisible) { self.log().log_end() } else { self.high_watermark }
     }
 
-    /// End of what is decided: no record below it belongs to an open transaction. Like the high watermark a function
-    /// of the applied entries; it moves only with the high watermark or the log start.
+    /// Returns the last stable offset, below which no record belongs to an open transaction. Like the high
+    /// watermark, it is a function of the applied entries. It changes only together with the high watermark
+    /// or the log start offset.
     pub fn last_stable_offset(&self) -> Offset {
         let end = self.visible_end();
         if is_injected(Mutant::OpenTransactionsVisible) {
             return end;
         }
         let first_unstable = self.state.producers.first_open().unwrap_or(end);
-        // Records below the log start are gone, whatever became of their transaction.
+        // An open transaction may begin below the log start offset, but those records are deleted.
         first_unstable.max(self.log().log_start()).min(end)
     }
 
-    /// Whole batches from the one that holds `from`, up to `up_to` and never past what is applied.
+    /// Returns whole batches, starting with the one that contains `from` and ending at `up_to` or the high
+    /// watermark, whichever is lower.
     pub(crate) fn read(
         &self,
         from: Offset,
@@ -130,7 +135,9 @@ impl Replica {
         }
         match self.log().read(from, up_to, max_bytes, at_least_one) {
             Ok(mut result) => {
-                // The stored bytes stay as every release compacts them, so that replicas remain identical.
+                // Serve a marker that compaction has emptied as an empty data batch, because kafka-python
+                // fails on an empty control batch. The conversion happens on read: every release must store
+                // the same compacted bytes, so that replicas remain identical.
                 for batch in result.batches.iter_mut().filter(|_| !is_injected(Mutant::EmptyMarkerServed)) {
                     if let Some(data) = empty_marker_as_data(batch) {
                         *batch = data;
@@ -181,7 +188,8 @@ impl Replica {
         up_to: Offset,
     ) -> Result<Vec<AbortedTransaction>, ReadError> {
         self.require_running()?;
-        // Whoever is told of a transaction looks for its marker: one that is compacted away must not be told of.
+        // A consumer skips a producer's records until it sees the abort marker, so omit transactions whose
+        // markers compaction has removed.
         let tombstones_below =
             self.log().compacted().map_or(Offset::ZERO, |compacted| compacted.tombstones_below);
         let tombstones_below =

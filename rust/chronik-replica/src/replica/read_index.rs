@@ -1,4 +1,33 @@
-//! The read gate at work: rounds out, answers in, and the leader's ReadIndex queue connected to raft.
+//! The ReadIndex exchange, which makes reads linearizable on every replica (section 6.4 of the Raft
+//! dissertation).
+//!
+//! A replica cannot tell from its own state whether it is up to date: a follower may lag, and a leader may
+//! have been deposed without noticing. A request that reports the end of the log therefore waits in the read
+//! gate until the replica has applied everything that was committed when the request arrived. This module
+//! connects the gate and the request queue of [`crate::gate`] to Raft and to the other replicas.
+//!
+//! For a fetch at a follower:
+//!
+//! 1. The fetch enters the follower's [`ReadGate`].
+//! 2. In its next turn, the follower starts a *round*: one ReadIndex request to the leader, with a new id,
+//!    for all reads that wait by then. Reads that arrive later wait for the next round, because the leader
+//!    may already have recorded its commit index.
+//! 3. The leader adds the request to its [`ReadIndexQueue`]. Once an entry of its own term is committed, it
+//!    opens one Raft read context for all queued requests. Raft records the commit index, for example 42, and
+//!    sends heartbeats.
+//! 4. A majority acknowledges the heartbeats, which proves that the leader had not been deposed. The leader
+//!    responds with index 42.
+//! 5. When the follower has applied entry 42, the reads of that round pass the gate.
+//!
+//! A read at the leader takes the same steps, but its request goes directly into the local queue. Only an
+//! up-to-date leader that is the sole voter skips the exchange. Leases are not used, so correctness does not
+//! depend on clocks.
+//!
+//! If a round is rejected, times out or is interrupted by a leader change, its reads move to the next round.
+//! A read that has not passed by its deadline fails with a [`GateError`]; it is never served from stale
+//! state.
+//!
+//! Followers do not use Raft's own `MsgReadIndex`, because Raft may drop such a request without a response.
 
 use chronik_log::{Index, Term};
 use chronik_mutants::{Mutant, is_injected};
@@ -20,7 +49,8 @@ use crate::shared::{Environment, Outbox, WorkQueues};
 
 type GateSender = oneshot::Sender<Result<GatePass, GateError>>;
 
-/// Who waits at this replica to read, and what followers ask of it while it leads.
+/// Both sides of the exchange on one replica: the local reads that wait in the gate, and the ReadIndex
+/// requests that the replica holds while it is the leader.
 pub(super) struct ReadIndexExchange {
     gate: ReadGate<GateSender>,
     queue: ReadIndexQueue,
@@ -31,22 +61,22 @@ impl ReadIndexExchange {
         ReadIndexExchange { gate: ReadGate::new(round_timeout_ms), queue: ReadIndexQueue::default() }
     }
 
-    /// Whether nobody waits and nobody asks.
+    /// Whether no local read and no ReadIndex request is pending.
     pub(super) fn is_idle(&self) -> bool {
         self.is_gate_idle() && self.queue.is_idle()
     }
 
-    /// Whether nobody waits here.
+    /// Whether no local read is pending.
     pub(super) fn is_gate_idle(&self) -> bool {
         self.gate.is_idle()
     }
 
-    /// How many wait here.
+    /// Returns the number of reads that wait in the gate.
     pub(super) fn waiting_count(&self) -> usize {
         self.gate.waiter_count()
     }
 
-    /// Lets a request into the gate. It is answered in any case, by `deadline_ms` at the latest.
+    /// Adds a read to the gate. The receiver always gets a result, at the latest at `deadline_ms`.
     pub(super) fn enter(
         &mut self,
         deadline_ms: u64,
@@ -63,7 +93,7 @@ impl ReadIndexExchange {
             env.counters.read_gate_bypasses.increment();
             complete_read(sender, Ok(GatePass { waited: false, index: member.applied() }), member, env);
         } else if member.is_up_to_date_sole_voter() {
-            // A group with one voter needs nobody's word.
+            // No other replica can become leader, so a sole voter needs no confirmation.
             env.counters.read_gate_rounds.increment();
             complete_read(sender, Ok(GatePass { waited: false, index: member.applied() }), member, env);
         } else {
@@ -77,7 +107,8 @@ impl ReadIndexExchange {
         receiver
     }
 
-    /// Role, leader or term changed: the round in flight is void, and whoever asked this replica as leader is refused.
+    /// Handles a change of role, leader or term: abandons the round in flight and rejects all queued
+    /// ReadIndex requests.
     pub(super) fn on_leader_change(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
         if self.gate.on_leader_change() {
             env.counters.read_gate_retries.increment();
@@ -86,7 +117,8 @@ impl ReadIndexExchange {
         self.reject_all_requests(member.leader(), member, env, outbox);
     }
 
-    /// Starts a round if somebody waits for one, and opens a read context if the queue has requests.
+    /// Starts a round if reads wait for one. On the leader, also opens a Raft read context for the queued
+    /// requests.
     pub(super) fn start_rounds(
         &mut self,
         member: &mut RaftMember,
@@ -117,7 +149,7 @@ impl ReadIndexExchange {
         }
     }
 
-    /// A fresh read context for everything in the queue that waits for one.
+    /// Assigns a new read context to all queued requests that have none, and returns its bytes for Raft.
     fn open_context(&mut self, member: &RaftMember, env: &Environment) -> Vec<u8> {
         let mut number = env.ids.next();
         if is_injected(Mutant::ContextReused) {
@@ -160,7 +192,8 @@ impl ReadIndexExchange {
         }
     }
 
-    /// A follower asks.
+    /// Queues a follower's ReadIndex request, or rejects it if this replica is not the leader or the queue is
+    /// full.
     pub(super) fn on_request(
         &mut self,
         from: NodeId,
@@ -193,7 +226,8 @@ impl ReadIndexExchange {
         }
     }
 
-    /// The leader answered, or refused. Answers to rounds that are not in flight are ignored.
+    /// Handles the leader's ReadIndex response. A response that does not belong to the round in flight is
+    /// ignored.
     pub(super) fn on_response(
         &mut self,
         from: NodeId,
@@ -237,14 +271,15 @@ impl ReadIndexExchange {
             Some(passed) => {
                 tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), id, index = index.0, term = term.0, "round answered");
                 complete_reads(passed, member, env);
-                // Later arrivals are waiting for their own round.
+                // Reads that arrived during this round need another turn to start the next one.
                 member.mark_dirty(queues);
             }
             None => env.counters.barrier_answers_ignored.increment(),
         }
     }
 
-    /// Raft confirmed that this replica led when the context was opened.
+    /// Responds to the requests of a read context, after Raft has confirmed that this replica was the leader
+    /// when the context was opened.
     pub(super) fn on_read_state(
         &mut self,
         state: &ReadState,
@@ -275,12 +310,13 @@ impl ReadIndexExchange {
         }
     }
 
-    /// The applied index moved: whoever waited for it passes.
+    /// Releases the reads whose read index is now applied.
     pub(super) fn on_applied(&mut self, member: &RaftMember, env: &Environment) {
         complete_reads(self.gate.on_applied(member.applied()), member, env);
     }
 
-    /// Time passes in the gate and in the queue.
+    /// Expires queued requests, the round in flight and waiting reads, and schedules a turn if a new round is
+    /// due.
     pub(super) fn tick(
         &mut self,
         member: &RaftMember,
@@ -302,12 +338,12 @@ impl ReadIndexExchange {
         }
     }
 
-    /// Nobody can read here any more.
+    /// Fails all reads that wait in the gate.
     pub(super) fn fail_all(&mut self, kind: GateErrorKind, member: &RaftMember, env: &Environment) {
         complete_reads(self.gate.fail_all(kind), member, env);
     }
 
-    /// Leadership is not what it was: everything in the queue is refused.
+    /// Rejects all queued ReadIndex requests with `NotLeader`.
     pub(super) fn reject_all_requests(
         &mut self,
         hint: Option<NodeId>,
@@ -321,7 +357,7 @@ impl ReadIndexExchange {
     }
 }
 
-/// The planted bugs that let a reader pass as it comes.
+/// Whether a mutant (injected bug) lets reads skip the gate on this replica.
 fn is_bypassed_by_mutant(member: &RaftMember) -> bool {
     (is_injected(Mutant::FollowerUngated) && !member.is_leader())
         || (is_injected(Mutant::LeaderUngated) && member.is_leader())
@@ -338,7 +374,7 @@ pub(super) fn reject_read(
     receiver
 }
 
-/// A stopped replica answers barriers with a refusal and nothing else.
+/// Rejects `message` if it is a ReadIndex request. This is how a stopped replica responds.
 pub(super) fn reject_request_while_stopped(
     from: NodeId,
     message: &ReplicaMessage,
@@ -360,7 +396,7 @@ fn reject_request(
     env: &Environment,
     outbox: &mut Outbox,
 ) {
-    // The gate of this replica learns of a failed round by itself.
+    // A local request needs no response: its round times out or ends with the leader change.
     if let ReadIndexOrigin::Remote(node) = request.origin {
         env.counters.barriers_refused.increment();
         let response = ReplicaMessage::ReadIndexResponse { request_id: request.request_id, outcome };
@@ -368,7 +404,7 @@ fn reject_request(
     }
 }
 
-/// Answers requests that leave the gate.
+/// Sends the results to the reads that leave the gate.
 fn complete_reads(results: GateResults<GateSender>, member: &RaftMember, env: &Environment) {
     for (sender, outcome) in results {
         complete_read(sender, outcome, member, env);
@@ -388,6 +424,6 @@ fn complete_read(
         }
         Err(GateErrorKind::Removed | GateErrorKind::Stopped) => {}
     }
-    // A request that went away does not want its answer.
+    // The result is discarded if the caller no longer waits.
     let _ = sender.send(outcome.map_err(|kind| GateError { kind, leader: member.leader() }));
 }

@@ -1,7 +1,9 @@
-//! The target members of a group, and the steps by which its leader reaches them. `members` applies each step.
+//! Chooses the membership changes by which a leader moves its group to the target members. `members`
+//! describes the protocol and applies the changes.
 //!
-//! A leader promotes or removes a voter only if a majority of the resulting voters is live. Otherwise the group would
-//! commit the step and then be unable to commit anything else, including the step back.
+//! A leader promotes or removes a voter only if a majority of the resulting voters is live. Otherwise the
+//! group would commit the change and then be unable to commit anything else, including a change that reverts
+//! it.
 
 use chronik_log::Index;
 use chronik_mutants::{Mutant, is_injected};
@@ -15,29 +17,29 @@ use crate::limits;
 use crate::members::{MemberChange, MembershipStep, TargetMember};
 use crate::shared::{Environment, Outbox, WorkQueues};
 
-/// Who shall belong to the group, and how far its leader has come.
+/// The target members of a group, and the leader's progress toward them.
 #[derive(Debug, Default)]
 pub(super) struct Reassignment {
-    /// Empty while nobody said.
+    /// Empty until a target is set.
     target: Vec<TargetMember>,
-    /// The last change of members applied in this incarnation.
+    /// The index of the last membership change that was applied since the replica was opened.
     last_change: Index,
     progress: ReassignmentProgress,
 }
 
-/// What a leader knows of its own steps.
+/// A leader's progress toward the target. It is reset by every membership change and every leader change.
 #[derive(Debug, Default)]
 struct ReassignmentProgress {
-    /// A change of members was proposed and not applied.
+    /// Whether a membership change is proposed but not applied yet.
     is_changing: bool,
-    /// That the group has reached its target was told.
+    /// Whether the host has been notified that the group has reached its target.
     is_completion_reported: bool,
-    /// A tick has passed since the last change of members: an heir has heard of it.
+    /// Whether a tick has passed since the last membership change, which gives a successor time to apply it.
     may_transfer_leadership: bool,
-    /// The group was found to have reached its target, and nothing has changed since.
+    /// Whether the group was found to match its target, with no change since.
     has_reached_target: bool,
-    /// When this leader began to look for the next step. Only later responses prove that a voter is live, because a
-    /// new or waking leader treats all followers as just heard from.
+    /// When this leader began to wait for the next step. Only later responses prove that a voter is live,
+    /// because a new or waking leader treats all followers as if they had just responded.
     since_ms: Option<u64>,
 }
 
@@ -82,12 +84,13 @@ impl Reassignment {
         self.last_change = index;
     }
 
-    /// Leadership begins or ends.
+    /// Resets the progress when this replica gains or loses leadership.
     pub(super) fn on_leader_change(&mut self) {
         self.progress = ReassignmentProgress::default();
     }
 
-    /// Whether the group consists of exactly its target members, as applied at this confirmed leader.
+    /// Whether this member is a confirmed leader, its group consists of exactly the target members, and a
+    /// majority knows that the last change is committed.
     pub(super) fn is_complete(&self, member: &RaftMember) -> bool {
         let members = member.members();
         let matches_target =
@@ -95,8 +98,8 @@ impl Reassignment {
         matches_target && self.majority_knows_last_change(member)
     }
 
-    /// Whether a majority knows that the last change is committed. Until then it could elect a leader only together
-    /// with members that have left.
+    /// Whether a majority of the voters knows that the last change is committed. Until then, they might need
+    /// the votes of removed members to elect a leader.
     fn majority_knows_last_change(&self, member: &RaftMember) -> bool {
         let voters = member.members().voters();
         let knows = |id: &&u64| {
@@ -106,12 +109,13 @@ impl Reassignment {
         2 * voters.iter().filter(knows).count() > voters.len()
     }
 
-    /// A leader's tick: tells once that the group has reached its target.
+    /// Reports once that the reassignment is complete, or schedules a turn for its next step. Called on every
+    /// tick of a leader.
     pub(super) fn tick(&mut self, member: &RaftMember, outbox: &mut Outbox, queues: &mut WorkQueues) {
         if !self.progress.is_completion_reported && self.is_complete(member) {
             self.progress.is_completion_reported = true;
             outbox.completed_reassignments.insert(member.key());
-            // The I/O layer collects arrivals after a turn.
+            // The I/O layer collects completed reassignments after a turn.
             member.mark_dirty(queues);
         }
         if self.is_in_progress() {
@@ -120,12 +124,12 @@ impl Reassignment {
         }
     }
 
-    /// Whether this leader has something to do about the members of its group.
+    /// Whether a membership change is in flight, or the group has not yet been found to match its target.
     pub(super) fn is_in_progress(&self) -> bool {
         self.progress.is_changing || (!self.target.is_empty() && !self.progress.has_reached_target)
     }
 
-    /// Whether a later tick has to report that the group has reached its target, so that it must not hibernate yet.
+    /// Whether a later tick still has to report the completion, so that the group must not hibernate yet.
     pub(super) fn is_completion_unreported(&self) -> bool {
         self.progress.has_reached_target && !self.progress.is_completion_reported
     }
@@ -198,7 +202,8 @@ impl Reassignment {
         }
     }
 
-    /// The leader's next step, if it is free to take one: the change to propose.
+    /// Takes the leader's next step toward the target, unless a change or a leadership transfer is in flight.
+    /// Returns the membership change to propose, if that is the step.
     pub(super) fn take_next_step(
         &mut self,
         member: &mut RaftMember,
@@ -221,7 +226,7 @@ impl Reassignment {
                 self.log_wait(member, env, queues);
                 None
             }
-            // Who has a change of members yet to apply refuses to campaign.
+            // Wait for a tick, because a successor that has not applied the last change would not campaign.
             MembershipStep::TransferLeadership if !self.progress.may_transfer_leadership => None,
             MembershipStep::TransferLeadership => {
                 self.transfer_leadership_to_target(member, followers, env, queues);
@@ -234,7 +239,7 @@ impl Reassignment {
         }
     }
 
-    /// This leader is to leave: the live target voter that is closest to the log end takes over.
+    /// Transfers leadership to the best live voter of the target, because this leader is to be removed.
     fn transfer_leadership_to_target(
         &self,
         member: &mut RaftMember,
@@ -254,10 +259,11 @@ impl Reassignment {
     }
 }
 
-/// Whether a member without a vote holds the log, but for little that is on its way.
+/// Whether a joining member is replicating and lags by at most `PROMOTION_LAG_MAX` entries.
 fn has_caught_up(id: u64, member: &RaftMember, followers: &Followers) -> bool {
     let Some(progress) = member.progress(id) else { return false };
-    // A stand-in's acknowledgements are not the member's.
+    // An unadmitted or suspended replica on that node responds as a learner, and its acknowledgements do not
+    // count for this member.
     let is_learner = node_of(id).is_some_and(|node| followers.learners.last_index_of(node).is_some());
     let is_replicating = progress.state == ProgressState::Replicate && progress.recent_active;
     let lag = member.last_index().0.saturating_sub(progress.matched);

@@ -1,7 +1,8 @@
-//! Noticing changes of role, leader or term.
+//! Detects and handles changes of role, leader or term.
 //!
-//! A change makes every barrier round and every claim of the past void *before* anything of the next ready is
-//! looked at: a read state that was made under the old leadership must find nobody waiting for it.
+//! Such a change invalidates the ReadIndex round in flight and all queued ReadIndex requests. This must
+//! happen *before* the next `Ready` is processed, so that a read state from the old leadership cannot release
+//! any read.
 
 use chronik_log::{Index, Term};
 use chronik_mutants::{Mutant, is_injected};
@@ -14,7 +15,7 @@ use super::raft_member::RaftMember;
 use crate::producers::AbortedTransactions;
 use crate::shared::{Environment, Shared, WorkQueues};
 
-/// Role, leader and term as the last turn saw them.
+/// The role, leader and term of a replica, kept between turns to detect changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Leadership {
     pub(super) is_leader: bool,
@@ -23,14 +24,14 @@ pub(super) struct Leadership {
 }
 
 impl Leadership {
-    /// A replica that was just opened: it has led nobody.
+    /// Returns the state of a replica that was just opened: a follower without a known leader.
     pub(super) fn at_start(member: &RaftMember) -> Leadership {
         Leadership { term: member.term(), ..Leadership::default() }
     }
 }
 
 impl Replica {
-    /// Compares role, leader and term with the last turn's, and ends what belonged to the past.
+    /// Compares role, leader and term with those last seen, and ends or begins a leadership accordingly.
     pub(super) fn observe_leadership(&mut self, shared: &mut Shared) {
         let member = &self.member;
         let current =
@@ -67,8 +68,8 @@ impl Replica {
         self.followers.begin_leadership(&self.member, env);
     }
 
-    /// The offset after the last entry, the uncommitted tail included. A new leader's log is written to the end:
-    /// raft lets nobody lead whose entries are not persisted.
+    /// Returns the offset after the last entry, including uncommitted ones. A new leader's log is completely
+    /// written, because Raft does not let a member lead before its entries are persisted.
     fn leader_log_end(&self) -> Offset {
         if is_injected(Mutant::OffsetsFromApplied) { self.high_watermark } else { self.log().log_end() }
     }
@@ -89,7 +90,7 @@ impl Replica {
         );
     }
 
-    /// What a leader had under way is nobody's.
+    /// Discards the state that is valid for one leadership only.
     fn reset_leader_state(&mut self) {
         self.controls = PendingControls::default();
         self.reassignment.on_leader_change();
@@ -98,7 +99,8 @@ impl Replica {
         self.member.forget_space_reports();
     }
 
-    /// The node's voter status changed. A group that has never had a leader waits for its designated one.
+    /// Handles a change of the voter status. The designated leader of a group that has never held an election
+    /// campaigns now, because the others are waiting for it.
     pub(crate) fn on_voter_status(&mut self, env: &Environment, queues: &mut WorkQueues) {
         let Replica { member, is_designated_leader, .. } = self;
         let is_new_group = member.term() == Term(0) && member.log().last_index() == Index::ZERO;

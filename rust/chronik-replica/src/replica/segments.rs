@@ -1,5 +1,7 @@
-//! Segments get their index files, and what opening the log passed over is checked, by jobs that run elsewhere (see
-//! `host/log_tasks`). A replica whose data is damaged stops, and its node sees to it that another takes its place.
+//! Schedules the background jobs that write the index files of segments and verify the segments that recovery
+//! skipped (see `host/log_tasks`).
+//!
+//! A replica that finds corrupt data stops, and the broker replaces it with a new one.
 
 use std::fmt::Display;
 
@@ -12,7 +14,7 @@ use super::raft_member::RaftMember;
 use crate::limits;
 use crate::shared::{Environment, Shared, WorkQueues};
 
-/// What was written last when the log was last looked at.
+/// The log's last index at the time `since_ms`. It shows later which entries are old enough to be indexed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct LastIndexSample {
     last_index: Index,
@@ -20,7 +22,7 @@ pub(super) struct LastIndexSample {
 }
 
 impl LastIndexSample {
-    /// What was there when the log was opened is old enough.
+    /// Takes the first sample. Entries that were in the log when it was opened may be indexed immediately.
     pub(super) fn at_open(member: &mut RaftMember, env: &Environment) -> LastIndexSample {
         let opened_at = member.log().last_index();
         member.log_mut().set_settled_through(opened_at);
@@ -29,8 +31,12 @@ impl LastIndexSample {
 }
 
 impl Replica {
-    /// Index files wait until nobody writes, and in a log that does not sync until the operating system has written the
-    /// segments by itself.
+    /// Lets the log index the entries up to the previous sample once that is `WRITEBACK_WAIT_MS` old, and
+    /// takes a new sample.
+    ///
+    /// An index file requires a synced segment. In a log without fsync, the delay gives the operating system
+    /// time to write the segment back by itself. It also avoids indexing the active segment repeatedly while
+    /// it is being appended to.
     pub(super) fn schedule_delayed_indexing(&mut self, env: &Environment, queues: &mut WorkQueues) {
         let elapsed_ms = env.now_ms.saturating_sub(self.last_index_sample.since_ms);
         if elapsed_ms >= limits::WRITEBACK_WAIT_MS {
@@ -44,7 +50,7 @@ impl Replica {
         }
     }
 
-    /// The next thing to do.
+    /// Returns the next indexing or verification job, if there is one.
     pub(crate) fn take_segment_job(&self, level: Level) -> Option<SegmentJob> {
         let mut job = self.log().begin_segment_job().filter(|_| !self.member.is_stopped())?;
         if job.needs_snapshot() && self.applied() > Index::ZERO {
@@ -53,8 +59,8 @@ impl Replica {
         Some(job)
     }
 
-    /// Writes the index files that the log lacks, at once, as far as `should_continue` lets it: each may have to sync its
-    /// segment.
+    /// Writes the missing index files synchronously, for a host that is shutting down. Stops when
+    /// `should_continue` returns false, because each file may require a sync of its segment.
     pub(crate) fn write_missing_indexes(&mut self, should_continue: &dyn Fn() -> bool, shared: &mut Shared) {
         self.run_snapshot_jobs(shared);
         if self.member.is_stopped() {
@@ -75,7 +81,8 @@ impl Replica {
         }
     }
 
-    /// A job ended. What it could not do for the time being is tried when the log rests again.
+    /// Handles the result of a segment job. After a transient error, the job is retried when indexing is next
+    /// scheduled.
     pub(crate) fn on_segment_job_done(&mut self, report: SegmentJobReport, shared: &mut Shared) {
         let member = &mut self.member;
         if member.is_stopped() {
@@ -97,14 +104,16 @@ impl Replica {
         }
     }
 
-    /// A reader met damage: if it lies in a closed segment, a job makes sure of it.
+    /// Schedules the verification of a file in which a read found corruption, if the file still belongs to
+    /// the log.
     pub(crate) fn recheck_segment(&mut self, file: &str, queues: &mut WorkQueues) {
         if !self.member.is_stopped() && self.member.log_mut().schedule_verification(file) {
             queues.closed_segments.insert(self.key());
         }
     }
 
-    /// Stops after an error of the log. If a file is corrupt or missing, the replica is to be replaced.
+    /// Stops the replica after a log error. If a file is corrupt or missing, also requests the replica's
+    /// replacement.
     pub(super) fn stop_on_log_error(&mut self, failure: &str, error: &LogError, shared: &mut Shared) {
         let reason = format!("{failure}: {error}");
         if error.corrupt_file().is_some() {
@@ -114,7 +123,8 @@ impl Replica {
         }
     }
 
-    /// Stops for good, since what was promised cannot be read. The next opening reads all of it again.
+    /// Stops the replica permanently because acknowledged data cannot be read, and requests its replacement.
+    /// The index files are deleted, so that the next recovery scans every segment.
     pub(super) fn stop_corrupt(&mut self, error: &impl Display, shared: &mut Shared) {
         if self.member.is_stopped() {
             return;
@@ -136,7 +146,7 @@ impl Replica {
     }
 }
 
-/// Asks for a job, should there be anything to do.
+/// Requests a segment job if the log may need one.
 pub(super) fn request_segment_job(member: &RaftMember, queues: &mut WorkQueues) {
     if !member.is_stopped() && member.log().may_need_segment_job() {
         queues.closed_segments.insert(member.key());

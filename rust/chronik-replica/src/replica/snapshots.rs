@@ -1,5 +1,5 @@
-//! Snapshots are stored, and the files of dropped segments removed, by a job that runs elsewhere (see
-//! `host/log_tasks`); with [`SyncMode::Inline`], at once.
+//! Schedules the background job that stores snapshots and deletes the files of dropped segments (see
+//! `host/log_tasks`). With [`SyncMode::Inline`], the job runs immediately instead.
 
 use chronik_log::{LogError, SnapshotJob, SnapshotJobReport};
 
@@ -9,10 +9,10 @@ use super::raft_member::RaftMember;
 use crate::config::SyncMode;
 use crate::shared::{Environment, Shared, WorkQueues};
 
-/// Sees to what the log has left for a job.
+/// Requests a snapshot job if the log needs one, or runs it with [`SyncMode::Inline`].
 ///
 /// # Errors
-/// The disk has failed: the replica must stop.
+/// Returns an error if the disk has failed. The replica must then stop.
 pub(super) fn schedule_job(
     member: &mut RaftMember,
     env: &Environment,
@@ -28,10 +28,11 @@ pub(super) fn schedule_job(
     Ok(())
 }
 
-/// The log was just opened: the last process may have ended before it dropped what it could.
+/// Drops the segments below the log start offset after the log was opened. The previous process may have
+/// exited before it deleted them.
 ///
 /// # Errors
-/// The disk has failed.
+/// Returns an error if the disk has failed.
 pub(super) fn resume_segment_deletion(
     member: &mut RaftMember,
     env: &Environment,
@@ -44,18 +45,19 @@ pub(super) fn resume_segment_deletion(
 }
 
 impl Replica {
-    /// Calls [`schedule_job`], and stops the replica if it must.
+    /// Calls [`schedule_job`], and stops the replica if that fails.
     pub(crate) fn request_snapshot_job(&mut self, shared: &mut Shared) {
         let result = schedule_job(&mut self.member, &shared.env, &mut shared.queues);
         self.stop_on_snapshot_error(result, shared);
     }
 
-    /// The job, if there is something to do.
+    /// Returns the next snapshot job, if there is one.
     pub(crate) fn take_snapshot_job(&mut self) -> Option<SnapshotJob> {
         if self.member.is_stopped() { None } else { self.member.log_mut().begin_snapshot_job() }
     }
 
-    /// The job ended. What it could not do for the time being is tried when the log is next looked at.
+    /// Handles the result of a snapshot job. After a transient error, the next periodic check retries the
+    /// job.
     pub(crate) fn on_snapshot_job_done(&mut self, report: SnapshotJobReport, shared: &mut Shared) {
         let member = &mut self.member;
         if member.is_stopped() {
@@ -68,7 +70,7 @@ impl Replica {
         self.stop_on_snapshot_error(finished, shared);
     }
 
-    /// Does all of it at once: for a host that is about to end.
+    /// Runs all pending snapshot jobs synchronously, for a host that is shutting down.
     pub(super) fn run_snapshot_jobs(&mut self, shared: &mut Shared) {
         if !self.member.is_stopped() {
             let finished = run_jobs(&mut self.member, &shared.env);

@@ -1,4 +1,5 @@
-//! The end of a replica: by a storage fault, a broken invariant, or removal. Everybody who waits is answered.
+//! Ends a replica after a storage error, a violated invariant or its removal, and fails all reads and appends
+//! that wait on it.
 
 use chronik_wire::types::NodeId;
 
@@ -10,7 +11,8 @@ use crate::limits;
 use crate::shared::{Environment, Outbox, Shared};
 
 impl Replica {
-    /// Stops for good. Raft is not touched any more, so this node answers nobody and leadership moves.
+    /// Stops the replica permanently. It no longer takes part in Raft, so if it was the leader, the others
+    /// elect a new one.
     pub(crate) fn stop(&mut self, reason: String, shared: &mut Shared) {
         let member = &mut self.member;
         if member.is_stopped() {
@@ -18,7 +20,7 @@ impl Replica {
         }
         tracing::error!(key = ?member.key(), node = %member.node(), reason, "replica stopped");
         shared.env.counters.replicas_stopped.increment();
-        // Read before the mark: afterwards nothing asks raft.
+        // Read the leader first, because a stopped member reports none.
         let leader = member.other_leader();
         member.stop(reason);
         self.stop_notices_left = limits::STOP_NOTICES_MAX;
@@ -43,8 +45,8 @@ impl Replica {
         shared.queues.cancel_work(self.key());
     }
 
-    /// A periodic check: a stopped replica wakes its group a few more times, in case the first message was lost or the
-    /// others were hibernating without it.
+    /// Wakes the group of a stopped replica a few more times, in case the first message was lost or the
+    /// others were hibernating while this replica was awake. Called by the periodic check.
     pub(super) fn repeat_stop_notice(&mut self, env: &Environment, outbox: &mut Outbox) {
         if let Some(remaining) = self.stop_notices_left.checked_sub(1) {
             self.stop_notices_left = remaining;
@@ -52,7 +54,7 @@ impl Replica {
         }
     }
 
-    /// The replica leaves this node.
+    /// Fails all waiting reads and appends, because the replica is being removed from this node.
     pub(crate) fn on_removed(&mut self, env: &Environment, outbox: &mut Outbox) {
         let hint = self.member.other_leader();
         self.fail_waiters(GateErrorKind::Removed, &AppendError::NotLeader { hint }, hint, env, outbox);
@@ -73,15 +75,16 @@ impl Replica {
         self.wake_parked();
     }
 
-    /// This replica is no member any more: whoever waits here is sent elsewhere. It stays until it is removed, and says
-    /// nothing more.
+    /// Handles this replica's removal from the group: fails the waiting reads, so that clients retry
+    /// elsewhere. The replica stays on the host until the broker removes it.
     pub(super) fn leave_group(&mut self, env: &Environment) {
         let Replica { member, read_index, .. } = self;
         member.set_has_left(true);
         env.counters.members_left.increment();
         read_index.fail_all(GateErrorKind::Removed, member, env);
         if member.is_leader() {
-            // Somebody who was elected with its own removal in the log. The others elect again.
+            // This replica was elected with its own removal in its log. It steps down, and the others elect a
+            // new leader.
             member.forget_leader(env);
         }
         self.wake_parked();

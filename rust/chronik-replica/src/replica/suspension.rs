@@ -1,9 +1,9 @@
-//! Suspends the vote of a replica whose disk has forgotten votes and acknowledgements.
+//! Suspends the vote of a replica whose disk has lost votes and acknowledgements.
 //!
-//! The log of a rolled-back disk is a valid earlier state, so the replica keeps it and follows like a
-//! [learner](crate::VoterStatus::Learner). It may vote again after it has passed the read gate: a majority that does not
-//! include it has then confirmed the leader, and the replica holds everything that this leader had committed. This is
-//! the recovery protocol of Viewstamped Replication. The broker drives it.
+//! The log of a rolled-back disk is a valid earlier state, so the replica keeps it and follows as a
+//! [learner](crate::VoterStatus::Learner). It may vote again after it has passed the read gate: a majority
+//! that does not include it has then confirmed the leader, and the replica has everything that this leader
+//! had committed. This is the recovery protocol of Viewstamped Replication. The broker drives it.
 
 use chronik_wire::types::NodeId;
 
@@ -12,7 +12,7 @@ use crate::message::ReplicaMessage;
 use crate::shared::{Environment, Outbox, Shared, WorkQueues};
 
 impl Replica {
-    /// The replica stops voting and leading, and its acknowledgements stop counting.
+    /// Stops the replica from voting and leading, and its acknowledgements from counting toward a quorum.
     pub(crate) fn suspend(&mut self, env: &Environment, queues: &mut WorkQueues) {
         let member = &mut self.member;
         if member.is_stopped() || member.is_suspended() {
@@ -26,7 +26,7 @@ impl Replica {
         member.mark_dirty(queues);
     }
 
-    /// The replica votes again.
+    /// Ends the suspension, so that the replica votes again.
     pub(crate) fn reinstate(&mut self, shared: &mut Shared) {
         if self.member.is_suspended() {
             self.member.set_suspended(false);
@@ -35,8 +35,8 @@ impl Replica {
         }
     }
 
-    /// Wakes a hibernating leader, which a replica that does not campaign would otherwise never hear from. The response is
-    /// ignored.
+    /// Wakes a hibernating leader with a ReadIndex request, whose response is ignored. A replica that does
+    /// not campaign has no other way to make the leader contact it.
     pub(crate) fn wake_leader(&self, leader: Option<NodeId>, env: &Environment, outbox: &mut Outbox) {
         if let Some(leader) = leader {
             let request_id = env.ids.next();
@@ -49,8 +49,10 @@ impl Replica {
         }
     }
 
-    /// Another voter has diverged and will never vote again. If that leaves two voters, no majority without this replica can
-    /// exist. Every decision then needs the other one as well, which has forgotten nothing.
+    /// Ends the suspension if another of exactly three voters has diverged and will never vote again.
+    ///
+    /// No majority without this replica can then exist, so it could never pass the read gate. Voting is safe,
+    /// because every decision also needs the remaining voter, which has lost nothing.
     pub(super) fn on_voter_diverged(&mut self, diverged: u64, shared: &mut Shared) {
         let voters = self.member.members().voters();
         if voters.len() == 3 && voters.contains(&diverged) {
@@ -58,7 +60,7 @@ impl Replica {
         }
     }
 
-    /// The leader has an acknowledgement for synced entries that this log lacks.
+    /// Suspends the replica because its log lacks synced entries that it had acknowledged to the leader.
     pub(super) fn suspend_for_lost_entries(
         &mut self,
         leader: NodeId,

@@ -1,5 +1,8 @@
-//! What a partition is told and tells about transactions. The state itself lives in [`crate::producers`].
-//! Must not: know coordinators. Who may end a transaction is told by epochs alone.
+//! The public types for a partition's transactions: markers to write, aborted transactions and producer
+//! states. The state itself is in [`crate::producers`].
+//!
+//! A partition knows nothing about coordinators. It decides from the producer and coordinator epochs alone
+//! whether a marker may end a transaction.
 
 use chronik_wire::batch::{BatchBuilder, ControlMarker};
 use chronik_wire::types::Offset;
@@ -7,27 +10,28 @@ use chronik_wire::types::Offset;
 use super::appends::{Acks, AppendCondition, AppendRequest};
 use crate::producers::{AbortedRange, ProducerStatus};
 
-/// The end of one producer's transaction, to be written into a partition.
+/// A commit or abort marker that ends one producer's transaction in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EndMarker {
     /// The producer id.
     pub producer: i64,
-    /// The producer's epoch from here on; older ones are fenced.
+    /// The producer's epoch from this marker on. Older epochs are fenced.
     pub epoch: i16,
-    /// Whether the transaction's records count.
+    /// True for a commit, false for an abort.
     pub commit: bool,
-    /// Epoch of the coordinator that decided it.
+    /// The epoch of the coordinator that ended the transaction.
     pub coordinator_epoch: i32,
-    /// The epoch is one above that of the transaction's records (KIP-890). Then a repetition is known by its epoch,
-    /// also when the next transaction has begun.
+    /// Whether `epoch` is one higher than that of the transaction's records (KIP-890). The epoch then
+    /// identifies a duplicate marker even after the next transaction has begun.
     pub bumps_epoch: bool,
-    /// Wall clock for the control record, in milliseconds.
+    /// The timestamp of the control record, in milliseconds since the Unix epoch.
     pub timestamp_ms: i64,
 }
 
 impl EndMarker {
-    /// The marker as a batch. A repetition takes no offset, but is answered only once an entry in its place is committed:
-    /// a deposed leader does not know what the next one has opened.
+    /// Builds the append request for the marker. A duplicate marker takes no offset, but completes only when
+    /// an empty entry is committed instead, because a deposed leader cannot know which transactions were
+    /// opened under the next leader.
     pub(crate) fn to_request(self, deadline_ms: u64) -> AppendRequest {
         let kind = if self.commit { ControlMarker::Commit } else { ControlMarker::Abort };
         let batch = BatchBuilder::new()
@@ -40,12 +44,12 @@ impl EndMarker {
     }
 }
 
-/// A transaction whose records do not count.
+/// An aborted transaction, whose records `read_committed` consumers must skip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AbortedTransaction {
-    /// Whose it was.
+    /// The producer id.
     pub producer: i64,
-    /// Offset of its first record.
+    /// The offset of the transaction's first record.
     pub first_offset: Offset,
 }
 
@@ -55,20 +59,20 @@ impl From<&AbortedRange> for AbortedTransaction {
     }
 }
 
-/// What a partition knows of a producer.
+/// The state of one producer in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerState {
     /// The producer id.
     pub producer: i64,
-    /// Its newest epoch.
+    /// The producer's latest epoch.
     pub epoch: i16,
-    /// Sequence number of its last record, if the epoch has any.
+    /// The sequence number of the producer's last record, if it has written any in this epoch.
     pub last_sequence: Option<i32>,
-    /// Largest timestamp of its newest batch or marker, in milliseconds.
+    /// The largest timestamp of the producer's latest batch or marker, in milliseconds.
     pub last_timestamp_ms: i64,
-    /// Epoch of the coordinator that ended its newest transaction, if one has ended.
+    /// The epoch of the coordinator that ended the producer's latest transaction, if one has ended.
     pub coordinator_epoch: Option<i32>,
-    /// Where its open transaction began.
+    /// The first offset of the producer's open transaction, if it has one.
     pub open_since: Option<Offset>,
 }
 

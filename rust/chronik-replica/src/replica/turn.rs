@@ -1,8 +1,27 @@
-//! One turn of one replica, in the only order that keeps the promises.
+//! The turn and the tick of one replica.
 //!
-//! Changes of role, leader or term first, so that rounds and proposals of the past fail before anything of the
-//! same ready is looked at; then new rounds, reads and proposals go into raft; then its readies: read states,
-//! the leader's messages (which may leave before the sync), persist, the promises after the sync, apply.
+//! A *turn* processes everything that has arrived since the previous one. Correctness depends on the order of
+//! its steps:
+//!
+//! 1. Retry the `Ready` that a full disk has stalled, if any. If that fails again, the turn ends.
+//! 2. Handle a change of role, leader or term (see `role`). This comes before any new `Ready`, so that
+//!    ReadIndex results from an old leadership cannot release a read.
+//! 3. Start a ReadIndex round and open a read context, if reads are waiting (see `read_index`).
+//! 4. Propose the queued batches, the control entries and at most one membership change.
+//! 5. Take a `Ready` from Raft, and respond to the ReadIndex requests that it confirms.
+//! 6. Send the leader's messages. They need not wait for the local sync, so the followers write in parallel
+//!    with the leader. Raft counts the leader's own copy only once it is persisted.
+//! 7. Write the snapshot, the entries and the hard state, and sync them or request a sync job. Votes and
+//!    acknowledgements are sent only after that sync, possibly after this turn has ended (see `persist`).
+//! 8. Apply the committed entries, which completes appends and releases reads (see `apply`).
+//!
+//! These steps repeat while Raft has another `Ready`, up to `READIES_PER_TURN_MAX` times. The turn then
+//! completes the appends that have reached their `acks` level, hibernates if that is due, and announces a
+//! changed ISR. The `Hibernate` message follows the turn's Raft messages, which would otherwise wake the
+//! followers again.
+//!
+//! A *tick* advances Raft's timers and expires deadlines. Any `Ready` that results from it is processed in
+//! the next turn.
 
 use chronik_log::{LogError, SyncBatch, SyncDone};
 use chronik_mutants::{Mutant, is_injected};
@@ -18,11 +37,11 @@ use crate::limits;
 use crate::shared::{Environment, Shared};
 
 impl Replica {
-    /// Handles everything that came in since the last turn.
+    /// Runs one turn, in the order that the module documentation describes.
     pub(crate) fn turn(&mut self, shared: &mut Shared) {
         self.thaw_isr(&shared.env);
         self.drain_readies(shared);
-        // What came last may have asked the log and left no ready.
+        // Raft's last log read may have failed without producing a `Ready`, so check once more.
         let readable = !self.stop_if_unreadable(shared);
         if readable && !self.member.is_stopped() && !self.readies.is_stalled() {
             self.complete_ready_appends();
@@ -32,7 +51,7 @@ impl Replica {
         }
     }
 
-    /// One tick of an awake replica.
+    /// Advances the timers of an awake replica by one tick.
     pub(crate) fn tick(&mut self, shared: &mut Shared) {
         if self.member.is_stopped() {
             return;
@@ -41,9 +60,10 @@ impl Replica {
         if self.readies.is_stalled() || self.member.storage().has_postponed_read() {
             self.member.mark_dirty(&mut shared.queues);
         }
-        // Raft stands still until the disk takes the ready; only deadlines go on.
+        // Raft is paused until the stalled `Ready` is written. Only the deadlines below continue to expire.
         if !self.readies.is_stalled() {
-            // A vote that waits for its sync has not left yet, so nobody is late with an answer.
+            // Without a leader, pause the election timer during a sync. A vote or vote request that waits for
+            // the sync has not been sent yet, so no response is overdue.
             if self.member.leader().is_some() || self.readies.is_idle() {
                 self.member.tick_raft(&shared.env, &mut shared.queues);
             }
@@ -69,7 +89,8 @@ impl Replica {
         }
     }
 
-    /// The in-sync set learns the time again, once it is known to be fresh: a sleeping host is not told the time.
+    /// Restarts the ISR's lag timers after hibernation. This happens in a turn or tick, not on waking,
+    /// because the host's time is not updated while all its replicas hibernate.
     fn thaw_isr(&mut self, env: &Environment) {
         if !self.member.hibernation.is_hibernating() {
             self.followers.isr.resume(env.now_ms);
@@ -95,7 +116,7 @@ impl Replica {
             }
             self.handle_ready(shared);
             if self.member.storage().has_postponed_read() {
-                // The next tick tries again.
+                // Entries are temporarily unreadable. The next tick schedules a retry.
                 return;
             }
         }
@@ -104,21 +125,24 @@ impl Replica {
         }
     }
 
-    /// Stops if raft asked the log for something that it could not read: what raft says now may rest on it.
+    /// Stops the replica if one of Raft's log reads has failed, because Raft's output may be based on that
+    /// read. Returns whether a read has failed.
     fn stop_if_unreadable(&mut self, shared: &mut Shared) -> bool {
         let Some(error) = self.member.storage().fault() else { return false };
         self.stop_on_log_error("log read failed", &error, shared);
         true
     }
 
-    /// Tries a ready again that the full disk did not take. `false` while raft stands still.
+    /// Retries the `Ready` that could not be written, if there is one. Returns false if Raft is still paused
+    /// or the retry stopped the replica.
     fn retry_stalled(&mut self, shared: &mut Shared) -> bool {
         let Some(ready) = self.readies.take_stalled() else { return true };
         self.persist_and_apply(ready, shared);
         !self.readies.is_stalled() && !self.member.is_stopped()
     }
 
-    /// Proposes what waits, within the bounds of a ready: batches, control entries, one change of members.
+    /// Proposes the queued batches up to the limits per `Ready`, the pending control entries and at most one
+    /// membership change.
     fn propose(&mut self, shared: &mut Shared) {
         let lag_max_ms = self.settings.replica_lag_max_ms;
         let change = self.reassignment.take_next_step(
@@ -151,7 +175,8 @@ impl Replica {
         let context = ProposalContext { member, state, isr_size, required, env: &shared.env };
         let mut prepared = appends.prepare_proposals(&context);
         let mut entries = std::mem::take(&mut prepared.entries);
-        // Even on a full disk: the reserve is for entries like this one, and a move of the log start frees space.
+        // Control entries are proposed even if the disk is full: they may use the reserve, and moving the log
+        // start offset frees space.
         controls.take_into(&mut entries, member.last_index());
         entries.extend(change.map(members::change_to_entry));
         if !entries.is_empty() {
@@ -181,7 +206,8 @@ impl Replica {
         self.persist_and_apply(ready, shared);
     }
 
-    /// Persists a ready and finishes it, or keeps it while the disk is full.
+    /// Writes a `Ready`, starts its sync and applies its committed entries. If the disk is full, keeps the
+    /// `Ready` for a retry instead.
     fn persist_and_apply(&mut self, mut ready: Ready, shared: &mut Shared) {
         let mut written = self.write_ready(&ready, shared);
         if written.as_ref().is_err_and(|error| {
@@ -212,7 +238,7 @@ impl Replica {
         }
     }
 
-    /// Writes a ready's snapshot, entries and hard state, in this order.
+    /// Writes the snapshot, the entries and the hard state of a `Ready`, in this order.
     fn write_ready(&mut self, ready: &Ready, shared: &mut Shared) -> Result<(), LogError> {
         if !ready.snapshot().is_empty() {
             self.install_snapshot(ready.snapshot(), shared)?;
@@ -220,12 +246,12 @@ impl Replica {
         persist::write_entries_and_state(ready, &mut self.member, &shared.env, &mut shared.outbox)
     }
 
-    /// The host builds a sync job: this replica's part, if it has one.
+    /// Returns this replica's part of the host's next sync job, if it has anything to sync.
     pub(crate) fn take_sync(&mut self) -> Option<SyncBatch> {
         if self.member.is_stopped() { None } else { self.readies.take_sync(&mut self.member) }
     }
 
-    /// The sync in flight ended.
+    /// Handles the result of the sync in flight. A failed sync stops the replica and is never retried.
     pub(crate) fn on_synced(&mut self, result: Result<SyncDone, LogError>, shared: &mut Shared) {
         if self.member.is_stopped() {
             return;

@@ -15,25 +15,28 @@ use crate::ids::IdGenerator;
 use crate::limits;
 use crate::snapshot_transfer::TransferBudget;
 
-/// What the disk said of its room. Asked for every append it would answer more often than it writes.
+/// A cached measurement of the free disk space. Without it, the disk would be queried for every append, more
+/// often than it is written to.
 #[derive(Clone, Copy, Debug, Default)]
 struct CachedFreeSpace {
-    /// Free bytes beyond those that others on the same disk may take meanwhile.
+    /// The measured free bytes, minus a safety margin for other writers and the bytes granted since the
+    /// measurement.
     usable_bytes: u64,
     until_ms: u64,
 }
 
-/// The surroundings of a host's replicas. A shared reference is enough to count, draw ids and reserve memory, but
-/// cannot send a message or schedule work.
+/// The environment of a host's replicas. A shared reference is enough to increment counters, generate ids and
+/// reserve memory, but cannot send a message or schedule work.
 pub(crate) struct Environment {
     pub(crate) config: HostConfig,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) counters: Arc<ReplicaCounters>,
     pub(crate) logger: slog::Logger,
     pub(crate) now_ms: u64,
-    /// What this node's promises are worth.
+    /// Whether this node's votes and acknowledgements count toward a quorum.
     pub(crate) voter_status: VoterStatus,
-    /// The cluster level, as far as this node has stored it. It gates new messages, entries and files.
+    /// The cluster level that this node has stored. It determines which message, entry and file formats may
+    /// be used.
     pub(crate) level: Level,
     /// Whether the disk was rolled back, so that replicas open with their votes suspended.
     pub(crate) is_suspended: bool,
@@ -44,12 +47,11 @@ pub(crate) struct Environment {
     pub(crate) snapshots_out: TransferBudget,
     /// Memory for snapshots that are being received in chunks.
     pub(crate) snapshots_in: TransferBudget,
-    /// No log line about a limit before this time.
+    /// The earliest time for the next log line about a limit.
     next_limit_log_ms: Cell<u64>,
-    /// How full the disk is.
     pub(crate) disk_space: DiskSpaceMonitor,
     free_space: Cell<CachedFreeSpace>,
-    /// No log line about a write that waits before this time.
+    /// The earliest time for the next log line about a stalled write.
     next_stall_log_ms: u64,
 }
 
@@ -82,12 +84,13 @@ impl Environment {
         }
     }
 
-    /// Time never runs backwards here, whatever the I/O layer says.
+    /// Updates the current time. An earlier time is ignored, so the clock is monotonic.
     pub(crate) fn advance_clock(&mut self, now_ms: u64) {
         self.now_ms = self.now_ms.max(now_ms);
     }
 
-    /// Whether the disk has room for `bytes` beside a reserve kept for raft's own records.
+    /// Whether the disk has space for `bytes` while leaving `reserve_bytes` free. While there is plenty of
+    /// space, this uses a cached measurement and deducts `bytes` from it.
     pub(crate) fn has_free_space(&self, bytes: usize, reserve_bytes: u64) -> bool {
         let required_bytes = reserve_bytes.saturating_add(bytes as u64);
         let cached = self.free_space.get();
@@ -96,7 +99,7 @@ impl Environment {
                 .set(CachedFreeSpace { usable_bytes: cached.usable_bytes - bytes as u64, ..cached });
             return true;
         }
-        // A disk that cannot be asked is left to the write, which names the real error.
+        // If the disk cannot be queried, allow the write, which reports the real error.
         let Some(free_bytes) = self.disk.available_bytes().ok().flatten() else { return true };
         let usable_bytes = free_bytes.saturating_sub(limits::FREE_SPACE_CACHE_MARGIN_BYTES);
         self.free_space
@@ -104,7 +107,8 @@ impl Environment {
         free_bytes >= required_bytes
     }
 
-    /// Thousands of replicas may wait for the disk, and try again with every tick.
+    /// Whether to log now that a write is stalled. The message is rate-limited, because thousands of replicas
+    /// may retry their writes on every tick.
     pub(crate) fn should_log_stall(&mut self) -> bool {
         let is_due = self.now_ms >= self.next_stall_log_ms;
         if is_due {
@@ -113,7 +117,8 @@ impl Environment {
         is_due
     }
 
-    /// Whether to log that a limit was reached. Clients and Raft retry, so the same limit is reached many times.
+    /// Whether to log now that a limit was reached. The message is rate-limited, because clients and Raft
+    /// retry and reach the same limit many times.
     pub(crate) fn should_log_limit(&self) -> bool {
         let is_due = self.now_ms >= self.next_limit_log_ms.get();
         if is_due {

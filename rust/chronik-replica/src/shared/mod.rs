@@ -22,8 +22,8 @@ pub(crate) use outbox::Outbox;
 pub use outbox::{DiskActivity, LeaderChange};
 pub(crate) use work_queues::WorkQueues;
 
-/// All three together, for the host and for those methods of [`Replica`](crate::Replica) that need all of them. The
-/// parts of a replica never receive it.
+/// The environment, outbox and work queues together, for the host and for those methods of
+/// [`Replica`](crate::Replica) that need all three. The components of a replica never receive it.
 pub(crate) struct Shared {
     pub(crate) env: Environment,
     pub(crate) outbox: Outbox,
@@ -45,19 +45,19 @@ impl Shared {
         }
     }
 
-    /// Whether a turn has something to do.
+    /// Whether a replica is dirty or a message is waiting to be sent.
     pub(crate) fn needs_turn(&self) -> bool {
         !self.queues.dirty.is_empty() || self.outbox.has_messages()
     }
 
-    /// The turn is over: takes its messages and wakes the I/O layer again if work is left.
+    /// Ends a turn and returns its outgoing messages. Wakes the I/O layer again if work is left.
     pub(crate) fn end_turn(&mut self) -> Vec<(NodeId, PartitionKey, ReplicaMessage)> {
         let messages = self.outbox.take_messages();
         self.queues.end_turn();
         messages
     }
 
-    /// A replica is gone.
+    /// Drops the queued work and the pending reports of a removed replica.
     pub(crate) fn forget(&mut self, key: PartitionKey) {
         self.queues.forget(key);
         self.outbox.forget(key);

@@ -1,4 +1,4 @@
-//! What the replicas of a host produce for others: messages to peers, and reports that the broker collects after a turn.
+//! The output of a host's replicas: messages to peers, and reports that the broker collects after a turn.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,20 +9,20 @@ use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
 use super::turn_signal::TurnSignal;
 use crate::message::ReplicaMessage;
 
-/// News about who leads a partition, for the cluster's metadata.
+/// A change of a partition's leader or ISR, which the broker publishes in the cluster's metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderChange {
-    /// The partition.
     pub key: PartitionKey,
-    /// This node if it leads and its term is confirmed; else the leader known here, if any.
+    /// This node if it leads and has applied an entry of its own term; otherwise the leader that it knows, if
+    /// any.
     pub leader: Option<NodeId>,
-    /// The confirmed leader epoch.
+    /// The term of the last applied entry.
     pub epoch: LeaderEpoch,
-    /// Members in sync, sorted; empty unless this node leads.
+    /// The ISR, sorted; empty unless this node leads.
     pub isr: Vec<NodeId>,
 }
 
-/// What the replicas of a host have done to its disk, or found out about it.
+/// What the replicas of a host report about its disk, for the detection of rollbacks.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DiskActivity {
     /// A replica wrote entries.
@@ -35,9 +35,9 @@ pub struct DiskActivity {
 pub(crate) struct Outbox {
     messages: Vec<(NodeId, PartitionKey, ReplicaMessage)>,
     leader_changes: BTreeMap<PartitionKey, LeaderChange>,
-    /// Groups led here that have reached their target a short while ago.
+    /// The groups led here that have reached their target membership.
     pub(crate) completed_reassignments: BTreeSet<PartitionKey>,
-    /// Replicas that have stopped because their data is damaged, until the I/O layer is told.
+    /// The replicas that have stopped because their data is corrupt or has diverged.
     pub(crate) corrupt_replicas: Vec<PartitionKey>,
     pub(crate) disk_activity: DiskActivity,
     signal: Arc<TurnSignal>,
@@ -55,8 +55,9 @@ impl Outbox {
         }
     }
 
-    /// A message leaves with the next turn's output. A message above this node's level is dropped: it can only be a
-    /// response to a peer that stored the new level a moment earlier, and that peer retries.
+    /// Queues a message for the output of the current or next turn. A message that requires a higher cluster
+    /// level than this node's is dropped: it can only be a response to a peer that stored the new level
+    /// slightly earlier, and that peer retries.
     // Inlined because a message is large, and a call copies it twice.
     #[inline]
     pub(crate) fn send(&mut self, to: NodeId, key: PartitionKey, message: ReplicaMessage, level: Level) {
@@ -76,7 +77,7 @@ impl Outbox {
         std::mem::take(&mut self.messages)
     }
 
-    /// Notes the newest leadership of a partition, replacing an older note.
+    /// Records a leader change. It replaces an uncollected one for the same partition.
     pub(crate) fn record_leader_change(&mut self, change: LeaderChange) {
         self.leader_changes.insert(change.key, change);
     }
@@ -88,7 +89,6 @@ impl Outbox {
             && self.corrupt_replicas.is_empty())
     }
 
-    /// Takes the notes.
     pub(crate) fn take_leader_changes(&mut self) -> Vec<LeaderChange> {
         std::iter::from_fn(|| self.leader_changes.pop_first()).map(|(_, change)| change).collect()
     }

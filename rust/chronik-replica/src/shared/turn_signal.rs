@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Calls `wake` at most once between two turns. The outbox and the work queues both hold it.
+/// Calls `wake` at most once between two turns. The outbox and the work queues share it.
 pub(super) struct TurnSignal {
     wake: Arc<dyn Fn() + Send + Sync>,
     /// Atomic only so that a host can move to another thread. It is never accessed concurrently.

@@ -1,4 +1,4 @@
-//! Which replicas of a host wait for a turn, a tick, a sync or a background task.
+//! Tracks which replicas of a host are waiting for a turn, a tick, a sync or a background task.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,25 +15,26 @@ use crate::new_members::NewMemberSlots;
 
 /// The work that replicas have requested from their host.
 pub(crate) struct WorkQueues {
-    /// Replicas with something to do in the next turn.
+    /// The replicas that have work for the next turn.
     pub(crate) dirty: DirtyReplicas,
-    /// Replicas that want ticks.
+    /// The replicas that need ticks.
     pub(crate) awake: AwakeReplicas,
-    /// When the last ticks came, as many as make an election timeout; none while everybody sleeps.
+    /// The times of the most recent ticks, at most one election timeout's worth. Cleared when no replica is
+    /// awake.
     recent_ticks_ms: VecDeque<u64>,
-    /// Groups led here with a new member that catches up.
+    /// The slots of the new members that are catching up with groups led here.
     pub(crate) new_member_slots: NewMemberSlots,
-    /// Followers that are sent entries from the disk.
+    /// The slots of the followers that are sent entries from disk.
     pub(crate) catch_up: CatchUp,
-    /// Replicas whose logs hold bytes that were not handed to a sync yet.
+    /// The replicas whose logs have writes that no sync job covers yet.
     pub(crate) unsynced: BTreeSet<PartitionKey>,
-    /// Replicas with snapshots to store, or files of dropped segments to remove.
+    /// The replicas that have a snapshot to store or old segment files to delete.
     pub(crate) snapshotting: BTreeSet<PartitionKey>,
-    /// Replicas whose plan to compact is not carried out.
+    /// The replicas that have not executed their current compaction plan.
     pub(crate) uncompacted: BTreeSet<PartitionKey>,
-    /// Replicas with segments that something may have to be done about.
+    /// The replicas that may have closed segments to index or verify.
     pub(crate) closed_segments: BTreeSet<PartitionKey>,
-    /// Those of them with nothing to do but a check, which waits for all others.
+    /// The replicas whose only remaining segment work is verification, which has the lowest priority.
     pub(crate) unverified_segments: BTreeSet<PartitionKey>,
     signal: Arc<TurnSignal>,
 }
@@ -55,7 +56,7 @@ impl WorkQueues {
         }
     }
 
-    /// A tick came.
+    /// Records the time of a tick.
     pub(crate) fn record_tick(&mut self, env: &Environment) {
         if self.recent_ticks_ms.len() >= env.config.election_ticks {
             self.recent_ticks_ms.pop_front();
@@ -63,8 +64,8 @@ impl WorkQueues {
         self.recent_ticks_ms.push_back(env.now_ms);
     }
 
-    /// A replica wants no ticks any more. The last one takes the memory of them along: the next will come after a
-    /// pause.
+    /// Stops the ticks of a replica. If it was the last one awake, the recorded tick times are cleared,
+    /// because the pause before the next tick must not be mistaken for overload.
     pub(crate) fn stop_ticking(&mut self, key: PartitionKey) {
         self.awake.remove(key);
         if self.awake.is_empty() {
@@ -72,9 +73,9 @@ impl WorkQueues {
         }
     }
 
-    /// Silence of a member after which its leader doubts that it is there: an election timeout, as long as the ticks
-    /// of an idle group take at present. On a host with more to do than a tick has time for, heartbeats come late, and
-    /// nobody is to blame.
+    /// Returns the time without a response after which a leader treats a follower as unresponsive. This is
+    /// the time that one election timeout currently takes for an idle group. It exceeds the configured
+    /// timeout on an overloaded host, where heartbeats are sent late through no fault of the follower.
     pub(crate) fn unresponsive_timeout_ms(&self, env: &Environment) -> u64 {
         let configured_ms = env.config.election_timeout_ms();
         let first_ms = self.recent_ticks_ms.front().copied().unwrap_or(env.now_ms);
@@ -83,13 +84,13 @@ impl WorkQueues {
         idle_ms.clamp(configured_ms, limits::UNRESPONSIVE_TIMEOUT_FACTOR_MAX * configured_ms)
     }
 
-    /// The replica gets a place in the next turn.
+    /// Schedules the replica for a turn.
     pub(crate) fn mark_dirty(&mut self, key: PartitionKey) {
         self.dirty.insert(key);
         self.signal.request_turn();
     }
 
-    /// A replica has stopped: nobody works for it any more.
+    /// Cancels the ticks, syncs, slots and background tasks of a stopped replica.
     pub(crate) fn cancel_work(&mut self, key: PartitionKey) {
         self.stop_ticking(key);
         self.unsynced.remove(&key);

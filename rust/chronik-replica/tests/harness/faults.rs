@@ -1,11 +1,12 @@
-//! Faults of all kinds for a partition on three nodes, drawn from the world's seed.
+//! Random network, clock and crash faults for one partition on three nodes, drawn from the world's seed.
 
 use chronik_log::UnsyncedPolicy;
 use chronik_wire::types::{NodeId, Offset};
 
 use super::{KEY, World};
 
-/// What was broken is mended, and something else breaks.
+/// Ends the previous fault and draws new rates of message loss, delay and duplication. Then usually injects
+/// another fault, a leadership transfer or a move of the log start.
 pub fn inject_random(world: &mut World) {
     world.drop_percent = [0, 0, 5, 30][world.random(4) as usize];
     world.delay_percent = [0, 0, 10, 40][world.random(4) as usize];
@@ -59,7 +60,7 @@ pub fn inject_random(world: &mut World) {
     }
 }
 
-/// Everything works again, and everybody is told so.
+/// Ends all faults, restarts the nodes that are down, and notifies every node that its peers are up.
 pub fn heal(world: &mut World) {
     (world.drop_percent, world.delay_percent, world.duplicate_percent) = (0, 0, 0);
     world.heal_network();

@@ -1,7 +1,11 @@
-//! A deterministic little world for tests: hosts, a network moved by hand, disks that forget unsynced bytes.
+//! A deterministic test harness: a [`World`] of hosts with in-memory disks, connected by a network that the
+//! test controls.
 //!
-//! Nothing here sleeps or looks at a clock. Time is a number that `tick` advances; messages move when `settle` or
-//! `tick` says so, each through the codec, so that what tests see is what a wire would carry.
+//! The harness never sleeps or reads a real clock. Simulated time advances with `tick`, and messages are
+//! delivered by `settle`, which `tick` also calls. Every message is encoded and decoded on delivery, so tests
+//! see exactly what the wire format carries. A simulated power failure can discard a disk's unsynced bytes.
+//!
+//! Nodes are numbered from 1. Methods without a partition argument work on the partition [`KEY`].
 #![allow(
     clippy::unwrap_used,
     dead_code,
@@ -21,7 +25,7 @@ use chronik_wire::batch::{BatchBuilder, BatchHeader, EndTransaction};
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
 pub const KEY: PartitionKey = PartitionKey::new(TopicId(77), PartitionIndex(0));
-/// A deadline no test reaches.
+/// A deadline that no test reaches.
 pub const NO_DEADLINE: u64 = u64::MAX / 2;
 const TURNS_MAX: usize = 100_000;
 
@@ -29,29 +33,34 @@ pub fn key(partition: i32) -> PartitionKey {
     PartitionKey::new(TopicId(77), PartitionIndex(partition))
 }
 
+/// One simulated node. All state except `host` and its background work survives a restart.
 pub struct Node {
+    /// `None` while the node is down.
     pub host: Option<Host>,
     pub disk: MemDisk,
     pub config: HostConfig,
     pub counters: Arc<ReplicaCounters>,
+    /// The partitions whose replicas are opened when the node starts.
     pub partitions: BTreeMap<PartitionKey, TopicSettings>,
-    /// Which member it is of a group that it does not belong to from the beginning.
+    /// The node's member generation in each group that it joined later. Initial members have no entry.
     pub generations: BTreeMap<PartitionKey, u32>,
-    /// Who shall belong to its groups.
+    /// The target membership of each group, which is set again when the replica is reopened.
     pub targets: BTreeMap<PartitionKey, Vec<TargetMember>>,
+    /// While set, the node gets no ticks, turns or background work, and messages to it are lost.
     pub frozen: bool,
-    /// What its disk is worth.
+    /// Whether the node's votes and acknowledgements count toward a quorum. Applied when the node starts.
     pub voter_status: VoterStatus,
-    /// Sync jobs run only when told.
+    /// While set, the node's sync jobs do not run.
     pub hold_syncs: bool,
     sync_job: Option<SyncJob>,
-    /// Compactions run only when told.
+    /// While set, long log tasks (compactions, index files and checks) do not run.
     pub hold_compactions: bool,
-    /// The same for snapshots and removals.
+    /// While set, short log tasks (snapshots and segment removals) do not run.
     pub hold_snapshots: bool,
     log_tasks: BTreeMap<LogTaskKind, LogTask>,
 }
 
+/// A message in transit, with its sender, recipient and partition.
 #[derive(Clone, Debug)]
 pub struct Envelope {
     pub from: NodeId,
@@ -60,7 +69,7 @@ pub struct Envelope {
     pub message: ReplicaMessage,
 }
 
-/// What became of a message.
+/// What the network did with a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
     Delivered,
@@ -70,32 +79,36 @@ pub enum Delivery {
 
 pub type MessageFilter = Box<dyn Fn(&Envelope) -> bool>;
 
+/// A simulated cluster: its nodes, the network between them and the clock.
 pub struct World {
     pub now_ms: u64,
     pub nodes: BTreeMap<NodeId, Node>,
+    /// The links, as `(from, to)`, that drop every message.
     pub cuts: BTreeSet<(NodeId, NodeId)>,
-    /// Messages kept back by `hold`, in order.
+    /// The messages that matched `hold`, in the order in which they were sent.
     pub held: Vec<Envelope>,
+    /// Messages that match this filter go to `held` instead of being delivered.
     pub hold: Option<MessageFilter>,
-    /// Nodes that handle messages but get no ticks, as if their timers hung.
+    /// Nodes that handle messages but get no ticks, as if their timers had stalled.
     pub no_ticks: BTreeSet<NodeId>,
-    /// Messages on a detour, with their time of arrival.
+    /// Randomly delayed messages, each with its delivery time in milliseconds.
     delayed: Vec<(u64, Envelope)>,
     pub delay_percent: u64,
     pub drop_percent: u64,
     pub duplicate_percent: u64,
     pub log_config: Arc<LogConfig>,
-    /// How many of the nodes, from the first on, groups begin with.
+    /// New groups have nodes 1 to `initial_members` as their initial voters.
     pub initial_members: usize,
     pub delivered: u64,
-    /// Every message and its fate, if somebody wants to tell the story.
+    /// If set, records each message that is delivered, held, or lost to a cut link or an unavailable node.
+    /// Random drops are not recorded.
     pub journal: Option<Vec<(Delivery, Envelope)>>,
     random_state: u64,
     queue: VecDeque<Envelope>,
 }
 
 impl World {
-    /// Nodes 1 to `count` with test timing.
+    /// Starts nodes 1 to `count` with the timeouts of `HostConfig::for_test`.
     pub fn new(count: i32) -> World {
         World::with_config(count, |config| config)
     }
@@ -148,7 +161,7 @@ impl World {
         world
     }
 
-    /// Three nodes with one partition, led by node 1.
+    /// Returns a cluster of three nodes with one partition, led by node 1.
     pub fn with_leader() -> World {
         let mut world = World::new(3);
         world.create_all(KEY, TopicSettings::default());
@@ -243,9 +256,10 @@ impl World {
         }
     }
 
-    // ---- members
+    // ---- membership
 
-    /// The node gets a replica that is a new member, if it has not got that one.
+    /// Gives the node an empty replica as a new member with this generation, and deletes the previous
+    /// replica. Does nothing if the node already has that generation.
     pub fn create_member(&mut self, node: i32, generation: u32) {
         if self.node(node).generations.get(&KEY) == Some(&generation) {
             return;
@@ -259,7 +273,8 @@ impl World {
         }
     }
 
-    /// Everybody hears who shall belong to the group: (node, generation).
+    /// Sets the group's target voters, given as `(node, generation)`, on every node, and lets the cluster
+    /// settle.
     pub fn set_target(&mut self, members: &[(i32, u32)]) {
         for node in self.ids() {
             self.set_target_at(node.0, members);
@@ -267,7 +282,7 @@ impl World {
         self.settle();
     }
 
-    /// One node hears who shall belong to the group.
+    /// Sets the group's target voters on one node.
     pub fn set_target_at(&mut self, node: i32, members: &[(i32, u32)]) {
         let to_voter = |(node, generation): &(i32, u32)| TargetMember {
             id: MemberId { node: NodeId(*node), generation: *generation },
@@ -281,7 +296,7 @@ impl World {
         }
     }
 
-    /// The node no longer belongs to the group: its replica goes with its data.
+    /// Deletes the node's replica and its data, as after its removal from the group.
     pub fn drop_replica(&mut self, node: i32) {
         self.node(node).partitions.remove(&KEY);
         self.node(node).generations.remove(&KEY);
@@ -290,18 +305,19 @@ impl World {
         }
     }
 
-    /// Whether the group's leader says that it consists of who is wanted.
+    /// Whether the group has a leader that reports that the target membership is reached.
     pub fn has_reached_target(&self) -> bool {
         let leader = self.confirmed_leader(KEY).and_then(|leader| self.nodes[&leader].host.as_ref());
         leader.and_then(|host| host.replica(KEY)).is_some_and(Replica::has_reached_target)
     }
 
-    /// The voters as a node has applied them.
+    /// Returns the voters of the membership that `node` has applied.
     pub fn voters(&self, node: i32) -> Vec<i32> {
         let host = self.nodes[&NodeId(node)].host.as_ref().unwrap();
         host.replica(KEY).unwrap().membership().voters.iter().map(|voter| voter.node.0).collect()
     }
 
+    /// Opens a replica of the partition on every node and lets the cluster settle.
     pub fn create_all(&mut self, key: PartitionKey, settings: TopicSettings) {
         for id in self.ids() {
             self.open_replica(id, key, settings.clone());
@@ -311,6 +327,7 @@ impl World {
 
     // ---- faults
 
+    /// Drops all further messages from `from` to `to`. The opposite direction is not affected.
     pub fn cut(&mut self, from: i32, to: i32) {
         self.cuts.insert((NodeId(from), NodeId(to)));
     }
@@ -322,11 +339,12 @@ impl World {
         }
     }
 
+    /// Restores all links that `cut` or `isolate` has cut.
     pub fn heal_network(&mut self) {
         self.cuts.clear();
     }
 
-    /// The node is gone with what its disk had not synced.
+    /// Simulates a power failure of the node. `policy` decides what happens to its unsynced bytes.
     pub fn crash(&mut self, node: i32, policy: UnsyncedPolicy) {
         let node = self.node(node);
         node.host = None;
@@ -335,7 +353,8 @@ impl World {
         node.disk.crash(policy);
     }
 
-    /// The process ends; what it gave to the operating system is there, and not on the disk for that.
+    /// Kills the node's process. Its writes survive in the OS page cache, but unsynced ones are still not
+    /// durable.
     pub fn kill(&mut self, node: i32) {
         let node = self.node(node);
         node.host = None;
@@ -344,7 +363,7 @@ impl World {
         node.disk.kill();
     }
 
-    /// The node starts again on an empty disk.
+    /// Crashes the node and restarts it on an empty disk.
     pub fn restart_wiped(&mut self, node: i32, voter_status: VoterStatus) {
         self.crash(node, UnsyncedPolicy::Drop);
         self.node(node).disk = MemDisk::new();
@@ -356,6 +375,8 @@ impl World {
         self.start(NodeId(node));
     }
 
+    /// Notifies the other running nodes that `node` is down. If `certain`, they may hold elections without
+    /// waiting for a timeout.
     pub fn notify_peer_down(&mut self, node: i32, certain: bool) {
         for other in self.ids().into_iter().filter(|other| other.0 != node) {
             if let Some(host) = self.nodes.get_mut(&other).and_then(|node| node.host.as_mut()) {
@@ -374,7 +395,8 @@ impl World {
 
     // ---- time and messages
 
-    /// One turn of one node; its messages join the network.
+    /// Runs one turn of a node and sends its messages. Returns `false` if the node is down, frozen or has no
+    /// pending work.
     pub fn turn(&mut self, id: NodeId) -> bool {
         let now_ms = self.now_ms;
         let node = self.nodes.get_mut(&id).unwrap();
@@ -417,7 +439,7 @@ impl World {
         self.queue.push_back(envelope);
     }
 
-    /// Lets go of everything held.
+    /// Removes the `hold` filter, delivers all held messages and lets the cluster settle.
     pub fn release(&mut self) {
         self.hold = None;
         let held = std::mem::take(&mut self.held);
@@ -425,7 +447,8 @@ impl World {
         self.settle();
     }
 
-    /// Gives one message to its node, through the codec.
+    /// Encodes and decodes a message and passes it to its recipient, bypassing cut links and the `hold`
+    /// filter.
     pub fn deliver(&mut self, envelope: Envelope) {
         let chunks = envelope.message.encode();
         let encoded: Vec<u8> = chunks.iter().flat_map(|chunk| chunk.to_vec()).collect();
@@ -447,7 +470,8 @@ impl World {
         }
     }
 
-    /// Turns and deliveries until nothing moves.
+    /// Runs turns, syncs and log tasks, and delivers messages, until no work is left. The clock does not
+    /// advance.
     pub fn settle(&mut self) {
         for _ in 0..TURNS_MAX {
             let mut made_progress = false;
@@ -469,7 +493,7 @@ impl World {
         panic!("the cluster did not settle within the turn limit");
     }
 
-    /// One step of the node's task of that kind, if it has one to run.
+    /// Runs one step of the node's log task of this kind. Returns whether there was a step to run.
     fn run_log_task(&mut self, id: NodeId, kind: LogTaskKind) -> bool {
         const STEP_BYTES: u64 = 500;
         let node = self.nodes.get_mut(&id).unwrap();
@@ -496,13 +520,14 @@ impl World {
         true
     }
 
-    /// One tick everywhere, then rest.
+    /// Advances the clock by one tick and lets the cluster settle.
     pub fn tick(&mut self) {
         self.advance_clock();
         self.settle();
     }
 
-    /// One tick everywhere, and one turn: hosts that are so busy that a turn takes as long as a tick.
+    /// Advances the clock by one tick and runs only one turn per node. This simulates hosts so busy that a
+    /// turn takes a whole tick.
     pub fn busy_tick(&mut self) {
         self.advance_clock();
         for id in self.ids() {
@@ -540,7 +565,8 @@ impl World {
         }
     }
 
-    /// Ticks until `done`, within a bound far above what is right.
+    /// Ticks until `done` holds and returns the number of ticks. Panics after 1,000 ticks, far more than any
+    /// correct run needs.
     pub fn tick_until(&mut self, description: &str, done: impl Fn(&World) -> bool) -> usize {
         self.settle();
         for tick in 0..1_000 {
@@ -552,7 +578,8 @@ impl World {
         panic!("timed out waiting for condition: {description}");
     }
 
-    /// The node that leads and knows that its term is confirmed, in the highest term.
+    /// Returns the leader that has applied an entry of its own term. If several nodes claim that, returns the
+    /// one with the highest term.
     pub fn confirmed_leader(&self, key: PartitionKey) -> Option<NodeId> {
         let hosts = self.nodes.iter().filter_map(|(id, node)| Some((*id, node.host.as_ref()?)));
         let views = hosts.filter_map(|(id, host)| Some((id, host.view(key).ok()?)));
@@ -566,13 +593,13 @@ impl World {
         self.host(node).append(KEY, batch, Acks::All, NO_DEADLINE)
     }
 
-    /// Appends at `node` and waits for the answer.
+    /// Appends a batch at `node` with `acks=all` and waits for the result.
     pub fn produce(&mut self, node: i32, batch: BytesMut) -> Result<Appended, AppendError> {
         let mut response = self.append(node, batch);
         self.wait(&mut response)
     }
 
-    /// Like `append`, for a node that may be down.
+    /// Like `append`, but with a deadline. Returns `None` if the node is down.
     pub fn try_append(&mut self, node: i32, batch: BytesMut, deadline_ms: u64) -> Option<AppendReceiver> {
         Some(self.node(node).host.as_mut()?.append(KEY, batch, Acks::All, deadline_ms))
     }
@@ -585,12 +612,13 @@ impl World {
         self.host(node).enter_gate(KEY, NO_DEADLINE)
     }
 
-    /// Enters the gate at `node` and waits for the answer.
+    /// Enters the read gate at `node` and waits for the result.
     pub fn pass_gate(&mut self, node: i32) -> Result<GatePass, GateError> {
         let mut response = self.enter_gate(node);
         self.wait(&mut response)
     }
 
+    /// Ticks until the response arrives. Panics after 1,000 ticks.
     pub fn wait<T>(&mut self, response: &mut tokio::sync::oneshot::Receiver<T>) -> T {
         self.settle();
         for _ in 0..1_000 {
@@ -602,14 +630,14 @@ impl World {
         panic!("timed out waiting for a response");
     }
 
-    /// Ends a transaction at `node` and waits for the answer.
+    /// Appends a transaction marker at `node` and waits for the result.
     pub fn end_transaction(&mut self, node: i32, marker: EndMarker) -> Result<Appended, AppendError> {
         let mut response = self.host(node).append_marker(KEY, marker, NO_DEADLINE);
         self.wait(&mut response)
     }
 
-    /// What a consumer of committed records reads at `node`: up to the last stable offset, without the records of
-    /// aborted transactions, which it tells apart as clients do.
+    /// Returns the values that a `read_committed` consumer reads at `node`. They end at the last stable
+    /// offset, and the records of aborted transactions are filtered out as Kafka clients do it.
     pub fn committed_values(&mut self, node: i32) -> Vec<String> {
         let view = self.view(node);
         let (from, end) = (view.log_start, view.last_stable_offset);
@@ -632,7 +660,7 @@ impl World {
         values
     }
 
-    /// All values readable at `node`, in order.
+    /// Returns the values of all data records at `node` from the log start to the high watermark, in order.
     pub fn values(&mut self, node: i32) -> Vec<String> {
         let view = self.view(node);
         let from = view.log_start;
@@ -643,12 +671,13 @@ impl World {
 
 pub type GateReceiver = tokio::sync::oneshot::Receiver<Result<GatePass, GateError>>;
 
-/// False if the replica was not there.
+/// Closes the host's replica of [`KEY`] and deletes its directory. Returns `false` if there was no replica or
+/// the deletion failed.
 pub fn remove_with_data(host: &mut Host) -> bool {
     host.close_replica(KEY).is_some_and(|dir| host.disk().remove_dir(&dir).is_ok())
 }
 
-/// A batch of plain records.
+/// Builds a batch without a producer id, with one record per value.
 pub fn batch(values: &[&str]) -> BytesMut {
     let mut builder = BatchBuilder::new();
     for value in values {
@@ -657,19 +686,19 @@ pub fn batch(values: &[&str]) -> BytesMut {
     builder.build_mut().unwrap()
 }
 
-/// A batch of one record from an idempotent producer.
+/// Builds a batch of one record from an idempotent producer.
 pub fn idempotent_batch(producer: i64, epoch: i16, sequence: i32, value: &str) -> BytesMut {
     let builder = BatchBuilder::new().producer(producer, epoch, sequence);
     builder.record(1_000, None, Some(value.as_bytes())).build_mut().unwrap()
 }
 
-/// A batch of one record of a transaction.
+/// Builds a transactional batch of one record.
 pub fn transactional_batch(producer: i64, epoch: i16, sequence: i32, value: &str) -> BytesMut {
     let builder = BatchBuilder::new().producer(producer, epoch, sequence).transactional();
     builder.record(1_000, None, Some(value.as_bytes())).build_mut().unwrap()
 }
 
-/// The end of a transaction whose records have the same epoch, by coordinator 1.
+/// Returns a commit or abort marker with coordinator epoch 1 that does not bump the producer epoch.
 pub fn end_marker(producer: i64, epoch: i16, commit: bool) -> EndMarker {
     EndMarker { producer, epoch, commit, coordinator_epoch: 1, bumps_epoch: false, timestamp_ms: 2_000 }
 }
@@ -688,15 +717,17 @@ pub fn values_of(batch: &Bytes) -> Vec<String> {
     records.map(|record| String::from_utf8(record.unwrap().value.unwrap().to_vec()).unwrap()).collect()
 }
 
+/// Whether the response is still outstanding. Consumes the response if it has arrived.
 pub fn is_pending<T>(response: &mut tokio::sync::oneshot::Receiver<T>) -> bool {
     matches!(response.try_recv(), Err(tokio::sync::oneshot::error::TryRecvError::Empty))
 }
 
+/// Returns the expected result of appending a new batch at `base_offset`, with a log start offset of 0.
 pub fn ok(base_offset: i64) -> Result<Appended, AppendError> {
     Ok(Appended { base_offset: Offset(base_offset), log_start: Offset(0), duplicate: false })
 }
 
-/// Runs a scenario as it is and then with a bug planted, when it must fail.
+/// Asserts that a scenario passes normally and fails with the mutant (an injected bug) enabled.
 #[cfg(feature = "mutants")]
 pub fn assert_mutant_killed(mutant: chronik_mutants::Mutant, scenario: fn()) {
     scenario();

@@ -1,7 +1,9 @@
-//! Scripts with golden traces: a file of commands, each followed by what it makes happen.
+//! Parses and runs test scripts with golden traces. `tests/scripts/README.md` describes the commands and the
+//! trace format.
 //!
-//! A file is prose (lines that begin with `#`) and blocks. A block is commands, one a line, a line `----`, and the
-//! expected trace of all of them, up to an empty line. `UPDATE_SCRIPTS=1` writes the traces anew.
+//! A script consists of prose (lines that begin with `#`) and blocks. A block has one command per line, then
+//! a line `----`, and then the expected trace of those commands, up to an empty line. `UPDATE_SCRIPTS=1`
+//! regenerates the traces.
 
 mod runner;
 mod trace;
@@ -12,14 +14,14 @@ use std::path::Path;
 pub(crate) use runner::RunOptions;
 use runner::ScriptRunner;
 
-/// A piece of a script file.
+/// A section of a script file: a paragraph of prose, or a block of commands with its trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Section {
     Prose(String),
     Block { line: usize, commands: Vec<String>, trace: String },
 }
 
-/// A script file in memory.
+/// A parsed script file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Script {
     sections: Vec<Section>,
@@ -58,7 +60,7 @@ impl Script {
         Script { sections }
     }
 
-    /// The script with the traces that its commands leave now.
+    /// Runs the commands and returns a copy of the script with the traces that they produced.
     pub(crate) fn run(&self, options: RunOptions) -> Script {
         let mut runner = ScriptRunner::new(options);
         let run_section = |section: &Section| match section {
@@ -78,7 +80,8 @@ impl Script {
         self.sections.iter().map(text).collect::<Vec<_>>().join("\n")
     }
 
-    /// The first difference to what was played, for a person to read; `None` if there is none.
+    /// Describes the first section that differs from `actual`, as a line diff. Returns `None` if no section
+    /// differs.
     pub(crate) fn first_difference(&self, name: &str, actual: &Script) -> Option<String> {
         let pairs = self.sections.iter().zip(&actual.sections);
         let (expected, found) = pairs.into_iter().find(|(expected, found)| expected != found)?;
@@ -105,7 +108,8 @@ fn join_lines(lines: &[String]) -> String {
     lines.iter().map(|line| format!("{line}\n")).collect()
 }
 
-/// A line diff: the longest common subsequence stays, the rest goes (`-`) or comes (`+`).
+/// Computes a line diff from the longest common subsequence. Each line is marked as unchanged (a space),
+/// removed (`-`) or added (`+`).
 fn diff_lines<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
     let mut common = vec![vec![0_usize; new.len() + 1]; old.len() + 1];
     for (i, before) in old.iter().enumerate().rev() {

@@ -1,4 +1,5 @@
-//! The stage: a world of three nodes, requests that wait for their answers, and the commands that move both.
+//! Executes the commands of a script on a cluster of three nodes, and turns the resulting messages, responses
+//! and state changes into trace lines.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,17 +14,17 @@ use crate::harness::{
     Envelope, GateReceiver, KEY, NO_DEADLINE, World, batch, end_marker, transactional_batch, values_of,
 };
 
-/// Ticks after which what a script waits for will not come any more.
+/// The number of ticks after which an `until` command gives up.
 const TIMEOUT_TICKS: usize = 1_000;
 
-/// How a script is played.
+/// Options for running a script.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RunOptions {
-    /// With the read gate switched off, to see which scripts notice.
+    /// The mode of the read gate. Switching it off shows which scripts depend on it.
     pub(crate) gate: GateMode,
 }
 
-/// Readers that came together.
+/// The pending reads of one `start_reads` command.
 struct PendingReads {
     name: String,
     node: i32,
@@ -42,7 +43,7 @@ pub(super) struct ScriptRunner {
     states: BTreeMap<i32, NodeState>,
     readers: Vec<PendingReads>,
     appends: Vec<PendingAppend>,
-    /// How many groups of readers and how many appends there were.
+    /// The numbers of `start_reads` commands and of appends so far, which are used to name them in the trace.
     ask_count: usize,
     append_count: usize,
 }
@@ -61,7 +62,7 @@ impl ScriptRunner {
         }
     }
 
-    /// Carries out commands and tells what happened.
+    /// Executes the commands of one block and returns their trace.
     pub(super) fn run(&mut self, commands: &[String]) -> String {
         let mut lines = Vec::new();
         for command in commands {
@@ -80,7 +81,8 @@ impl ScriptRunner {
         collapse_duplicates(&lines)
     }
 
-    /// The lines a command has to say by itself; `None` if there is no such command.
+    /// Executes one command and returns its direct output. Returns `None` if the command is unknown or
+    /// malformed.
     fn run_command(&mut self, words: &[&str]) -> Option<Vec<String>> {
         let (name, rest) = words.split_first()?;
         let node = || rest.first()?.parse::<i32>().ok();
@@ -130,7 +132,8 @@ impl ScriptRunner {
 
     // ---- commands
 
-    /// `cluster [deferred-sync] [small-segments] [holding VALUE...]`: three nodes, led by the first.
+    /// `cluster [deferred-sync] [small-segments] [holding VALUE...]`: starts three nodes, led by node 1, and
+    /// produces the given values.
     fn start(&mut self, options: &[&str]) {
         let gate = self.options.gate;
         let sync = if options.contains(&"deferred-sync") { SyncMode::Deferred } else { SyncMode::Inline };
@@ -148,14 +151,15 @@ impl ScriptRunner {
         self.world.journal = Some(Vec::new());
     }
 
-    /// `append NODE VALUE...`, one record each; `filling COUNT` for batches of a kilobyte whose answers are not told.
+    /// `append NODE VALUE...`: appends one batch with one record per value. `append NODE filling COUNT`
+    /// produces `COUNT` batches of one kilobyte, which are left out of the trace.
     fn append(&mut self, node: i32, words: &[&str]) {
         if let ["filling", count] = words {
             let filler = "x".repeat(1_000);
             for _ in 0..count.parse::<usize>().unwrap() {
                 self.world.produce(node, batch(&[&filler])).unwrap();
             }
-            // Nobody wants to read of these.
+            // Discard the messages of the filler batches, which would clutter the trace.
             self.world.journal = Some(Vec::new());
             return;
         }
@@ -165,7 +169,7 @@ impl ScriptRunner {
         self.appends.push(PendingAppend { name, response });
     }
 
-    /// `write NODE PRODUCER SEQUENCE VALUE`: one record of a producer's transaction.
+    /// `write NODE PRODUCER SEQUENCE VALUE`: appends one record of a producer's transaction.
     fn append_transactional(&mut self, node: i32, producer: i64, sequence: i32, value: &str) {
         self.append_count += 1;
         let name = format!("append {}", self.append_count);
@@ -173,7 +177,7 @@ impl ScriptRunner {
         self.appends.push(PendingAppend { name, response });
     }
 
-    /// `end NODE PRODUCER commit|abort`: its coordinator ends the transaction.
+    /// `end NODE PRODUCER commit|abort`: appends the marker that ends the producer's transaction.
     fn end_transaction(&mut self, node: i32, producer: i64, commit: bool) {
         self.append_count += 1;
         let name = format!("append {}", self.append_count);
@@ -181,12 +185,13 @@ impl ScriptRunner {
         self.appends.push(PendingAppend { name, response });
     }
 
-    /// `show NODE`: what a reader of committed records sees there, who does not pass the gate.
+    /// `show NODE`: lists what a `read_committed` consumer would see at the node, bypassing the read gate.
     fn show(&mut self, node: i32) -> String {
         format!("committed at {node}: [{}]", self.world.committed_values(node).join(" "))
     }
 
-    /// `ask NODE [times=COUNT] [wait=MS] [unsettled]`: readers enter the gate.
+    /// `ask NODE [times=COUNT] [wait=MS] [unsettled]`: starts `COUNT` reads at the node's read gate, with a
+    /// timeout of `MS`.
     fn start_reads(&mut self, node: i32, options: &[&str]) {
         let option =
             |name: &str| options.iter().find_map(|word| word.strip_prefix(name)?.parse::<u64>().ok());
@@ -197,19 +202,20 @@ impl ScriptRunner {
         let name = format!("reader {}", self.ask_count);
         self.readers.push(PendingReads { name, node, gates });
         if options.contains(&"unsettled") {
-            // Its node takes its turn; the messages are under way.
+            // Run one turn, so that the node's messages are sent but not yet delivered.
             self.world.turn(NodeId(node));
         }
     }
 
-    /// `pause NODE MS`: so much time passes between two ticks of a node.
+    /// `pause NODE MS`: advances the clock by `MS` and then gives only this node one tick.
     fn pause(&mut self, node: i32, ms: u64) {
         self.world.now_ms += ms;
         let now_ms = self.world.now_ms;
         self.world.host(node).on_tick(now_ms);
     }
 
-    /// `until NODE leads`, `until NODE sleeps`, `until NODE has INDEX`.
+    /// `until NODE leads`, `until NODE sleeps`, `until NODE has INDEX`: ticks until the node is the confirmed
+    /// leader, hibernates or has applied the index.
     fn until(&mut self, words: &[&str]) -> Option<Vec<String>> {
         let node = NodeId(words.first()?.parse().ok()?);
         let index = words.get(2).and_then(|index| index.parse().ok()).map(Index);
@@ -232,7 +238,9 @@ impl ScriptRunner {
         Some(vec!["it never came true".to_owned()])
     }
 
-    /// `hold FROM TO appends|heartbeat-answers|barriers|answers`: such messages stay under way.
+    /// `hold FROM TO
+    /// appends|append-answers|heartbeat-answers|barriers|answers`: holds the messages of that kind on one link. `barriers` are ReadIndex requests, and `answers`
+    /// are ReadIndex responses.
     fn hold(&mut self, from: i32, to: i32, kind: &str) -> Option<()> {
         let raft = |envelope: &Envelope, message_type| match &envelope.message {
             ReplicaMessage::Raft(message) => message.get_msg_type() == message_type,
@@ -259,7 +267,7 @@ impl ScriptRunner {
         Some(())
     }
 
-    /// Delivers a copy of everything held; the originals stay under way.
+    /// `repeat`: delivers a copy of every held message. The originals stay held.
     fn repeat_held(&mut self) {
         for envelope in self.world.held.clone() {
             self.world.deliver(envelope);
@@ -278,7 +286,7 @@ impl ScriptRunner {
         names.iter().map(|name| Some(format!("{name} {}", map.get(*name)?))).collect()
     }
 
-    // ---- what came of it
+    // ---- results
 
     fn collect_responses(&mut self, lines: &mut Vec<String>) {
         let mut appends = std::mem::take(&mut self.appends);
@@ -322,7 +330,7 @@ impl ScriptRunner {
         self.readers = readers;
     }
 
-    /// What a reader that was let in reads: few values by name, many by their number.
+    /// Formats what a read sees at `node`: the values if all are short, and otherwise the number of records.
     fn format_values_at(&mut self, node: i32) -> String {
         let values = self.world.values(node);
         if values.iter().all(|value| value.len() < 20) {

@@ -1,4 +1,5 @@
-//! Messages and states in words. Ids that mean nothing to a reader get names in the order of their appearance.
+//! Formats messages and node states as trace lines. The wording must match the golden traces in
+//! `tests/scripts`.
 
 use std::fmt::Write;
 
@@ -9,7 +10,8 @@ use raft::eraftpb::{Message, MessageType};
 
 use crate::harness::{Delivery, Envelope, KEY, World};
 
-/// Names for ids.
+/// Formats messages. ReadIndex request ids and contexts are opaque, so it numbers them in the order of their
+/// first appearance. Traces call a ReadIndex request a "barrier".
 #[derive(Default)]
 pub(super) struct MessageFormatter {
     read_index_requests: Vec<(NodeId, u64)>,
@@ -25,7 +27,8 @@ impl MessageFormatter {
         format!("context {}", index_or_insert(&mut self.contexts, context) + 1)
     }
 
-    /// A message in words; `None` for the heartbeat of an idle leader and its answer.
+    /// Returns the trace line for a message, or `None` for periodic messages: checksums, and heartbeats and
+    /// heartbeat responses without a read context.
     pub(super) fn format_message(&mut self, delivery: Delivery, envelope: &Envelope) -> Option<String> {
         let text = match &envelope.message {
             ReplicaMessage::Raft(message) => self.format_raft_message(message)?,
@@ -53,7 +56,7 @@ impl MessageFormatter {
             ReplicaMessage::PrefixChunk { position, bytes } => {
                 format!("{} bytes of the log compacted up to {}", bytes.len(), position.up_to)
             }
-            // Periodic, like the heartbeats of an idle leader.
+            // Checksum messages are periodic, like the heartbeats of an idle leader, so they are omitted.
             ReplicaMessage::Checksum { .. } => return None,
             ReplicaMessage::ChecksumReply { index, result, .. } => format!("log up to {index}: {result:?}"),
             ReplicaMessage::Diverged { member } => format!("member {member} has diverged"),
@@ -81,7 +84,7 @@ impl MessageFormatter {
             MessageType::MsgAppendResponse if *reject => {
                 format!("rejects {index}, may match {}", message.reject_hint)
             }
-            // So raft tells a leader of an older term that it is deposed.
+            // raft-rs sends this response to notify a leader of an older term that it is deposed.
             MessageType::MsgAppendResponse if *index == 0 => "there is a newer term".to_owned(),
             MessageType::MsgAppendResponse => format!("has {index}"),
             MessageType::MsgHeartbeat if message.context.is_empty() => return None,
@@ -113,7 +116,7 @@ fn index_or_insert<T: PartialEq + Clone>(known: &mut Vec<T>, item: &T) -> usize 
     })
 }
 
-/// What a trace says about one node.
+/// The state of one node, as the text fragments that appear in a trace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct NodeState {
     role: String,
@@ -157,7 +160,8 @@ impl NodeState {
         }
     }
 
-    /// In words, as far as it differs from `before`.
+    /// Formats the parts of the state that differ from `before`. Returns `None` if there is nothing to
+    /// report.
     pub(super) fn format_changes(&self, before: &NodeState) -> Option<String> {
         let mut parts = Vec::new();
         if self.condition != before.condition {
@@ -176,7 +180,7 @@ impl NodeState {
     }
 }
 
-/// Equal lines become one with a count, where the first of them was.
+/// Joins the lines, replacing identical ones with a single line and a count at the position of the first.
 pub(super) fn collapse_duplicates(lines: &[String]) -> String {
     let mut seen: Vec<(&String, usize)> = Vec::new();
     for line in lines {

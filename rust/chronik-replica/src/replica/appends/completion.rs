@@ -1,5 +1,8 @@
-//! What each `acks` level waits for, and what is known when it fails. A commit is matched to its proposal by
-//! (index, term), never by index alone.
+//! Completes appends: with success when their `acks` level is reached, or with an error that tells the client
+//! whether the batch may be in the log.
+//!
+//! An applied entry is matched to its proposal by index and term. The index alone is not enough, because a
+//! later leader may have written a different entry there.
 
 use chronik_log::{Index, Term};
 use chronik_mutants::{Mutant, is_injected};
@@ -13,8 +16,11 @@ use crate::replica::raft_member::RaftMember;
 use crate::shared::Environment;
 
 impl Appends {
-    /// An entry was applied. Proposals of older terms at or above it can never be committed any more; the one at
-    /// its index and term was. `required`: how many members must hold what `acks=all` waits for.
+    /// Completes the proposals whose outcome the applied entry decides. The proposal with the entry's index
+    /// and term is committed. Every other proposal at or below that index, or from an older term, can no
+    /// longer be committed and fails.
+    ///
+    /// `required` is the number of replicas that must have persisted an `acks=all` batch.
     pub(in crate::replica) fn on_entry_applied(
         &mut self,
         (index, term): (Index, Term),
@@ -37,7 +43,8 @@ impl Appends {
         }
     }
 
-    /// A snapshot replaced the log up to `index`: the fate of the proposals below it is not known here.
+    /// Fails the proposals up to `index`, which an installed snapshot has replaced. They time out, because
+    /// the snapshot does not show whether they were committed.
     pub(in crate::replica) fn on_snapshot_applied(&mut self, index: Index, env: &Environment) {
         while self.in_flight.front().is_some_and(|first| first.index <= index) {
             if let Some(proposal) = self.pop_in_flight() {
@@ -60,7 +67,8 @@ impl Appends {
         env: &Environment,
     ) {
         let is_same_leadership = member.is_leader() && proposal.term == member.term();
-        // A deposed leader does not see who holds the entry, but a majority of the voters does.
+        // A deposed leader no longer tracks its followers, but a committed entry is on at least a majority of
+        // the voters.
         let majority = member.members().voters().len() / 2 + 1;
         let replica_count = if is_same_leadership { member.replica_count(proposal.index) } else { majority };
         let appended = Appended::at(proposal.base_offset, member);
@@ -80,7 +88,8 @@ impl Appends {
         }
     }
 
-    /// Answers what became true since the last look: persisted by this leader, held by enough members.
+    /// Completes the `acks=1` appends that this leader has persisted, and the committed `acks=all` appends
+    /// that are now on `required` replicas.
     pub(in crate::replica) fn complete_ready_appends(&mut self, required: usize, member: &RaftMember) {
         if !member.is_leader() {
             return;
@@ -106,8 +115,8 @@ impl Appends {
         }
     }
 
-    /// Answers the repetition of an applied batch. The original may still be held by too few members: then its
-    /// repetition waits for them too.
+    /// Completes the retry of a batch that is already applied. If the original is on fewer than `required`
+    /// replicas, an `acks=all` retry waits until it is on enough of them.
     pub(super) fn complete_applied_duplicate(
         &mut self,
         base_offset: Offset,
@@ -124,14 +133,16 @@ impl Appends {
                 let position = self.under_replicated.partition_point(|other| other.index <= index);
                 self.under_replicated.insert(position, proposal);
             }
-            // Records below the log start were held by enough members when there was a log to hold them.
+            // This includes an original below the log start offset, which counts as sufficiently replicated.
             None => waiter.complete(Ok(Appended::at(base_offset, member))),
         }
     }
 
-    /// Leadership is lost: what was not proposed failed for sure. What was waits for one election timeout, in which
-    /// a new leader usually tells its fate; a node that is cut off would never learn it, and its clients should ask
-    /// elsewhere soon.
+    /// Handles the loss of leadership. Queued appends fail immediately, because they never reached the log.
+    ///
+    /// Proposed appends wait for at most one more election timeout, in which the new leader usually commits
+    /// or replaces their entries. A node that is partitioned would never learn the outcome, and its clients
+    /// should retry elsewhere soon.
     pub(in crate::replica) fn end_leadership(
         &mut self,
         hint: Option<NodeId>,
@@ -153,12 +164,12 @@ impl Appends {
             self.earliest_deadline_ms = self.earliest_deadline_ms.min(waiter.deadline_ms);
         }
         for proposal in std::mem::take(&mut self.under_replicated) {
-            // Committed, and nobody tells this node any more who else holds it.
+            // The entry is committed, but this node no longer learns how many replicas have it.
             proposal.fail(&AppendError::NotEnoughReplicasAfterAppend, env);
         }
     }
 
-    /// Fails what was not proposed.
+    /// Fails all appends that have not been proposed yet.
     pub(in crate::replica) fn fail_queued(
         &mut self,
         error: &AppendError,
@@ -172,7 +183,8 @@ impl Appends {
         }
     }
 
-    /// The replica ends: nothing that was not proposed is appended, the rest stays unknown.
+    /// Fails all appends because the replica is stopping or being removed. Queued appends get `queued_error`.
+    /// Appends in flight time out, because their outcome is unknown.
     pub(in crate::replica) fn fail_all(
         &mut self,
         queued_error: &AppendError,
@@ -188,7 +200,8 @@ impl Appends {
         }
     }
 
-    /// Answers appends whose deadline passed, each by what is known of it.
+    /// Fails the appends whose deadline has passed. The error depends on whether the batch is still queued,
+    /// in flight, or committed on too few replicas.
     pub(in crate::replica) fn tick(&mut self, member: &RaftMember, env: &Environment) {
         let now_ms = env.now_ms;
         if now_ms < self.earliest_deadline_ms {
@@ -226,7 +239,7 @@ impl Appends {
 }
 
 impl Appended {
-    /// A batch that begins at this offset, as of now.
+    /// Returns the result for a batch that begins at `base_offset`, with the current log start offset.
     pub(super) fn at(base_offset: Offset, member: &RaftMember) -> Appended {
         Appended { base_offset, log_start: member.log().log_start(), duplicate: false }
     }
@@ -241,19 +254,20 @@ impl Proposal {
 }
 
 impl AppendWaiter {
-    /// Answers one append; a client that went away does not want it.
+    /// Sends the result to the caller. It is discarded if the caller no longer waits.
     pub(super) fn complete(self, outcome: Result<Appended, AppendError>) {
         let outcome = outcome.map(|appended| Appended { duplicate: self.duplicate, ..appended });
         let _ = self.sender.send(outcome);
     }
 
-    /// Answers a batch that was not appended when it came.
+    /// Completes the append with an error and counts it as failed.
     pub(super) fn reject(self, error: AppendError, env: &Environment) {
         env.counters.appends_failed.increment();
         self.complete(Err(error));
     }
 
-    /// Answers one that was taken and got no offset.
+    /// Rejects an append that had been accepted. Timeouts and under-replicated appends are also counted
+    /// separately.
     fn fail(self, error: AppendError, env: &Environment) {
         match error {
             AppendError::TimedOut => env.counters.appends_timed_out.increment(),

@@ -1,8 +1,14 @@
-//! Batches from request to answer: queued, placed in the log, and answered as their `acks` ask.
+//! The path of a record batch from the append request to its result.
 //!
-//! Owns: batches that wait to be proposed, proposals whose fate is open, and committed batches that too few members
-//! hold yet. Appends queue up and all that came in one turn are proposed together, so that they share a ready, a sync
-//! and a message per follower. [`propose`] judges each and gives it its offset; [`completion`] tells what became of it.
+//! An append passes through up to three queues:
+//!
+//! 1. `queued`: accepted, but not yet proposed to Raft. The appends that arrive between two turns are
+//!    proposed together, so that they share one `Ready`, one sync and one message per follower.
+//! 2. `in_flight`: proposed, but not yet applied.
+//! 3. `under_replicated`: applied, but persisted by fewer than `min.insync.replicas` replicas. Only
+//!    `acks=all` appends wait here.
+//!
+//! [`propose`] validates each batch and assigns its offset. [`completion`] sends the results.
 
 mod completion;
 mod propose;
@@ -28,51 +34,56 @@ use crate::shared::{Environment, WorkQueues};
 
 pub(super) use propose::ProposalContext;
 
-/// When an append is answered.
+/// The acknowledgement level of an append, which decides when it completes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {
-    /// Committed, applied here, and persisted by `min.insync.replicas` members.
+    /// `acks=all`: the batch is committed, applied on this replica and persisted by `min.insync.replicas`
+    /// replicas.
     All,
-    /// Persisted by the leader. The offset is provisional.
+    /// `acks=1`: the leader has persisted the batch. A leader change can still remove it and reuse its
+    /// offset.
     Leader,
-    /// Once proposed.
+    /// `acks=0`: the batch has been proposed to Raft.
     None,
 }
 
-/// Where a batch went.
+/// The result of a successful append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
-    /// Offset of its first record.
+    /// The offset of the batch's first record.
     pub base_offset: Offset,
-    /// First readable offset at the time of the answer.
+    /// The log start offset when the append completed.
     pub log_start: Offset,
-    /// The batch repeats one that was accepted before; nothing was appended now.
+    /// Whether the batch is a retry of one that was accepted earlier, so that no records were appended.
     pub duplicate: bool,
 }
 
-/// The answer to an append. Dropped without an answer only if the host itself is dropped.
+/// Receives the result of an append. The channel closes without a result only if the host is dropped.
 pub type AppendReceiver = oneshot::Receiver<Result<Appended, AppendError>>;
 
-/// What must hold for a batch to be placed, beside what it says itself.
+/// The transaction check that a batch must pass, in addition to the checks of its producer epoch and sequence
+/// number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AppendCondition {
-    /// Nothing: it is no transaction's, or its writer knows that the transaction is open.
+    /// No check: the batch is not transactional, or the caller knows that its transaction is open.
     Unconditional,
-    /// A client wrote it.
+    /// The batch comes from a client. If it is transactional, its transaction must be open on this partition
+    /// or have been verified with the coordinator (KIP-890).
     Verified {
-        /// If it opens a transaction, that was verified under this guard.
+        /// The guard under which the coordinator verified the transaction, if this batch opens it.
         guard: Option<VerificationGuard>,
-        /// The transaction is one of version 2, whose epoch is its own: its producer begins at sequence 0.
+        /// Whether the producer uses transaction protocol version 2. Each transaction then has its own epoch,
+        /// so its first batch must have sequence number 0.
         requires_sequence_zero: bool,
     },
-    /// It ends a transaction.
+    /// The batch is a commit or abort marker.
     Marker {
-        /// The marker's epoch is one above that of the transaction's records.
+        /// Whether the marker's epoch is one higher than that of the transaction's records.
         bumps_epoch: bool,
     },
 }
 
-/// A batch that a client or a coordinator wants appended.
+/// A request from a client or a coordinator to append one record batch.
 pub(crate) struct AppendRequest {
     pub(crate) batch: BytesMut,
     pub(crate) acks: Acks,
@@ -87,7 +98,7 @@ struct QueuedAppend {
     waiter: AppendWaiter,
 }
 
-/// Who waits for a batch.
+/// The caller that waits for the result of an append.
 struct AppendWaiter {
     sender: oneshot::Sender<Result<Appended, AppendError>>,
     acks: Acks,
@@ -95,7 +106,8 @@ struct AppendWaiter {
     duplicate: bool,
 }
 
-/// A batch in raft's hands.
+/// A batch that has been proposed to Raft, with the callers that wait for it: the original append and its
+/// retries.
 struct Proposal {
     index: Index,
     term: Term,
@@ -104,20 +116,20 @@ struct Proposal {
     waiters: SmallVec<[AppendWaiter; 1]>,
 }
 
-/// All appends of one replica that are not answered.
+/// The appends of one replica that have not completed yet.
 pub(super) struct Appends {
     queued: VecDeque<QueuedAppend>,
     queued_bytes: usize,
-    /// Proposed and not applied, in log order.
+    /// Proposals that are not applied yet, in log order.
     in_flight: VecDeque<Proposal>,
     in_flight_bytes: usize,
-    /// Applied, and held by too few members; in log order.
+    /// Applied proposals that fewer than `min.insync.replicas` replicas have persisted, in log order.
     under_replicated: VecDeque<Proposal>,
     pending_producers: PendingProducers,
     expected_retries: ExpectedRetries,
-    /// Transactions whose coordinators are being asked.
+    /// The guards of the transactions that are being verified with their coordinators.
     verifications: Verifications,
-    /// The leader's log end, its uncommitted proposals included.
+    /// The offset for the next batch: the leader's log end offset, including uncommitted proposals.
     next_offset: Offset,
     earliest_deadline_ms: u64,
 }
@@ -140,7 +152,7 @@ impl Default for Appends {
 }
 
 impl Appends {
-    /// Whether nobody waits and nothing is open.
+    /// Whether no append is queued, in flight or waiting for more replicas.
     pub(super) fn is_idle(&self) -> bool {
         self.queued.is_empty() && self.in_flight.is_empty() && self.under_replicated.is_empty()
     }
@@ -150,7 +162,7 @@ impl Appends {
         self.queued.is_empty()
     }
 
-    /// Bytes that wait to be proposed.
+    /// Returns the total size of the batches that wait to be proposed.
     pub(super) fn queued_bytes(&self) -> usize {
         self.queued_bytes
     }
@@ -160,14 +172,15 @@ impl Appends {
         self.queued.shrink_to_fit();
     }
 
-    /// This replica leads from now on; its log ends at `log_end`.
+    /// Resets the leader's state for a new term. The first batch gets the offset `log_end`.
     pub(super) fn begin_leadership(&mut self, log_end: Offset) {
         self.next_offset = log_end;
         self.pending_producers.clear();
         self.verifications = Verifications::default();
     }
 
-    /// Takes a batch in, to be placed under its condition. It is answered in any case, by its deadline at the latest.
+    /// Queues a batch for the next turn, or rejects it immediately. The receiver always gets a result, at the
+    /// latest at the request's deadline.
     pub(super) fn append(
         &mut self,
         request: AppendRequest,
@@ -220,7 +233,8 @@ impl Appends {
         if is_full { Err(AppendError::Overloaded(member.key())) } else { Ok(()) }
     }
 
-    /// Remembers a refused batch, if it is the beginning of its producer here.
+    /// Remembers a rejected batch of a producer that is unknown to this partition, so that the producer's
+    /// later batches cannot overtake its retry.
     fn remember_rejected_batch(&mut self, batch: &[u8], applied: &AppliedProducers, now_ms: u64) {
         if let Some(ProducerEffect::Records(records)) = batch::parse_fields(batch).map(|fields| fields.effect)
             && self.is_unknown_producer(records.producer, applied)
@@ -229,13 +243,16 @@ impl Appends {
         }
     }
 
-    /// Whether nothing of the producer is in the log, as far as this replica remembers.
+    /// Whether the producer is in neither the applied producer state nor a proposal in flight.
     fn is_unknown_producer(&self, producer: i64, applied: &AppliedProducers) -> bool {
         applied.status(producer).is_none() && !self.pending_producers.has_pending(producer)
     }
 
-    /// Whether a producer's transactional batch may be appended without asking its coordinator; else the guard of that
-    /// question. Only a leader gives guards: whoever does not lead refuses the batch anyway.
+    /// Returns the guard under which a producer's transaction must be verified with its coordinator
+    /// (KIP-890).
+    ///
+    /// Returns `None` if no verification is needed: either the transaction is already open on this partition,
+    /// or this replica is not the leader and will reject the batch anyway.
     pub(super) fn begin_verification(
         &mut self,
         (producer, epoch): (i64, i16),
@@ -252,7 +269,7 @@ impl Appends {
         Some(self.verifications.begin(producer, fresh))
     }
 
-    /// Whether a producer's transaction is open here, or the guard is in force still.
+    /// Whether the producer's transaction is open on this partition, or `guard` is still valid.
     pub(super) fn is_verified(
         &self,
         (producer, epoch): (i64, i16),
@@ -265,7 +282,8 @@ impl Appends {
             || guard.is_some_and(|guard| self.verifications.is_valid(producer, guard))
     }
 
-    /// What a producer did up to `index` is applied: the second level forgets it.
+    /// Drops the pending state of a producer up to `index`, because the applied producer state now includes
+    /// it.
     pub(super) fn on_producer_applied(&mut self, producer: i64, index: Index) {
         self.pending_producers.on_applied(producer, index);
     }

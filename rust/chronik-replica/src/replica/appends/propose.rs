@@ -1,8 +1,11 @@
-//! From a queued batch to a raft proposal: whether it may take its place in the log, and which.
+//! Turns queued batches into Raft proposals: validates each batch, and assigns its offset and leader epoch.
 //!
-//! Only a leader that applied its own no-op proposes: then applied state plus its own proposals in flight is all there
-//! is to check a sequence number against. It checks in the order in which it proposes; what passes is known to the
-//! second level at once. Raft forwards proposals of followers, so nothing is ever handed to it without leadership.
+//! A leader proposes only after it has applied the no-op entry of its own term. From then on, the applied
+//! producer state and its own proposals in flight cover the whole log, so sequence numbers can be checked
+//! against these two. Batches are checked in the order in which they are proposed, and each accepted batch is
+//! added to the pending producer state before the next one is checked.
+//!
+//! Raft would forward a follower's proposal to the leader without these checks, so a follower never proposes.
 
 use chronik_log::Index;
 use chronik_mutants::{Mutant, is_injected};
@@ -21,30 +24,29 @@ use crate::replica::raft_member::RaftMember;
 use crate::shared::Environment;
 use crate::snapshot::ReplicatedState;
 
-/// What batches are judged by.
+/// The state against which queued batches are validated.
 pub(in crate::replica) struct ProposalContext<'a> {
     pub(in crate::replica) member: &'a RaftMember,
     pub(in crate::replica) state: &'a ReplicatedState,
-    /// Members in sync, the leader among them.
+    /// The size of the ISR, including the leader.
     pub(in crate::replica) isr_size: usize,
-    /// How many must be for `acks=all`.
+    /// The ISR size that `acks=all` requires.
     pub(in crate::replica) required: usize,
     pub(in crate::replica) env: &'a Environment,
 }
 
-/// What becomes of a batch.
+/// The result of the producer and transaction checks for one batch.
 enum AppendDecision {
-    /// It takes its place, and both levels together know it.
+    /// The batch is appended. The pending producer state already includes it.
     Append,
-    /// It repeats a batch that has its place.
+    /// The batch is a retry of one that is in flight or applied.
     Duplicate(OriginalBatch),
-    /// It ends a transaction that has ended.
+    /// The batch is a marker for a transaction that has already ended.
     DuplicateMarker,
-    /// It is not appended.
     Rejected(AppendError),
 }
 
-/// What a turn proposes, in log order.
+/// The entries to propose to Raft and their proposals, both in log order.
 #[derive(Default)]
 pub(in crate::replica) struct PreparedProposals {
     pub(in crate::replica) entries: Vec<Entry>,
@@ -52,7 +54,8 @@ pub(in crate::replica) struct PreparedProposals {
 }
 
 impl Appends {
-    /// Places what waits, within the bounds of a ready.
+    /// Validates queued batches and turns them into entries, up to the limits per `Ready` and on proposals in
+    /// flight.
     pub(in crate::replica) fn prepare_proposals(
         &mut self,
         context: &ProposalContext<'_>,
@@ -71,7 +74,8 @@ impl Appends {
         prepared
     }
 
-    /// What was placed is in raft's hands. True if there is more that could be proposed at once.
+    /// Records that the prepared entries were proposed to Raft. Returns whether more queued batches could be
+    /// proposed immediately.
     pub(in crate::replica) fn on_proposed(&mut self, prepared: PreparedProposals, env: &Environment) -> bool {
         env.counters.appends_proposed.add(prepared.proposals.len() as u64);
         for proposal in prepared.proposals {
@@ -99,7 +103,8 @@ impl Appends {
                 && self.in_flight_bytes + more_bytes <= limits::PROPOSAL_BYTES_IN_FLIGHT_MAX)
     }
 
-    /// Judges a batch and gives it its offset and epoch; `None` if it was answered instead.
+    /// Validates a batch and writes its offset and leader epoch into it. Returns `None` if the batch needs no
+    /// entry, because it is rejected or is a retry of earlier records.
     fn prepare_proposal(
         &mut self,
         queued: QueuedAppend,
@@ -141,7 +146,7 @@ impl Appends {
         Some((entry, Proposal { index, term, base_offset, bytes, waiters }))
     }
 
-    /// A repetition shares the original's fate.
+    /// Makes a retry complete with the outcome of the original batch.
     fn attach_to_original(
         &mut self,
         original: OriginalBatch,
@@ -169,7 +174,8 @@ impl Appends {
         }
     }
 
-    /// Checks what a batch does; it would get `base_offset` and `index`.
+    /// Runs the producer and transaction checks for a batch. `position` holds the offset and the index that
+    /// it would get.
     fn check_producer(
         &mut self,
         effect: &ProducerEffect,
@@ -183,7 +189,8 @@ impl Appends {
             (ProducerEffect::TransactionEnd(marker), AppendCondition::Marker { bumps_epoch }) => {
                 self.check_marker(marker, bumps_epoch, position.1, context)
             }
-            // Markers are made here, from what a coordinator says, and come from nowhere else.
+            // Only the broker builds markers, at a coordinator's request. A marker from any other source is
+            // invalid.
             (ProducerEffect::TransactionEnd(_), _) => AppendDecision::Rejected(AppendError::InvalidBatch),
         }
     }
@@ -224,13 +231,15 @@ impl Appends {
             }
             self.verifications.end(batch.producer);
         }
-        // Only now: what was refused above comes again, and is still awaited.
+        // This follows all checks, because a batch that is rejected above is retried, and that retry must
+        // stay expected.
         self.expected_retries.on_appended(batch.producer);
         self.pending_producers.push_batch(applied, batch, base_offset, index);
         AppendDecision::Append
     }
 
-    /// Whether an earlier batch of a producer that is unknown here must have got lost on its way.
+    /// Whether an unknown producer must have sent an earlier batch that was not appended: either its sequence
+    /// has to start at 0, or the retry of an earlier, rejected batch is still expected.
     fn is_missing_earlier_batch(
         &self,
         batch: &ProducerBatch,
@@ -245,7 +254,8 @@ impl Appends {
                 || self.expected_retries.is_ahead_of_retry(batch, context.env.now_ms))
     }
 
-    /// Whether a transactional batch belongs to an open transaction, or one more may be opened.
+    /// Whether a transactional batch belongs to an open transaction, or the partition's limits allow it to
+    /// open one.
     fn has_transaction_capacity(&self, batch: &ProducerBatch, state: &ReplicatedState) -> bool {
         let status = self.pending_producers.status(&state.producers, batch.producer);
         if status.is_some_and(|status| status.transaction_start.is_some()) {
@@ -262,7 +272,8 @@ impl Appends {
         index: Index,
         context: &ProposalContext<'_>,
     ) -> AppendDecision {
-        // Whatever is being verified for this producer belongs to a transaction that ends here.
+        // A verification in progress for this producer belongs to the transaction that this marker ends, so
+        // invalidate it.
         self.verifications.end(marker.producer);
         let producer = marker.producer;
         let applied = &context.state.producers;
@@ -284,8 +295,9 @@ impl Appends {
     }
 }
 
-/// In the place of a marker that has nothing to end comes an entry without a record: it takes no offset, and its commit
-/// proves that nobody else has led since, under whom the next transaction may have begun.
+/// Replaces a duplicate marker with an empty entry, which takes no offset. The commit of that entry proves
+/// that this replica is still the leader. Otherwise the producer could have opened its next transaction under
+/// a newer leader, and the marker would not be a duplicate.
 fn prepare_duplicate_marker(
     mut waiter: AppendWaiter,
     index: Index,

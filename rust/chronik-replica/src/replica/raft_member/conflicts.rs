@@ -1,8 +1,10 @@
-//! Messages that contradict this log in a way that Raft considers impossible.
+//! Detects messages that contradict this log in a way that Raft considers impossible. `divergence` handles
+//! such conflicts.
 //!
-//! Raft assumes that committed entries never differ, and that equal index and term imply equal entries (Log Matching,
-//! section 5.3 of the paper). A disk that was restored from a copy breaks both assumptions. Raft then acknowledges
-//! entries that it does not have, or panics, so these checks run before it receives a message.
+//! Raft assumes that committed entries never differ, and that equal index and term imply equal entries (Log
+//! Matching, section 5.3 of the paper). A disk that was restored from a copy breaks both assumptions. Raft
+//! then acknowledges entries that it does not have, or panics, so these checks run before it receives a
+//! message.
 
 use chronik_log::{Index, Term};
 use chronik_wire::level::Level;
@@ -16,7 +18,8 @@ use crate::shared::{Environment, Outbox};
 use crate::{entry, limits};
 
 impl RaftMember {
-    /// An index at which a leader's append or snapshot proves that its log differs from this one.
+    /// Returns an index at which a leader's append or snapshot proves that the leader's log differs from this
+    /// one.
     pub(in crate::replica) fn find_conflict(&self, message: &Message) -> Option<Index> {
         // A deposed leader may hold uncommitted entries that were replaced since.
         if message.term < self.raw.raft.term {
@@ -35,8 +38,9 @@ impl RaftMember {
         }
     }
 
-    /// Precedes a probe with the checksum of the log that it continues. A follower with other entries of the same
-    /// terms then finds the difference before it appends to them or helps to confirm this leader.
+    /// Sends the checksum at the position of a probe, ahead of that probe. A follower that has different
+    /// entries with the same terms then finds the mismatch before it appends to them or helps to confirm this
+    /// leader.
     pub(super) fn send_probe_checksum(
         &self,
         to: NodeId,
@@ -70,7 +74,8 @@ impl RaftMember {
             && message.index > self.last_index().0
     }
 
-    /// The term of an entry. Raft reports 0 for an index outside the log.
+    /// Returns the term of the entry at `index`, or `None` if the index is outside the log, for which Raft
+    /// reports 0.
     pub(in crate::replica) fn term_at(&self, index: u64) -> Option<u64> {
         self.raw.raft.raft_log.term(index).ok().filter(|term| *term != 0)
     }
@@ -80,7 +85,8 @@ impl RaftMember {
         (is_comparable && self.term_at(index)? != term).then_some(Index(index))
     }
 
-    /// Contents are compared only while the entry is cached. The log checksum covers the others.
+    /// Returns the entry's index if it contradicts this log. The payload is compared only while the local
+    /// entry is cached; the log checksum covers the other entries.
     fn entry_conflict(&self, entry: &Entry) -> Option<Index> {
         let index = Index(entry.index);
         if entry.index >= self.raw.raft.raft_log.unstable.offset {
@@ -96,7 +102,8 @@ impl RaftMember {
         (own.first()?.data != entry.data).then_some(index)
     }
 
-    /// An append that continues this log at another offset follows other entries.
+    /// Detects an append that follows this log's last entry by index and term, but whose first batch does not
+    /// start at the log end offset. The earlier entries of the two logs must then differ.
     fn offset_conflict(&self, append: &Message) -> Option<Index> {
         let unstable = &self.raw.raft.raft_log.unstable;
         let is_written = unstable.entries.is_empty() && unstable.snapshot.is_none();

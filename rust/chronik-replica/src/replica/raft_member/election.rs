@@ -1,8 +1,10 @@
-//! Who may vote and campaign, whose messages count, and the deterministic election timeout.
+//! Decides whether this member may vote and campaign, and replaces Raft's random election timeout with a
+//! deterministic one.
 //!
-//! A wiped disk has forgotten its votes and acknowledgements, and others may still count on them. A member on one takes
-//! appends and snapshots and serves gated reads, so that the node is useful and close behind when it is added again. It
-//! never votes or campaigns, and its answers are marked, so that no leader counts them (see `learners`).
+//! A replica on a replaced disk has lost its votes and acknowledgements, although other replicas may still
+//! rely on them. It therefore runs as a learner: it accepts appends and snapshots and serves reads through
+//! the read gate, so that the node is useful and nearly caught up when the group admits it again. It never
+//! votes or campaigns, and it marks its responses so that no leader counts them (see `learners`).
 
 use chronik_log::Term;
 use chronik_mutants::{Mutant, is_injected};
@@ -19,13 +21,13 @@ use crate::limits;
 use crate::message::ReplicaMessage;
 use crate::shared::{Environment, Outbox, WorkQueues};
 
-/// What this member is to its group.
+/// The state that decides whether this member may take part in elections.
 pub(super) struct MemberStatus {
     successor: Option<u64>,
     voter_status: Option<VoterStatus>,
-    /// It applied its own removal.
+    /// Whether the member has applied its own removal.
     has_left: bool,
-    /// Its disk was rolled back, and it has not caught up yet (see `suspension`).
+    /// Whether the member's disk was rolled back and it has not caught up yet (see `suspension`).
     is_suspended: bool,
 }
 
@@ -35,19 +37,19 @@ impl MemberStatus {
     }
 }
 
-/// Elections started here, and the timeout in force.
+/// The member's election attempts and its current election timeout.
 #[derive(Default)]
 pub(super) struct ElectionState {
-    /// Since a leader was last known.
+    /// The number of campaigns since a leader was last known.
     attempts: u64,
-    /// In ticks, with the term and the attempt it was computed from.
+    /// The timeout in ticks, and the term and attempt from which it was computed.
     timeout: (usize, Term, u64),
     urgent: Option<UrgentCampaign>,
     /// Ticks since a leader was last known.
     leaderless_ticks: usize,
 }
 
-/// An election ahead of its timeout: the leader is certainly gone, so waiting proves nothing.
+/// The schedule for campaigning before the election timeout, used when the leader is known to be down.
 #[derive(Clone, Copy, Debug)]
 struct UrgentCampaign {
     ticks_left: usize,
@@ -55,21 +57,23 @@ struct UrgentCampaign {
     tries_left: u8,
 }
 
-/// What becomes of a message from another member.
+/// The result of checking a message from another member before Raft processes it.
 #[derive(Debug, PartialEq, Eq)]
 pub(in crate::replica) enum MessageAdmission {
-    /// Raft may see it.
+    /// Raft may process the message.
     Accept,
-    /// It asks for a promise this node must not make.
+    /// The message is dropped, because it requests a vote or a campaign for which this member is not
+    /// eligible.
     NotEligible,
-    /// Its sender left the group, or never belonged to it.
+    /// The vote request is dropped, because its sender has left the group or never belonged to it.
     SenderNotMember,
-    /// It proves that this log lost entries up to this index, which it had acknowledged.
+    /// The heartbeat proves that this log has lost entries that it had acknowledged, up to this index. Raft
+    /// may still process it.
     EntriesLost(u64),
 }
 
 impl RaftMember {
-    /// What this member's promises are worth.
+    /// Returns whether this member's votes and acknowledgements count toward a quorum.
     pub(in crate::replica) fn voter_status(&self, env: &Environment) -> VoterStatus {
         if is_injected(Mutant::WipedDiskVotes) {
             return VoterStatus::Voter;
@@ -93,17 +97,18 @@ impl RaftMember {
         self.member_status.has_left
     }
 
-    /// It applied its removal, or that it belongs to the group again.
+    /// Records that the member has applied its own removal, or has been added again.
     pub(in crate::replica) fn set_has_left(&mut self, has_left: bool) {
         self.member_status.has_left = has_left;
     }
 
-    /// Whether no other vote counts, so that there is no leader to wait for.
+    /// Whether this member is the only voter of its group.
     pub(in crate::replica) fn is_sole_voter(&self) -> bool {
         self.raw.raft.prs().is_singleton() && self.is_voter(self.node)
     }
 
-    /// Whether this member leads a group without any other, and applied all that it committed in its own term.
+    /// Whether this member is the leader and only voter, has committed an entry of its term, and has applied
+    /// all committed entries.
     pub(in crate::replica) fn is_up_to_date_sole_voter(&self) -> bool {
         self.raw.raft.prs().is_singleton()
             && self.is_leader()
@@ -111,27 +116,28 @@ impl RaftMember {
             && self.committed() == self.applied
     }
 
-    /// A leader is known: whatever hurry there was is over.
+    /// Resets the election attempts and cancels any urgent campaign, because a leader is known.
     pub(in crate::replica) fn on_leader_known(&mut self) {
         self.elections.attempts = 0;
         self.elections.urgent = None;
         self.elections.leaderless_ticks = 0;
     }
 
-    /// Starts an election now, if this member may and does not lead.
+    /// Starts an election now, unless this member is the leader, may not campaign, or defers because of a
+    /// full disk.
     pub(in crate::replica) fn campaign(&mut self, env: &Environment, queues: &mut WorkQueues) {
         if self.is_leader() || !self.may_campaign(env) || self.should_defer_campaign(env) {
             return;
         }
         self.elections.attempts += 1;
         env.counters.campaigns.increment();
-        // The result is an election won or not; the error type has no case that can occur here.
+        // None of the errors that Raft defines can occur here.
         let _ = self.raw.campaign();
         self.override_election_timeout(env);
         self.mark_dirty(queues);
     }
 
-    /// One tick of raft.
+    /// Advances Raft's timers by one tick, and starts an urgent campaign if one is due.
     pub(in crate::replica) fn tick_raft(&mut self, env: &Environment, queues: &mut WorkQueues) {
         if self.is_sole_voter() && !self.is_leader() {
             return self.campaign(env, queues);
@@ -175,7 +181,8 @@ impl RaftMember {
             && self.elections.leaderless_ticks < delay_ticks
     }
 
-    /// A tick of a member that never campaigns: all it does is to stop believing in a leader it does not hear.
+    /// Advances the election timer of a member that must not campaign. When the timer expires, the member
+    /// only forgets its leader.
     fn tick_without_campaigning(&mut self, env: &Environment, queues: &mut WorkQueues) {
         let raft = &mut self.raw.raft;
         raft.election_elapsed += 1;
@@ -185,8 +192,8 @@ impl RaftMember {
         }
     }
 
-    /// Wakes the other members, which would not notice in hibernation that this one has stopped. The message is a
-    /// rejected pre-vote: it promises nothing, and every release wakes for it.
+    /// Wakes the other members, which would not notice during hibernation that this one has stopped. The
+    /// message is a pre-vote rejection, because that grants nothing and wakes a replica of any release.
     pub(in crate::replica) fn wake_others(&self, env: &Environment, outbox: &mut Outbox) {
         for node in self.others().filter(|_| self.term() > Term(0)) {
             let mut message = Message::default();
@@ -199,15 +206,18 @@ impl RaftMember {
         }
     }
 
-    /// Believes in no leader until the next election.
+    /// Becomes a follower without a known leader, in the current term.
     pub(in crate::replica) fn forget_leader(&mut self, env: &Environment) {
         let term = self.raw.raft.term;
         self.raw.raft.become_follower(term, INVALID_ID);
         self.override_election_timeout(env);
     }
 
-    /// The leader has certainly gone: the first live voter campaigns at once and the others soon after, because a voter
-    /// that has not heard the news yet refuses.
+    /// Starts an election without waiting for the timeout, because the leader is known to be down.
+    ///
+    /// The live voters campaign one after another, in an order that depends on the partition number, and the
+    /// first starts immediately. Each retries a few times, because a voter that has not yet learned of the
+    /// failure does not grant its vote.
     pub(in crate::replica) fn start_staggered_election(
         &mut self,
         env: &Environment,
@@ -233,7 +243,8 @@ impl RaftMember {
         }
     }
 
-    /// Replaces raft's random election timeout by ours. Must follow every input to raft.
+    /// Replaces Raft's random election timeout with the deterministic one. Must be called after every input
+    /// to Raft, which may draw a new timeout.
     pub(in crate::replica) fn override_election_timeout(&mut self, env: &Environment) {
         let (term, attempt) = (self.term(), self.elections.attempts);
         let timeout = &mut self.elections.timeout;
@@ -247,13 +258,13 @@ impl RaftMember {
         }
     }
 
-    /// Whether this member may ask for votes: it has one, and there is no change of members that it has yet to apply.
+    /// Whether this member may campaign: it is a voter and has applied all committed membership changes.
     pub(in crate::replica) fn may_campaign(&self, env: &Environment) -> bool {
         self.has_vote(env) && !self.may_have_unapplied_member_change()
     }
 
-    /// Whether this tick may begin an election. The look at the log costs more than a tick, so it waits for the
-    /// time-out.
+    /// Whether this tick may start an election. Scanning the log for membership changes costs more than a
+    /// tick, so the scan runs only when the election timeout is about to expire.
     fn may_campaign_on_tick(&self, env: &Environment) -> bool {
         let raft = &self.raw.raft;
         let is_due = raft.election_elapsed + 1 >= raft.randomized_election_timeout();
@@ -264,7 +275,8 @@ impl RaftMember {
         self.members().is_voter(self.raw.raft.id) && self.voter_status(env) == VoterStatus::Voter
     }
 
-    /// Whether a change of members is committed and not applied, as far as a short look can tell.
+    /// Whether a committed membership change may be unapplied. The scan is limited in size, and returns true
+    /// if it cannot cover all unapplied entries.
     fn may_have_unapplied_member_change(&self) -> bool {
         let log = &self.raw.raft.raft_log;
         let (first, end) = (self.applied.0 + 1, log.committed + 1);
@@ -276,13 +288,15 @@ impl RaftMember {
         entries.len() as u64 != end - first || entries.iter().any(entry::is_member_change)
     }
 
-    /// Whether this is the member that the group may make of this disk.
+    /// Whether `id` is the Raft id that this replica gets when the group admits its disk as the replacement
+    /// for a lost one.
     pub(in crate::replica) fn is_successor(&self, id: u64) -> bool {
         Some(id) == self.member_status.successor
     }
 
-    /// The group took this disk for a member in place of one that is lost. Under that name it has promised nothing yet,
-    /// and from now on its word counts.
+    /// Switches to the successor id, because the group has admitted this disk as the replacement for a lost
+    /// one. No vote or acknowledgement has been lost under that id, so the member's responses count from now
+    /// on.
     pub(in crate::replica) fn become_successor(&mut self, env: &Environment) {
         let Some(successor) = self.member_status.successor.filter(|successor| *successor != self.raw.raft.id)
         else {
@@ -291,12 +305,13 @@ impl RaftMember {
         tracing::info!(key = ?self.key, node = %self.node, "the Raft group has admitted this node's new disk");
         self.raw.raft.id = successor;
         self.member_status.voter_status = Some(VoterStatus::Voter);
-        // Raft decides anew whether it may campaign.
+        // Make Raft re-evaluate whether it may campaign under the new id.
         self.raw.raft.post_conf_change();
         self.override_election_timeout(env);
     }
 
-    /// Whether a message is meant for this very member. One that calls this disk's successor by its name makes it so.
+    /// Whether a message is addressed to this member's Raft id. A message to the successor id shows that the
+    /// group has admitted this disk, so the member switches to that id first.
     pub(in crate::replica) fn is_recipient(&mut self, message: &Message, env: &Environment) -> bool {
         if self.is_successor(message.to) {
             self.become_successor(env);
@@ -308,15 +323,16 @@ impl RaftMember {
         addressed
     }
 
-    /// Whether a candidate left the group: this member does not know it as one, and it is not ahead in the log, so it
-    /// cannot know of members that this one has not heard of.
+    /// Whether a candidate has left the group. That is the case if it is not a known member and its log is
+    /// not ahead of this one, so that it cannot have been added by an entry that this member lacks.
     fn has_left_group(&self, candidate: &Message) -> bool {
         let log = &self.raw.raft.raft_log;
         let own = (log.last_term(), log.last_index());
         !self.members().contains(candidate.from) && (candidate.log_term, candidate.index) <= own
     }
 
-    /// Decides about a message before raft sees it, and takes out of it what must not be believed here.
+    /// Decides whether Raft may process a message, and clears the commit index of a heartbeat if it is not
+    /// valid for this log.
     pub(in crate::replica) fn admit_message(
         &self,
         message: &mut Message,
@@ -334,12 +350,13 @@ impl RaftMember {
                 MessageAdmission::SenderNotMember
             }
             MessageType::MsgHeartbeat if is_learner => {
-                // The leader derives it from what it believes this node to hold, perhaps on an earlier disk. Appends
-                // carry the commit index too, and prove the log up to where they begin.
+                // The leader derives a heartbeat's commit index from what this node has acknowledged,
+                // possibly on an earlier disk. The learner gets the commit index from appends instead, which
+                // also verify that the logs match.
                 message.commit = 0;
                 MessageAdmission::Accept
             }
-            // Of a leader of the past nothing is believed anyway.
+            // Raft does not use the commit index of a heartbeat from an older term.
             MessageType::MsgHeartbeat if message.term < self.raw.raft.term => MessageAdmission::Accept,
             MessageType::MsgHeartbeat if message.commit > self.raw.raft.raft_log.last_index() => {
                 MessageAdmission::EntriesLost(std::mem::take(&mut message.commit))
@@ -348,7 +365,8 @@ impl RaftMember {
         }
     }
 
-    /// How a raft message leaves this node: as it is, or marked as worth nothing. `None`: it must not leave.
+    /// Wraps a Raft message for sending. A learner's append and heartbeat responses are marked as such.
+    /// Returns `None` for a learner's other messages, which must not be sent.
     pub(super) fn wrap_outgoing(&self, message: Message, env: &Environment) -> Option<ReplicaMessage> {
         match (self.voter_status(env), message.get_msg_type()) {
             (VoterStatus::Voter, _) => Some(ReplicaMessage::Raft(message)),

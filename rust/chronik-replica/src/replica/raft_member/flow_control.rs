@@ -1,15 +1,18 @@
-//! A follower that lags is sent what it lacks once, and no faster than it answers.
+//! Flow control for lagging followers: the leader sends each entry once, and no faster than the follower
+//! acknowledges.
 //!
-//! Raft takes each answer to a heartbeat as a sign that an append was lost, and sends one beyond its window, or its probe
-//! once more. Every round of reads is a heartbeat, so readers would have megabytes sent at their own pace. Here the
-//! follower is sent an append without entries instead, and its answer says whether anything was lost.
+//! Raft treats every heartbeat response from a lagging follower as a sign that an append was lost. It then
+//! sends one append beyond its window, or repeats its probe. Every ReadIndex round causes a heartbeat, so
+//! frequent reads would make the leader send megabytes at the rate of those reads. This module sends an empty
+//! append instead, whose response shows whether anything was lost.
 
 use raft::eraftpb::{Message, MessageType};
 use raft::{ProgressState, RawNode, StateRole};
 
 use crate::storage::LogStorage;
 
-/// Gives raft one message. Its errors are messages of strangers and of the past, which it has already ignored.
+/// Passes one message to Raft. Errors are dropped, because they only report messages that Raft has ignored,
+/// such as those from unknown peers.
 pub(super) fn step(raw: &mut RawNode<LogStorage>, message: Message) {
     let from = message.from;
     let is_leader_in_term = raw.raft.state == StateRole::Leader && message.term == raw.raft.term;
@@ -33,8 +36,10 @@ pub(super) fn step(raw: &mut RawNode<LogStorage>, message: Message) {
     }
 }
 
-/// Raft drops an append that begins below the commit index with all that is new in it, and then rejects the whole
-/// window that follows. Without its committed entries it is one that the leader might as well have sent.
+/// Removes the already committed entries from an append that also has new ones.
+///
+/// Raft drops an append that begins below the commit index, including its new entries, and then rejects the
+/// whole window that follows. The shortened append is one that the leader could have sent itself.
 fn without_committed(mut append: Message, committed: u64) -> Message {
     let committed_count = append.get_entries().iter().take_while(|entry| entry.index <= committed).count();
     if 0 < committed_count && committed_count < append.get_entries().len() {
@@ -46,7 +51,8 @@ fn without_committed(mut append: Message, committed: u64) -> Message {
     append
 }
 
-/// For a follower whose window is full or whose probe is unanswered, unless it needs a snapshot.
+/// Returns an empty append for a follower whose window is full or whose probe is outstanding, unless it needs
+/// a snapshot.
 fn empty_append_if_paused(raw: &RawNode<LogStorage>, to: u64) -> Option<Message> {
     let (progress, log) = (raw.raft.prs().get(to)?, &raw.raft.raft_log);
     let needs_snapshot = progress.state == ProgressState::Snapshot || progress.next_idx < log.first_index();
@@ -62,8 +68,9 @@ fn empty_append_if_paused(raw: &RawNode<LogStorage>, to: u64) -> Option<Message>
     Some(append)
 }
 
-/// The answer still confirms reads. Only a follower that installs a snapshot is sent nothing for it, so this one
-/// passes for such a follower meanwhile.
+/// Passes a heartbeat response to Raft so that it confirms reads but triggers no append. Raft skips the
+/// append only for a follower in the `Snapshot` state, so the follower is put into that state for the
+/// duration of the call.
 fn step_without_sending(raw: &mut RawNode<LogStorage>, response: Message) {
     let from = response.from;
     let Some(progress) = raw.raft.mut_prs().get_mut(from) else { return };
@@ -75,7 +82,8 @@ fn step_without_sending(raw: &mut RawNode<LogStorage>, response: Message) {
     }
 }
 
-/// Raft ignores an answer that acknowledges nothing new, though it shows that the logs match where it probes.
+/// Resumes replication if a response acknowledges exactly the probed position. Raft ignores such a response
+/// when it acknowledges nothing new, although it shows that the logs match.
 fn end_probing_at(raw: &mut RawNode<LogStorage>, follower: u64, acknowledged: u64) {
     if let Some(progress) = raw.raft.mut_prs().get_mut(follower)
         && progress.state == ProgressState::Probe

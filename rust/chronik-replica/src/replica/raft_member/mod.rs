@@ -1,8 +1,13 @@
-//! This node's member of the group: raft, the log it writes to, and how far the log is applied.
+//! This node's member of a Raft group: the Raft state machine, its log and the applied index.
 //!
-//! Nobody else touches `RawNode`. [`election`] says whose votes and messages count and when this member campaigns,
-//! [`replication`] what a leader sends and believes of its followers, [`flow_control`] how much of it at a time, and
-//! [`space_reports`] how members tell each other about a full disk.
+//! Only this module and its children access `RawNode`:
+//!
+//! - [`election`]: who may vote and when this member campaigns.
+//! - [`replication`]: outgoing messages, and a leader's record of its followers' progress.
+//! - [`flow_control`]: limits what a leader resends to lagging followers.
+//! - [`outgoing_snapshots`]: snapshots in flight to followers.
+//! - [`conflicts`]: messages that contradict the committed log.
+//! - [`space_reports`]: disk space reports from followers to the leader.
 
 mod conflicts;
 mod election;
@@ -28,12 +33,12 @@ use crate::storage::LogStorage;
 
 pub(super) use election::MessageAdmission;
 
-/// One raft member on this node.
+/// One Raft member on this node.
 pub(crate) struct RaftMember {
     key: PartitionKey,
     node: NodeId,
     raw: RawNode<LogStorage>,
-    /// Why the replica stopped, if it did. Then `raw` must not be touched any more.
+    /// Why the replica stopped. Once this is set, `raw` must get no more input.
     stop_reason: Option<String>,
     applied: Index,
     applied_term: Term,
@@ -43,24 +48,24 @@ pub(crate) struct RaftMember {
     space_reports: space_reports::SpaceReports,
     /// The checksum of the applied entries.
     pub(super) checksum: LogChecksum,
-    /// What the disk lets it write.
+    /// Decides which writes this replica may make when the disk is nearly full.
     pub(super) disk_budget: DiskBudget,
-    /// Whether it gets ticks.
     pub(super) hibernation: HibernationState,
 }
 
-/// What a member is made of beside its log.
+/// The initial state of a [`RaftMember`], apart from its log.
 pub(super) struct MemberSpec {
     pub(super) key: PartitionKey,
     pub(super) node: NodeId,
-    /// The member that the group may make of this disk; see [`ReplicaSpec::successor`](crate::ReplicaSpec).
+    /// The Raft id that this replica gets if the group admits its disk as the replacement for a lost one; see
+    /// [`ReplicaSpec::successor`](crate::ReplicaSpec).
     pub(super) successor: Option<u64>,
-    /// What this replica's promises are worth, if it is not what those of the node are.
+    /// Overrides the node's voter status for this replica.
     pub(super) voter_status: Option<VoterStatus>,
     pub(super) applied: Index,
     pub(super) applied_term: Term,
     pub(super) checksum: LogChecksum,
-    /// Whether the group belongs to the cluster itself.
+    /// Whether the partition has a state machine, as the metadata and coordinator partitions do.
     pub(super) has_state_machine: bool,
 }
 
@@ -94,7 +99,7 @@ impl RaftMember {
         self.node
     }
 
-    /// Why the replica stopped, if it did.
+    /// Returns why the replica stopped, or `None` while it is running.
     pub(super) fn stop_reason(&self) -> Option<&str> {
         self.stop_reason.as_deref()
     }
@@ -103,54 +108,55 @@ impl RaftMember {
         self.stop_reason.is_some()
     }
 
-    /// From now on raft is not touched, and the log takes nothing.
+    /// Marks the member as stopped and poisons its log, so that all further writes fail.
     pub(super) fn stop(&mut self, reason: String) {
         self.stop_reason = Some(reason);
         self.forget_snapshots();
         self.log_mut().poison();
     }
 
-    /// The raw raft term. Clients never see it; they see the leader epoch.
+    /// Returns the current Raft term. Clients see the leader epoch instead.
     pub(super) fn term(&self) -> Term {
         Term(self.raw.raft.term)
     }
 
-    /// Whether raft says that this member leads. Only a barrier proves that it still does.
+    /// Whether Raft considers this member the leader. It may have been deposed without noticing; only a
+    /// ReadIndex round rules that out.
     pub(super) fn is_leader(&self) -> bool {
         self.stop_reason.is_none() && self.raw.raft.state == StateRole::Leader
     }
 
-    /// The leader as raft knows it here.
+    /// Returns the leader that Raft knows of, or `None` if there is none or the replica has stopped.
     pub(super) fn leader(&self) -> Option<NodeId> {
         if self.stop_reason.is_some() { None } else { node_of(self.raw.raft.leader_id) }
     }
 
-    /// The Raft id of that leader.
+    /// Returns the leader's Raft id, or `INVALID_ID` if no leader is known.
     pub(super) fn leader_id(&self) -> u64 {
         self.raw.raft.leader_id
     }
 
-    /// The leader, unless it is this member.
+    /// Returns the leader, unless it is this member.
     pub(super) fn other_leader(&self) -> Option<NodeId> {
         self.leader().filter(|leader| *leader != self.node)
     }
 
-    /// Whether this leader applied an entry of its own term: it knows everything its predecessors committed.
+    /// Whether this member is a *confirmed* leader: one that has applied an entry of its own term, and
+    /// therefore everything that earlier leaders committed.
     pub(super) fn is_confirmed(&self) -> bool {
         self.is_leader() && self.applied_term == self.term()
     }
 
-    /// The last entry applied.
+    /// Returns the index of the last applied entry.
     pub(super) fn applied(&self) -> Index {
         self.applied
     }
 
-    /// Its term.
+    /// Returns the term of the last applied entry.
     pub(super) fn applied_term(&self) -> Term {
         self.applied_term
     }
 
-    /// The entry is applied.
     pub(super) fn set_applied(&mut self, index: Index, term: Term) {
         (self.applied, self.applied_term) = (index, term);
     }
@@ -163,62 +169,63 @@ impl RaftMember {
         &mut self.raw.mut_store().log
     }
 
-    /// The log as raft reads it.
+    /// Returns the adapter through which Raft reads the log.
     pub(super) fn storage(&self) -> &LogStorage {
         self.raw.store()
     }
 
-    /// The last entry, written or not.
+    /// Returns the index of the last entry, including entries that are not written yet.
     pub(super) fn last_index(&self) -> Index {
         Index(self.raw.raft.raft_log.last_index())
     }
 
-    /// The last entry known to be committed.
+    /// Returns the commit index.
     pub(super) fn committed(&self) -> Index {
         Index(self.raw.raft.raft_log.committed)
     }
 
-    /// The last entry that is durable here.
+    /// Returns the index of the last entry that is durable on this replica.
     pub(super) fn persisted(&self) -> Index {
         Index(self.raw.raft.raft_log.persisted)
     }
 
-    /// The members of the group as applied here.
+    /// Returns the members of the group according to the applied entries.
     pub(super) fn members(&self) -> &Members {
         &self.raw.store().members
     }
 
-    /// A snapshot says who they are.
+    /// Replaces the members with those of an installed snapshot.
     pub(super) fn set_members(&mut self, members: Members) {
         self.raw.mut_store().members = members;
     }
 
-    /// Carries out a change of members; `in_raft` is false for a planted bug. False if there is nothing to change.
+    /// Applies a change to the stored members, but not to Raft's configuration. Returns false if the change
+    /// has no effect.
     pub(super) fn change_members(&mut self, change: MemberChange) -> bool {
         self.raw.mut_store().members.apply(change)
     }
 
-    /// Tells raft of the change.
+    /// Applies a membership change to Raft's configuration.
     pub(super) fn apply_conf_change(&mut self, change: MemberChange) -> Result<(), String> {
         self.raw.raft.apply_conf_change(&change.to_raft()).map(|_| ()).map_err(|error| error.to_string())
     }
 
-    /// This member as raft names it.
+    /// Returns this member's Raft id.
     pub(super) fn id(&self) -> u64 {
         self.raw.raft.id
     }
 
-    /// The same in parts.
+    /// Returns this member's node and generation, which its Raft id encodes.
     pub(super) fn member_id(&self) -> MemberId {
         member_of(self.raw.raft.id).unwrap_or(MemberId::initial(self.node))
     }
 
-    /// The other members of the group, with and without a vote.
+    /// Returns the nodes of the other members, both voters and non-voters.
     pub(super) fn others(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.members().ids().filter_map(node_of).filter(|node| *node != self.node)
     }
 
-    /// The other voters of the group.
+    /// Returns the nodes of the other voters.
     pub(super) fn other_voters(&self) -> impl Iterator<Item = NodeId> + '_ {
         let voters = self.members().voters().iter();
         voters.filter_map(|id| node_of(*id)).filter(|node| *node != self.node)
@@ -228,31 +235,32 @@ impl RaftMember {
         self.members().is_voter(self.id_of(node))
     }
 
-    /// The member of the group on a node, as raft names it; raft's "nobody" if there is none.
+    /// Returns the Raft id of the member on `node`, or `INVALID_ID` if there is none.
     pub(super) fn id_of(&self, node: NodeId) -> u64 {
         let mut ids = self.members().ids();
         ids.find(|id| node_of(*id) == Some(node)).unwrap_or(raft::INVALID_ID)
     }
 
-    /// The group gets a place in the next turn.
+    /// Schedules this replica for the host's next turn.
     pub(super) fn mark_dirty(&self, queues: &mut WorkQueues) {
         queues.mark_dirty(self.key);
     }
 
-    /// A client wants something of the group: it stays awake for its full quiet time.
+    /// Wakes the replica for a client request. A group that clients use stays awake for the full quiet period
+    /// before it hibernates.
     pub(super) fn wake_for_client(&mut self, env: &Environment, queues: &mut WorkQueues) {
         self.hibernation.mark_in_use();
         self.wake_up(env, queues);
     }
 
-    /// There is something to do for the group: its quiet time begins anew.
+    /// Wakes the replica and restarts the quiet period that precedes hibernation.
     pub(super) fn wake_up(&mut self, env: &Environment, queues: &mut WorkQueues) {
         self.hibernation.reset_quiet_ticks();
         self.resume_ticks(env, queues);
     }
 
-    /// A message came: ticks again. Heartbeats and their answers are messages too, so this does not count against
-    /// the quiet time of a group that is awake.
+    /// Wakes the replica without restarting the quiet period. Incoming messages use this, because heartbeats
+    /// and their responses would otherwise keep the group awake forever.
     pub(super) fn resume_ticks(&mut self, env: &Environment, queues: &mut WorkQueues) {
         if self.stop_reason.is_none() {
             queues.awake.insert(self.key);
@@ -262,7 +270,7 @@ impl RaftMember {
         }
     }
 
-    /// Whether raft has something to be written, sent or applied.
+    /// Whether Raft has anything to write, send or apply.
     pub(super) fn has_ready(&self) -> bool {
         self.raw.has_ready()
     }
@@ -271,22 +279,22 @@ impl RaftMember {
         self.raw.ready()
     }
 
-    /// A ready is written.
+    /// Notifies Raft that a `Ready` is written, though possibly not synced.
     pub(super) fn on_written(&mut self, ready: Ready) {
         self.raw.advance_append_async(ready);
     }
 
-    /// Everything up to ready `number` is durable.
+    /// Notifies Raft that every `Ready` up to `number` is durable.
     pub(super) fn on_persisted(&mut self, number: u64) {
         self.raw.on_persist_ready(number);
     }
 
-    /// Raft may forget what is applied.
+    /// Notifies Raft that the entries up to `index` are applied.
     pub(super) fn advance_apply(&mut self, index: Index) {
         self.raw.advance_apply_to(index.0);
     }
 
-    /// Hands entries to raft, which this member leads without a transfer under way.
+    /// Proposes entries to Raft. This member must be the leader, with no leadership transfer in progress.
     pub(super) fn propose(&mut self, entries: Vec<Entry>) {
         let (first, count) = (self.last_index().0 + 1, entries.len() as u64);
         let mut message = Message::default();
@@ -301,22 +309,23 @@ impl RaftMember {
         );
     }
 
-    /// Has raft prove that this member leads; the answer comes with a ready.
+    /// Starts Raft's confirmation that this member is still the leader. The result arrives as a read state in
+    /// a later `Ready`.
     pub(super) fn read_index(&mut self, context: Vec<u8>) {
         self.raw.read_index(context);
     }
 
-    /// Whether an entry of the present term is committed.
+    /// Whether an entry of the current term is committed.
     pub(super) fn has_committed_in_own_term(&self) -> bool {
         self.raw.raft.commit_to_current_term()
     }
 
-    /// What has to be read from the disk for members that lag.
+    /// Returns the bytes that must be read from the disk before lagging followers can be sent their entries.
     pub(crate) fn take_cold_read(&self) -> Option<ColdBytes> {
         if self.stop_reason.is_some() { None } else { self.raw.store().take_cold_read() }
     }
 
-    /// It is in memory: raft sends what it had to leave.
+    /// Resumes the appends that waited for a cold read, whose bytes are now in memory.
     pub(crate) fn on_cold_read(&mut self, queues: &mut WorkQueues) {
         if self.stop_reason.is_none() {
             let contexts = self.raw.store().on_cold_read();
@@ -325,7 +334,7 @@ impl RaftMember {
         }
     }
 
-    /// Sleeping groups are many and each keeps nothing it does not need.
+    /// Frees caches and buffers before hibernation, because a node may host many hibernating groups.
     pub(super) fn free_buffers(&mut self) {
         self.log_mut().clear_tail();
         self.checksum.free_buffers();
@@ -333,8 +342,10 @@ impl RaftMember {
         self.raw.raft.raft_log.unstable.entries.shrink_to_fit();
     }
 
+    /// Checks that this member is a running leader.
+    ///
     /// # Errors
-    /// The replica has stopped, or does not lead.
+    /// Returns an error if the replica has stopped or is not the leader.
     pub(super) fn require_leader(&self) -> Result<(), ReplicaError> {
         let key = self.key();
         match self.stop_reason() {

@@ -1,4 +1,4 @@
-//! Snapshots that this leader has sent or offered, until their followers acknowledge them.
+//! Tracks the snapshots that this leader has sent or offered, until the followers acknowledge them.
 //!
 //! `replica/incoming_snapshot` describes the transfer in chunks.
 
@@ -24,8 +24,8 @@ pub(super) struct OutgoingSnapshot {
 }
 
 impl RaftMember {
-    /// Sends Raft's snapshot message, whole or as an offer. One that is not sent times out like a lost one, and Raft
-    /// tries again.
+    /// Sends Raft's snapshot message, either directly or as an offer to fetch it in chunks. A snapshot that
+    /// cannot be sent times out like a lost one, and Raft retries.
     pub(super) fn send_snapshot(
         &mut self,
         to: NodeId,
@@ -90,30 +90,31 @@ impl RaftMember {
         }
     }
 
-    /// The follower is fetching the compacted files that its snapshot needs. A timeout now would make it fetch all
-    /// chunks again.
+    /// Restarts the timeout of an offer while the follower fetches the compacted files that the snapshot
+    /// needs. A timeout would make the follower fetch all chunks of the snapshot again.
     pub(in crate::replica) fn extend_snapshot_offer(&mut self, to: NodeId, env: &Environment) {
         let offers = self.snapshots_sent.iter_mut().filter(|sent| sent.to == to && sent.offered.is_some());
         offers.for_each(|sent| sent.active_ms = env.now_ms);
     }
 
-    /// Whether a member may be fetching what a snapshot begins with.
+    /// Whether a snapshot is in flight to any follower.
     pub(in crate::replica) fn is_sending_snapshots(&self) -> bool {
         !self.snapshots_sent.is_empty()
     }
 
-    /// The members to which a snapshot is in flight.
+    /// Returns the followers to which a snapshot is in flight.
     pub(in crate::replica) fn snapshot_receivers(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.snapshots_sent.iter().map(|sent| sent.to)
     }
 
-    /// Leadership begins or ends, so no earlier transfer continues.
+    /// Abandons all transfers, because leadership has changed or the replica has stopped.
     pub(in crate::replica) fn forget_snapshots(&mut self) {
         self.snapshots_sent.clear();
     }
 
-    /// Raft sends nothing to a member that it believes to be installing a snapshot. A transfer that makes no progress
-    /// is therefore reported as failed, or the member would never catch up.
+    /// Reports the transfers that have made no progress for four election timeouts to Raft as failed, and
+    /// forgets finished ones. Raft sends no entries to a follower that it believes to be installing a
+    /// snapshot, so that follower would otherwise never catch up.
     pub(in crate::replica) fn report_lost_snapshots(&mut self, env: &Environment) {
         let timeout_ms = 4 * env.config.election_timeout_ms();
         let mut in_flight = std::mem::take(&mut self.snapshots_sent);

@@ -1,7 +1,8 @@
-//! What leaves this member, and what it believes of its followers while it leads.
+//! Sends this member's Raft messages, and manages a leader's record of its followers' progress.
 //!
-//! Raft's progress of a member says what to send next and what it certainly holds. Followers that lag are sent entries
-//! from the disk when it is their turn on this host.
+//! Raft's `Progress` of a follower holds the last index that it is known to have and the next index to send.
+//! A lagging follower whose entries must be read from the disk gets them only while it has one of the host's
+//! catch-up slots (see `catch_up`).
 
 use chronik_log::Index;
 use chronik_wire::types::NodeId;
@@ -15,23 +16,25 @@ use crate::message::{ReplicaMessage, is_oversized, is_sendable, split_append};
 use crate::shared::{Environment, Outbox, WorkQueues};
 
 impl RaftMember {
-    /// What is known to be held by a member of this leader's group.
+    /// Returns the index of the last entry that the member on `node` is known to have. Meaningful only on the
+    /// leader.
     pub(in crate::replica) fn matched(&self, node: NodeId) -> Index {
         Index(self.progress(self.id_of(node)).map_or(0, |progress| progress.matched))
     }
 
-    /// What raft knows of a member, by its raft id.
+    /// Returns Raft's progress of the member with this Raft id.
     pub(in crate::replica) fn progress(&self, id: u64) -> Option<&Progress> {
         self.raw.raft.prs().get(id)
     }
 
-    /// Voters that have persisted an entry, this leader counted once it has.
+    /// Returns the number of voters that have persisted the entry at `index`. The leader counts only once it
+    /// has persisted the entry itself.
     pub(in crate::replica) fn replica_count(&self, index: Index) -> usize {
         let has_entry = |id: &&u64| self.progress(**id).is_some_and(|progress| progress.matched >= index.0);
         self.members().voters().iter().filter(has_entry).count()
     }
 
-    /// Gives raft one message from another member.
+    /// Passes one message from another member to Raft.
     pub(in crate::replica) fn step(&mut self, message: Message, env: &Environment, queues: &mut WorkQueues) {
         let from = node_of(message.from);
         self.with_catch_up_limits(from, env, queues, |member| flow_control::step(&mut member.raw, message));
@@ -39,7 +42,7 @@ impl RaftMember {
         self.mark_dirty(queues);
     }
 
-    /// Sends raft messages to their nodes.
+    /// Sends Raft messages to their nodes, splitting oversized appends.
     pub(in crate::replica) fn send_all(
         &mut self,
         messages: Vec<Message>,
@@ -69,17 +72,23 @@ impl RaftMember {
         }
     }
 
-    /// With `batch_append`, raft merges entries into an append that still waits to be sent, and looks only at that
-    /// append's entries: one without any, made before an acknowledgement moved the peer on, gets entries that do not
-    /// follow its own position. Such an append is given the position its entries follow. `false` if the log no longer
-    /// knows that position: then the message is lost, which raft tolerates.
+    /// Corrects the position of an append into which Raft has merged later entries.
+    ///
+    /// With `batch_append`, Raft adds entries to an append that still waits to be sent, and checks only that
+    /// they follow that append's entries. An empty append that was created before an acknowledgement advanced
+    /// the follower can thus get entries that do not follow its `index`. This function sets `index` and
+    /// `log_term` to the entry before the first one.
+    ///
+    /// Returns false if the log no longer has that entry's term. The message is then dropped, which Raft
+    /// tolerates.
     fn fix_merged_append(&self, message: &mut Message) -> bool {
         let Some(first) = message.get_entries().first().map(|entry| entry.index) else { return true };
         let previous_index = first - 1;
         if message.get_msg_type() != MessageType::MsgAppend || message.index == previous_index {
             return true;
         }
-        // Raft's own view: what this ready brings is not written yet. Raft answers 0 for what it does not know.
+        // Query Raft's log, because the entries of this `Ready` are not written yet. Raft returns 0 for an
+        // unknown index.
         let term = self.raw.raft.raft_log.term(previous_index).unwrap_or(0);
         if term == 0 && previous_index > 0 {
             return false;
@@ -89,12 +98,12 @@ impl RaftMember {
         true
     }
 
-    /// Whom leadership is being handed to, as raft names it.
+    /// Returns the Raft id of the target of the leadership transfer in progress.
     pub(in crate::replica) fn transferee(&self) -> Option<u64> {
         self.raw.raft.lead_transferee
     }
 
-    /// Has raft hand leadership over.
+    /// Starts a leadership transfer in Raft.
     pub(in crate::replica) fn transfer_leader(
         &mut self,
         to: NodeId,
@@ -108,8 +117,11 @@ impl RaftMember {
         self.mark_dirty(queues);
     }
 
-    /// Does what may have raft send entries to a follower. Those that are in memory are sent in any case. False if none
-    /// were wanted from the disk.
+    /// Runs `action`, which may make Raft send entries to `follower`, under the host's catch-up limits.
+    /// Entries in memory are always sent. Entries on the disk are sent only if the follower has a catch-up
+    /// slot; otherwise the follower is queued for one.
+    ///
+    /// Returns whether Raft needed entries from the disk.
     fn with_catch_up_limits(
         &mut self,
         follower: Option<NodeId>,
@@ -140,7 +152,8 @@ impl RaftMember {
         needed_disk_read
     }
 
-    /// It is the follower's turn: it is sent what it lacks without having to ask.
+    /// Sends entries to a follower that has just got a catch-up slot, without waiting for a message from it.
+    /// Releases the slot if no entries are needed from the disk.
     pub(crate) fn resume_catch_up(&mut self, follower: NodeId, env: &Environment, queues: &mut WorkQueues) {
         let id = self.id_of(follower);
         if self.stop_reason.is_none()
@@ -158,7 +171,8 @@ impl RaftMember {
         queues.catch_up.release(self.key, follower);
     }
 
-    /// The follower holds the log up to `holds`: sends what follows, as raft does after an acknowledgement.
+    /// Advances a learner's progress past `acknowledged` and sends the following entries. This mirrors Raft's
+    /// handling of an acknowledgement, but leaves `matched` unchanged.
     pub(in crate::replica) fn send_entries_after(
         &mut self,
         node: NodeId,
@@ -189,7 +203,8 @@ impl RaftMember {
         }
     }
 
-    /// Nothing is known to be held by the member any more. Commits that counted on it stand.
+    /// Resets the follower's `matched` index to 0. Entries that were committed with its acknowledgement stay
+    /// committed.
     pub(in crate::replica) fn reset_matched(&mut self, node: NodeId, env: &Environment) {
         let id = self.id_of(node);
         if let Some(progress) = self.raw.raft.mut_prs().get_mut(id)
@@ -200,8 +215,8 @@ impl RaftMember {
         }
     }
 
-    /// Lets raft take the rejection of an append at `rejected` for what it is. One is enough: those of the appends
-    /// that followed it say the same.
+    /// Switches a follower to probing, so that Raft does not discard its rejection of the append at
+    /// `rejected` as stale. Rejections of the appends that followed have no further effect.
     pub(in crate::replica) fn restart_probe(&mut self, node: NodeId, rejected: u64) {
         let id = self.id_of(node);
         if let Some(progress) = self.raw.raft.mut_prs().get_mut(id)
@@ -212,7 +227,7 @@ impl RaftMember {
         }
     }
 
-    /// Whether raft counts the member among those that show that this leader still leads.
+    /// Sets whether Raft counts the follower as recently active in the leader's quorum check.
     pub(in crate::replica) fn set_active(&mut self, node: NodeId, active: bool) {
         let id = self.id_of(node);
         if let Some(progress) = self.raw.raft.mut_prs().get_mut(id) {
@@ -220,8 +235,8 @@ impl RaftMember {
         }
     }
 
-    /// Tells the leader that this log ends before what it had acknowledged, which an idle one would not notice by
-    /// itself.
+    /// Notifies the leader, with an append rejection, that this log ends before the index that it had
+    /// acknowledged. An idle leader sends no appends and would not notice otherwise.
     pub(in crate::replica) fn report_lost_entries(
         &self,
         to: NodeId,
@@ -235,7 +250,7 @@ impl RaftMember {
         rejection.set_msg_type(MessageType::MsgAppendResponse);
         (rejection.from, rejection.to) = (self.raw.raft.id, self.raw.raft.leader_id);
         (rejection.term, rejection.index, rejection.reject) = (self.raw.raft.term, acknowledged, true);
-        // Raft answers 0 for what it does not know, which the leader takes for an empty log.
+        // Raft returns 0 for an unknown term, which the leader treats as an empty log.
         (rejection.reject_hint, rejection.log_term) = (last, log.term(last).unwrap_or(0));
         rejection.commit = log.committed;
         rejection.priority = self.disk_budget.space(env).to_priority();

@@ -16,13 +16,14 @@ use crate::shared::{Environment, Outbox};
 pub(super) type SpaceReports = SmallVec<[(NodeId, DiskSpace); 1]>;
 
 impl RaftMember {
-    /// What another member last reported.
+    /// Returns the disk space that the member on `node` last reported, or `Available` if it has reported
+    /// none.
     pub(in crate::replica) fn space_of(&self, node: NodeId) -> DiskSpace {
         let report = self.space_reports.iter().find(|(other, _)| *other == node);
         report.map_or(DiskSpace::Available, |(_, space)| *space)
     }
 
-    /// Reports are valid for one leadership.
+    /// Clears the reports, which are valid for one leadership only.
     pub(in crate::replica) fn forget_space_reports(&mut self) {
         self.space_reports.clear();
     }
@@ -59,8 +60,8 @@ impl RaftMember {
             && self.disk_budget.space(env) < DiskSpace::from_priority(message.priority)
     }
 
-    /// Reports a change of the disk space from a hibernating follower, which has no heartbeat to respond to. The
-    /// response has no context, so it confirms no read.
+    /// Reports a change in disk space from a hibernating follower, which has no heartbeat to respond to. The
+    /// report is an unsolicited heartbeat response without a context, so it confirms no read.
     pub(in crate::replica) fn report_changed_space(&mut self, env: &Environment, outbox: &mut Outbox) {
         if !self.hibernation.is_hibernating()
             || self.other_leader().is_none()
