@@ -1,14 +1,15 @@
-//! What the log asks of a record batch before it stores one, and of bytes on disk before it believes them.
+//! Validates the header of a record batch, before the log stores it and when the log reads it back.
 //!
-//! The log never looks at records. `chronik_wire` reads the header; the conditions here are the log's own: a
-//! payload is exactly one batch, and its offsets are ones that a log can hold.
+//! The log never parses records. `chronik_wire` decodes the header, and this module adds the log's own
+//! conditions: an entry's payload is exactly one batch, and its offsets are non-negative and do not overflow.
 
 use chronik_wire::batch::BatchHeader;
 
-/// Where the part covered by the batch's own CRC begins (attributes).
+/// Position of the `attributes` field, the first byte that a record batch's own CRC covers.
 pub(crate) const BATCH_CRC_START: usize = 21;
 
-/// The header of a buffer that must be exactly one batch; the reason, if it is not.
+/// Parses the header of `data`, which must be exactly one record batch. The error is the reason why it is
+/// invalid.
 pub(crate) fn parse_single_batch(data: &[u8]) -> Result<BatchHeader, &'static str> {
     let header = BatchHeader::parse(data).map_err(|_| "not a record batch with magic 2")?;
     if header.size_bytes() != data.len() {

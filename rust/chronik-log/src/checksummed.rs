@@ -1,7 +1,7 @@
-//! Blobs that tell by themselves whether they are whole: a magic, the CRC32C of what follows, and that.
+//! The common framing of checksummed blobs: a magic number, the CRC32C of the body, and the body.
 //!
 //! ```text
-//! 0 magic · 8 crc of 12.. · 12 what each kind of file keeps                                    (big endian)
+//! 0 magic · 8 crc of 12.. · 12 body                                          (big endian)
 //! ```
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -10,7 +10,7 @@ use chronik_wire::codec::{DecodeError, Reader};
 const MAGIC_BYTES: usize = 8;
 const HEAD_BYTES: usize = MAGIC_BYTES + 4;
 
-/// Begins a blob of about `bytes`, which [`finish`] completes.
+/// Starts a blob with a capacity of `bytes`. The caller appends the body and then calls [`finish`].
 pub(crate) fn begin(magic: [u8; MAGIC_BYTES], bytes: usize) -> BytesMut {
     let mut out = BytesMut::with_capacity(bytes);
     out.put_slice(&magic);
@@ -18,13 +18,14 @@ pub(crate) fn begin(magic: [u8; MAGIC_BYTES], bytes: usize) -> BytesMut {
     out
 }
 
-/// Fills in the CRC of all that was written.
+/// Fills in the CRC of the body.
 pub(crate) fn finish(out: &mut BytesMut) {
     let crc = crc32c::crc32c(&out[HEAD_BYTES..]);
     out[MAGIC_BYTES..HEAD_BYTES].copy_from_slice(&crc.to_be_bytes());
 }
 
-/// A reader of what follows the CRC, once that is right. `description` names the blob in errors.
+/// Verifies the magic number and the CRC, and returns a reader for the body. `description` names the blob in
+/// errors.
 pub(crate) fn open(
     description: &'static str,
     magic: [u8; MAGIC_BYTES],

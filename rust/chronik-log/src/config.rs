@@ -1,35 +1,38 @@
-//! How a log cuts segments, indexes, caches and syncs. May be replaced while the log runs.
+//! The settings for segment rolling, indexing, caching and syncing. They can be replaced while the log is
+//! open.
 
 use crate::limits::{SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 
-/// Options of a [`PartitionLog`](crate::PartitionLog). Shared by all logs that have the same ones.
+/// Settings of a [`PartitionLog`](crate::PartitionLog). Logs with equal settings can share one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogConfig {
-    /// A segment that would grow beyond this many bytes is closed and a new one begun. An entry larger than
-    /// that gets a segment of its own.
+    /// The log rolls to a new segment when the active one would exceed this size (`segment.bytes`). A larger
+    /// entry gets a segment of its own.
     pub segment_bytes: u64,
-    /// A segment is closed when a batch is this much younger than the segment's first, in milliseconds of
-    /// the batches' own timestamps. `None`: never by age.
+    /// The log rolls when a batch's timestamp is more than this many milliseconds after that of the segment's
+    /// first batch (`segment.ms`). `None` disables time-based rolling.
     pub segment_ms: Option<u64>,
-    /// No record counts as older than this wall-clock time. Set for a cluster that was opened from a snapshot file,
-    /// whose records must not age while the file is stored.
+    /// Time-based retention and rolling treat records as if none were older than this wall-clock time. It is
+    /// set for a cluster that was opened from a snapshot file, whose records must not age while the file is
+    /// stored.
     pub ages_from_ms: Option<i64>,
-    /// The sparse index gets a point every so many bytes.
+    /// Minimum distance between two points of a segment's sparse index (`index.interval.bytes`).
     pub index_interval_bytes: u32,
-    /// Bytes of recent entries kept in memory; at least the last entry always is.
+    /// Size limit of the in-memory cache of recent entries. The newest entry is cached even if it exceeds the
+    /// limit.
     pub tail_bytes: usize,
-    /// Whether "persisted" means synced. `false` for the durability modes `os` and `memory`: then nothing is
-    /// ever dirty, and what was written counts as persisted.
+    /// Whether a write counts as persisted only after an fsync. It is `false` for the durability modes `os`
+    /// and `memory`, in which a write counts as persisted immediately and the log is never dirty.
     pub fsync: bool,
 }
 
 impl LogConfig {
-    /// Whether anything can be `age_ms` old at `now_ms`; see [`LogConfig::ages_from_ms`].
+    /// Whether a record can be `age_ms` old at `now_ms`, given [`LogConfig::ages_from_ms`].
     pub fn can_reach_age(&self, age_ms: u64, now_ms: i64) -> bool {
         self.ages_from_ms.is_none_or(|from_ms| from_ms.saturating_add_unsigned(age_ms) <= now_ms)
     }
 
-    /// The segment size within its bounds.
+    /// Returns `segment_bytes`, clamped to the supported range.
     pub(crate) fn clamped_segment_bytes(&self) -> u64 {
         self.segment_bytes.clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX)
     }

@@ -1,4 +1,4 @@
-//! Tells the files of a partition's directory apart by their names.
+//! Lists a partition's directory and classifies its files by name.
 
 use crate::compaction::{self, MANIFEST_FILE};
 use crate::disk::Disk;
@@ -16,7 +16,7 @@ pub(crate) struct DirListing {
     pub(crate) index_files: Vec<(u64, Index)>,
     pub(crate) snapshots: Vec<Index>,
     pub(crate) has_manifest: bool,
-    /// With their index files.
+    /// The files of compacted prefixes, including their index files.
     pub(crate) compacted: Vec<String>,
     pub(crate) temporary: Vec<String>,
 }

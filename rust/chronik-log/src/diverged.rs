@@ -1,14 +1,14 @@
-//! The marker of a log that differs from the majority of its replicas.
+//! The marker file of a log that has diverged from the majority of its replicas.
 //!
-//! Such a log may hold the only copy of acknowledged records. A marked log does not open, and its directory is left for
-//! the operator to inspect and delete.
+//! Such a log may hold the only copy of acknowledged records. A marked log fails to open, and its directory
+//! is left for the operator to inspect and delete.
 
 use crate::disk::{Disk, DiskError};
 
-/// An empty file in the directory of the log.
+/// Name of the marker, which is an empty file in the log's directory.
 pub(crate) const MARKER_FILE: &str = "diverged";
 
-/// Marks the log in `dir`, durably.
+/// Durably marks the log in `dir` as diverged.
 ///
 /// # Errors
 /// The disk fails.
@@ -18,7 +18,7 @@ pub fn mark_diverged(disk: &dyn Disk, dir: &str) -> Result<(), DiskError> {
     disk.sync_dir(dir)
 }
 
-/// Whether the log in `dir` is marked.
+/// Whether the log in `dir` is marked as diverged.
 ///
 /// # Errors
 /// The directory cannot be listed.

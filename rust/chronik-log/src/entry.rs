@@ -1,19 +1,21 @@
-//! One Raft entry and its form on disk: a 64-byte header, then the payload as it came.
+//! A Raft entry and its on-disk format: a 64-byte header, followed by the unmodified payload.
 //!
-//! The header carries all that a lookup needs (index, offsets, timestamp), so that walking a segment touches
-//! no payload. It also carries what was known to be synced when the entry was written: recovery uses it to
-//! tell a torn tail, which may be cut, from damage to bytes that were promised, which may not.
+//! The header holds everything that a lookup needs (index, offsets, timestamp), so a lookup can skip the
+//! payloads. It also holds `synced_through`, the last index that was known to be synced when the entry was
+//! written. Recovery uses that index to distinguish a torn write from corruption of synced entries; see
+//! `log/recovery.rs`.
 //!
 //! ```text
-//! 0 magic · 4 crc of place and 8..64 · 8 data crc · 12 data length · 16 index · 24 term · 32 base offset
-//! 40 max timestamp · 48 synced through · 56 offset count · 60 kind · 61 by sync · 62..64 zero   (big endian)
+//! 0 magic · 4 crc of location and 8..64 · 8 data crc · 12 data length · 16 index · 24 term · 32 base offset
+//! 40 max timestamp · 48 synced through · 56 offset count · 60 kind · 61 fsync flag · 62..64 zero   (big endian)
 //! ```
-//! For a batch the data crc covers its first 21 bytes only: the rest is covered by the batch's own CRC, which
-//! is one of those 21 bytes. So no payload is passed over twice, and still no byte is uncovered.
 //!
-//! The header crc covers the header's place too, which is not stored: a header is one only where it was written. A
-//! payload may hold a copy of a segment, and a disk may answer with the bytes of another place; neither is taken
-//! for an entry, nor for proof of one.
+//! For a record batch, the data CRC covers only the first 21 bytes. They include the batch's own CRC, which
+//! covers the rest, so every byte is protected without being checksummed twice.
+//!
+//! The header CRC also covers the header's location (generation, segment and byte position), which is not
+//! stored. A header is therefore valid only where it was written. This keeps a misdirected read, or a payload
+//! that contains a copy of a segment, from being mistaken for an entry.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_wire::batch::BatchHeader;
@@ -23,7 +25,7 @@ use crate::batch_header::{self, BATCH_CRC_START};
 use crate::limits::ENTRY_DATA_BYTES_MAX;
 use crate::{Index, Term};
 
-/// What an entry carries.
+/// The type of an entry's payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum EntryKind {
@@ -31,9 +33,9 @@ pub enum EntryKind {
     Noop = 0,
     /// A membership change; opaque to the log.
     ConfigChange = 1,
-    /// Exactly one record batch, data or transaction marker. The only kind that takes offsets.
+    /// Exactly one record batch, either data or a transaction marker. No other kind occupies Kafka offsets.
     Batch = 2,
-    /// A command of the replica itself, such as a move of the log start; opaque to the log.
+    /// An internal command of the replica, such as advancing the log start offset; opaque to the log.
     Control = 3,
 }
 
@@ -56,17 +58,18 @@ pub struct Entry {
     pub index: Index,
     /// Term of the leader that proposed it.
     pub term: Term,
-    /// What the payload is.
     pub kind: EntryKind,
-    /// Offset of the first record of a batch; for other kinds the log end at that point.
+    /// For a batch, the offset of its first record. For other kinds, the log end offset when the entry was
+    /// appended.
     pub base_offset: Offset,
-    /// The payload. A batch is stored byte for byte as the producer sent it, base offset and epoch apart.
+    /// The payload. A batch is stored exactly as the producer sent it, except for its base offset and leader
+    /// epoch.
     pub data: Bytes,
 }
 
 impl Entry {
-    /// An entry to append. A batch's base offset is read from its bytes; for other kinds it is
-    /// [`Offset::UNKNOWN`], to be filled in by [`append`](crate::PartitionLog::append).
+    /// Creates an entry to append. A batch's base offset is read from its header. For other kinds it is
+    /// [`Offset::UNKNOWN`] until [`append`](crate::PartitionLog::append) assigns it.
     pub fn new(index: Index, term: Term, kind: EntryKind, data: Bytes) -> Entry {
         let base_offset = match kind {
             EntryKind::Batch => BatchHeader::parse(&data).map_or(Offset::UNKNOWN, |batch| batch.base_offset),
@@ -75,12 +78,13 @@ impl Entry {
         Entry { index, term, kind, base_offset, data }
     }
 
-    /// A CRC that covers the whole payload. For a batch it is computed from the batch's own CRC, in constant time.
+    /// Returns a CRC of the whole payload. For a batch it is derived from the batch's own CRC, in constant
+    /// time.
     pub fn crc(&self) -> u32 {
         data_crc(self.kind, &self.data)
     }
 
-    /// The log end after this entry: past the last record of a batch, the base offset for other kinds.
+    /// Returns the log end offset after this entry. For kinds other than a batch, it equals the base offset.
     pub fn next_offset(&self) -> Offset {
         match self.kind {
             EntryKind::Batch => {
@@ -91,7 +95,7 @@ impl Entry {
     }
 }
 
-/// Where a header lies: in which segment of which generation, and at which byte of it.
+/// Where an entry header is stored: the segment (generation and first index) and the byte position in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct EntryLocation {
     pub(crate) generation: u64,
@@ -100,7 +104,7 @@ pub(crate) struct EntryLocation {
 }
 
 impl EntryLocation {
-    /// CRC32C of this place and `fields`.
+    /// Returns the CRC32C of this location followed by the header's `fields`.
     fn crc(self, fields: &[u8]) -> u32 {
         let mut covered = [0; LOCATION_BYTES + ENTRY_HEADER_BYTES - FIELDS_START];
         let (location, rest) = covered.split_at_mut(LOCATION_BYTES);
@@ -114,19 +118,18 @@ impl EntryLocation {
 
 const LOCATION_BYTES: usize = 24;
 
-/// Where the part of a header begins that its crc covers.
+/// Position of the first header byte that the header CRC covers.
 const FIELDS_START: usize = 8;
 
-/// Bytes that an entry takes in a segment before its payload.
 pub(crate) const ENTRY_HEADER_BYTES: usize = 64;
 
-/// First bytes of every entry header; what recovery looks for behind damaged bytes.
+/// The first bytes of every entry header. Recovery searches for them to find entries after invalid bytes.
 pub(crate) const ENTRY_MAGIC: [u8; 4] = [0xC4, 0x0E, 0x1F, 0xE7];
 
-/// "No timestamp": the entry is no batch, or its records carry none.
+/// The timestamp of an entry that is not a batch, or of a batch without timestamps.
 pub(crate) const NO_TIMESTAMP: i64 = i64::MIN;
 
-/// An entry's header, as stored.
+/// The header that precedes each payload in a segment file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct EntryHeader {
     pub(crate) index: Index,
@@ -135,15 +138,17 @@ pub(crate) struct EntryHeader {
     pub(crate) base_offset: Offset,
     pub(crate) offset_count: u32,
     pub(crate) max_timestamp: i64,
+    /// The last index that was known to be persisted when this entry was written.
     pub(crate) synced_through: Index,
-    /// Whether the log syncs, so that `synced_through` speaks of syncs and not of mere writes.
+    /// If false, the log ran without fsync, and `synced_through` only means that those entries were written.
     pub(crate) written_with_fsync: bool,
     pub(crate) data_length: u32,
     data_crc: u32,
 }
 
 impl EntryHeader {
-    /// The header for an entry that will sit at log end `at`; the reason, if the entry must not be written.
+    /// Builds the header for appending `entry` at the offset `log_end`. The error is the reason why the entry
+    /// is invalid.
     pub(crate) fn for_entry(
         entry: &Entry,
         log_end: Offset,
@@ -183,8 +188,8 @@ impl EntryHeader {
         })
     }
 
-    /// The header of `original` in a compacted prefix, where `batch` is what is left of its own. Says the same at every
-    /// replica: nothing about syncs.
+    /// Builds the header for `batch`, which is what compaction kept of the entry `original`. The header
+    /// carries no sync information, so that compacted files are identical on all replicas.
     pub(crate) fn for_compacted_batch(
         original: &EntryHeader,
         batch: &Bytes,
@@ -203,17 +208,17 @@ impl EntryHeader {
         Ok(EntryHeader { written_with_fsync: false, ..header })
     }
 
-    /// The log end after this entry.
+    /// Returns the log end offset after this entry.
     pub(crate) fn next_offset(&self) -> Offset {
         Offset(self.base_offset.0.saturating_add(i64::from(self.offset_count)))
     }
 
-    /// Bytes that header and payload take in a segment.
+    /// Returns the size of header and payload together.
     pub(crate) fn stored_bytes(&self) -> u64 {
         ENTRY_HEADER_BYTES as u64 + u64::from(self.data_length)
     }
 
-    /// Appends the form stored at `location` to `out`.
+    /// Appends the encoded header to `out`. It can be decoded only at the same `location`.
     pub(crate) fn encode(&self, location: EntryLocation, out: &mut BytesMut) {
         let start = out.len();
         out.put_slice(&ENTRY_MAGIC);
@@ -234,7 +239,8 @@ impl EntryHeader {
         out[start + 4..start + 8].copy_from_slice(&crc.to_be_bytes());
     }
 
-    /// Reads the header stored at `location`; the reason, if the bytes are none or another place's.
+    /// Decodes the header that was read at `location`. Fails if the bytes are invalid or were written for
+    /// another location.
     pub(crate) fn decode(location: EntryLocation, bytes: &[u8]) -> Result<EntryHeader, &'static str> {
         let Some(raw) = bytes.first_chunk::<ENTRY_HEADER_BYTES>() else {
             return Err("entry header is truncated");
@@ -263,7 +269,7 @@ impl EntryHeader {
         Ok(header)
     }
 
-    /// Checks a payload against the header, and a batch against its own CRC.
+    /// Verifies a payload against this header, and a record batch also against its own CRC.
     pub(crate) fn verify(&self, data: &[u8]) -> Result<(), &'static str> {
         if data.len() != self.data_length as usize || data_crc(self.kind, data) != self.data_crc {
             return Err("payload has a CRC mismatch");
@@ -280,13 +286,12 @@ impl EntryHeader {
         Ok(())
     }
 
-    /// The entry, given its payload.
     pub(crate) fn into_entry(self, data: Bytes) -> Entry {
         Entry { index: self.index, term: self.term, kind: self.kind, base_offset: self.base_offset, data }
     }
 }
 
-/// CRC32C of the part of a payload that nothing else covers.
+/// Returns the CRC32C of a payload. For a record batch, it omits the bytes that the batch's own CRC covers.
 fn data_crc(kind: EntryKind, data: &[u8]) -> u32 {
     let covered = match kind {
         EntryKind::Batch => data.get(..BATCH_CRC_START).unwrap_or(data),
@@ -295,7 +300,7 @@ fn data_crc(kind: EntryKind, data: &[u8]) -> u32 {
     crc32c::crc32c(covered)
 }
 
-/// `N` bytes of a header; callers pass constant positions inside it.
+/// Copies `N` bytes from `position` of a header. Callers pass constant positions that are in bounds.
 fn read_array<const N: usize>(raw: &[u8; ENTRY_HEADER_BYTES], position: usize) -> [u8; N] {
     let mut out = [0; N];
     out.copy_from_slice(&raw[position..position + N]);

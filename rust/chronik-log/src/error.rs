@@ -1,4 +1,4 @@
-//! What can go wrong in a log, one variant per cause a caller treats differently.
+//! The errors of a log. There is one variant for each cause that callers handle differently.
 
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
@@ -6,71 +6,61 @@ use chronik_wire::types::{NodeId, Offset};
 use crate::disk::{DiskError, DiskFullCause, is_out_of_descriptors};
 use crate::{Index, Term};
 
-/// A failure of a [`PartitionLog`](crate::PartitionLog). Unless a variant says otherwise the log is as it was
-/// before the call.
+/// An error of a [`PartitionLog`](crate::PartitionLog). The failed call leaves the log unchanged, unless the
+/// variant documents otherwise.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// The index lies before the log's first entry: install [`snapshot`](crate::PartitionLog::snapshot).
+    /// The index precedes the log's first entry. A follower that needs it must install the
+    /// [`snapshot`](crate::PartitionLog::snapshot) instead.
     #[error("index {index} is compacted, the log begins at {first_index}; install the snapshot instead")]
     Compacted {
-        /// The index asked for.
+        /// The requested index.
         index: Index,
-        /// The first index the log still has.
+        /// The first index that the log still has.
         first_index: Index,
     },
-    /// The index lies past the log's last entry.
+    /// The index is after the log's last entry.
     #[error("index {index} is past the last index {last_index}; wait for it to be appended")]
     Unavailable {
-        /// The index asked for.
+        /// The requested index.
         index: Index,
-        /// The last index the log has.
         last_index: Index,
     },
-    /// The offset lies outside `[log start, log end]`.
+    /// The offset is outside `log_start..=log_end`.
     #[error("offset {offset} is outside the log's range {log_start}..={log_end}")]
     OutOfRange {
-        /// The offset asked for.
+        /// The requested offset.
         offset: Offset,
-        /// First readable offset.
         log_start: Offset,
-        /// Next offset after the last entry.
         log_end: Offset,
     },
-    /// The disk has no room. Nothing was appended; a conflicting suffix may already be cut.
+    /// The disk is full. Nothing was appended, but a conflicting suffix may already have been truncated.
     #[error("{}", .shortage.message(.file))]
     DiskFull {
         /// The file that could not grow.
         file: String,
-        /// What there is too little of.
+        /// The resource that ran out.
         shortage: DiskFullCause,
     },
-    /// Bytes that were persisted are damaged or missing. The log refuses to open, or the read to answer.
+    /// Persisted bytes are corrupt or missing. Returned when a log is opened or read.
     #[error("{file} is corrupt at byte {position}: {reason}; restore the partition from another replica")]
     Corrupt {
-        /// The damaged file.
         file: String,
-        /// Where in the file.
+        /// Byte position of the corruption in the file.
         position: u64,
-        /// What is wrong there.
         reason: String,
     },
-    /// An entry that must not be written.
+    /// The entry is malformed or has the wrong base offset, and was not written.
     #[error("entry {index} of term {term} is invalid: {reason}; drop the request that carries it")]
-    InvalidEntry {
-        /// Index of the entry.
-        index: Index,
-        /// Term of the entry.
-        term: Term,
-        /// What is wrong with it.
-        reason: &'static str,
-    },
-    /// An earlier write or sync failed. The replica must stop; only reopening the log may clear this.
+    InvalidEntry { index: Index, term: Term, reason: &'static str },
+    /// An earlier write or sync failed, so the log rejects all writes until it is reopened. The replica must
+    /// stop.
     #[error("log {dir} rejects writes after a storage error; stop the replica")]
     Poisoned {
         /// The partition's directory.
         dir: String,
     },
-    /// Another node starts on the disk than the one whose promises lie there.
+    /// The node was started on a disk that holds another node's votes and log entries.
     #[error(
         "the disk belongs to node {owner}, but this is node {node}; start it as node {owner}, or give node \
          {node} an empty disk"
@@ -92,19 +82,21 @@ pub enum LogError {
         /// The highest level that this binary supports.
         supported: Level,
     },
-    /// Any other failure of the disk. After a write it leaves the log poisoned.
+    /// Any other disk error. If a write failed, the log is poisoned, unless the error is
+    /// [transient](Self::is_transient).
     #[error(transparent)]
     Disk(DiskError),
 }
 
 impl LogError {
-    /// Whether the replica must stop serving from this log. A full disk is no such fault: it recovers.
+    /// Whether the replica must stop serving from this log. A full disk is not a storage fault, because
+    /// writes resume when space is freed.
     pub fn is_storage_fault(&self) -> bool {
         matches!(self, LogError::Corrupt { .. } | LogError::Poisoned { .. } | LogError::Disk(_))
     }
 
-    /// Whether the same call may succeed later although nobody repaired anything: the disk was full, the process had no
-    /// descriptor left, or the bytes were not in memory. A failed sync is never such a thing.
+    /// Whether a retry may succeed without any repair: the disk was full, the process had no free file
+    /// descriptor, or a non-blocking read missed the cache. A failed sync is never transient.
     pub fn is_transient(&self) -> bool {
         match self {
             LogError::DiskFull { .. } | LogError::Disk(DiskError::NotCached { .. }) => true,
@@ -113,7 +105,8 @@ impl LogError {
         }
     }
 
-    /// The file that is corrupt, missing or shorter than the log knows it to be, if that is the error.
+    /// Returns the file's name if this error reports a file that is corrupt, missing or shorter than
+    /// expected.
     pub fn corrupt_file(&self) -> Option<&str> {
         match self {
             LogError::Corrupt { file, .. }
@@ -122,7 +115,6 @@ impl LogError {
         }
     }
 
-    /// A damage report.
     pub(crate) fn corrupt(file: impl Into<String>, position: u64, reason: impl ToString) -> LogError {
         LogError::Corrupt { file: file.into(), position, reason: reason.to_string() }
     }

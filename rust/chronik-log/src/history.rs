@@ -1,10 +1,12 @@
-//! The history of a disk, by which a disk that was restored from an older copy is told from the current one.
+//! The history of a disk, which reveals that the disk was restored from an older copy (a rollback).
 //!
-//! A disk advances its [`DiskEpoch`] at every start of its node and periodically while the node writes. It stores each
-//! epoch before other nodes learn of it, and they store the newest one that they have seen. An epoch that a peer has
-//! seen and that is missing from the disk's [`Lineage`] therefore proves a rollback: no crash can remove it.
+//! A disk advances its [`DiskEpoch`] at every start of its node and periodically while the node writes. The
+//! node stores each epoch before it announces it, and its peers store the newest epoch that they have seen. A
+//! crash therefore cannot lose an announced epoch. If a peer has seen an epoch that is missing from the
+//! disk's [`Lineage`], the disk was rolled back.
 //!
-//! The file `node/history` holds the record twice and is replaced as a whole, so a hard-link backup keeps its own copy.
+//! The file `node/history` holds two copies of the record. It is replaced by a rename, so a hard-link backup
+//! keeps its own version.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_wire::codec::{DecodeError, Reader, put_unsigned_varlong};
@@ -67,12 +69,13 @@ impl DiskEpoch {
 pub struct Lineage(Vec<DiskEpoch>);
 
 impl Lineage {
-    /// The current epoch; `None` before the first start.
+    /// Returns the current epoch, or `None` before the first start.
     pub fn newest(&self) -> Option<DiskEpoch> {
         self.0.last().copied()
     }
 
-    /// False if the disk cannot have passed through `seen`. An epoch older than all recorded starts is accepted.
+    /// Whether this disk has passed through the epoch `seen`. An epoch older than all recorded starts cannot
+    /// be checked and counts as included.
     pub fn includes(&self, seen: DiskEpoch) -> bool {
         let Some(oldest) = self.0.first() else { return false };
         let reached = |own: &DiskEpoch| {
@@ -82,7 +85,7 @@ impl Lineage {
         (seen.rollbacks, seen.start) < (oldest.rollbacks, oldest.start) || self.0.iter().any(reached)
     }
 
-    /// Adds a start of the node.
+    /// Records a start of the node, identified by the random `token`.
     pub fn start(&mut self, token: u64) {
         let previous = self.newest().unwrap_or_default();
         if self.0.len() >= HISTORY_STARTS_MAX {
@@ -128,12 +131,12 @@ pub struct DiskHistory {
     pub lineage: Lineage,
     /// Whether this disk was rolled back and some of its replicas have not caught up yet.
     pub is_recovering: bool,
-    /// The newest epoch seen of each other disk, least recently updated first.
+    /// The newest known epoch of each peer's disk, least recently updated first.
     peers: Vec<(DirectoryId, DiskEpoch)>,
 }
 
 impl DiskHistory {
-    /// The newest epoch seen of another disk.
+    /// Returns the newest known epoch of a peer's disk.
     pub fn seen(&self, directory: DirectoryId) -> Option<DiskEpoch> {
         self.peers.iter().find(|(known, _)| *known == directory).map(|(_, epoch)| *epoch)
     }
@@ -177,8 +180,8 @@ impl DiskHistory {
         Ok(disk.sync_dir(DIR)?)
     }
 
-    /// Ends the recovery of a stopped node's disk, and forgets what it has seen of other disks. Done on every node, this
-    /// lets a cluster start from copies that were taken at different times.
+    /// Clears `is_recovering` and the known peer epochs on the disk of a stopped node. When this is done on
+    /// every node, a cluster can start from copies that were taken at different times.
     ///
     /// # Errors
     /// The disk fails.

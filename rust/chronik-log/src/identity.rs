@@ -1,21 +1,21 @@
-//! Who a disk is: an id drawn when a node first starts on it, the node it belongs to, and the list of disks its cluster
-//! was bootstrapped with.
+//! The identity of a disk, stored in `node/identity`: its directory id, the node that owns it, and the disks
+//! that its cluster was bootstrapped with (the initial members).
 //!
-//! A raft member is its disk: votes and acknowledgements are promises about what lies there. A wiped disk under the
-//! same node id would break the promises of its predecessor, so membership is not a matter of node ids. This file owns
-//! the record and its durability; who may found a cluster, and what a disk outside the list may do, is decided
-//! elsewhere. The id is an argument: there is no random source here.
+//! Raft requires a member to remember its votes and the entries that it has acknowledged. A node that
+//! restarts on a wiped disk has forgotten both, so members are identified by their disk and not only by their
+//! node id. This module only stores the record. The broker decides which disks may bootstrap a cluster and
+//! what other disks may do, and the caller supplies the random directory id.
 //!
-//! The record lies twice in one file, and either copy will do: an older one never says more than the newer one does,
-//! and whoever finds itself without the list asks the other members for it. Both damaged: the disk refuses to serve,
-//! because a new id would make it a stranger for ever.
+//! The file holds two copies of the record, and either one is sufficient. An older copy can only lack
+//! information, and a node that lacks the initial members requests them from its peers. If both copies are
+//! corrupt, opening fails, because the cluster would never recognize the disk under a new id.
 //!
-//! The node stands behind the list since it was added to the record: an earlier release reads past it, and a record
-//! without one gets it when its node next starts.
+//! The owner's node id follows the member list, where a release that predates the field ignores it. A record
+//! without an owner gets one at the node's next start.
 //!
-//! The record also holds the cluster level. Above level 1 it has another magic number, so release 0.1 refuses the disk.
-//! The levels directly follow that magic number and have their own CRC. Later releases must keep this header, so that
-//! this one can report the level that it does not support instead of corruption.
+//! The record also holds the cluster level. Above level 1 it has a different magic number, so release 0.1
+//! rejects the disk. The levels directly follow that magic number and have their own CRC. Later releases must
+//! keep this header, so that this release can report an unsupported level instead of corruption.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ use crate::disk::Disk;
 use crate::error::LogError;
 use crate::limits::IDENTITY_MEMBERS_MAX;
 
-/// The disk of each node that a cluster was bootstrapped with.
+/// The directory id of each node that the cluster was bootstrapped with.
 pub type InitialMembers = BTreeMap<NodeId, DirectoryId>;
 
 const DIR: &str = "node";
@@ -39,33 +39,34 @@ const TEMPORARY_FILE: &str = "identity.tmp";
 const MAGIC: [u8; 8] = *b"CHRIDEN1";
 /// Replaces [`MAGIC`] above level 1. It is followed by the levels and their CRC.
 const LEVELS_MAGIC: [u8; 8] = *b"CHRIDEN2";
-/// Begins the part of the record that names the node.
+/// Marks the start of the owner's node id in the record.
 const OWNER_MAGIC: [u8; 8] = *b"CHRIOWN1";
-/// Its magic, CRC and node id.
+/// Size of the owner field: magic number, CRC and node id.
 const OWNER_BYTES: usize = 8 + 4 + 4;
 const MEMBER_BYTES: usize = 4 + 16;
-/// Magic, CRC, directory, number of members.
+/// Size of the fixed part of a record: magic number, CRC, directory id and member count.
 const HEAD_BYTES: usize = 8 + 4 + 16 + 4;
-/// Distance of the two copies: more than the largest record, and never in one sector.
+/// Distance between the two copies. It exceeds the largest record, and the copies never share a sector.
 const COPY_STRIDE_BYTES: usize = 4096;
 const COPIES: usize = 2;
 
-/// The cluster level as a disk stores it. Both values only rise, and `active` never exceeds `required`.
+/// The cluster level as stored on a disk. Neither value ever decreases, and `active` never exceeds
+/// `required`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StoredLevels {
     /// The level that a binary must support to open this disk, or to connect to its node.
     pub required: Level,
-    /// The level whose formats the node writes. It rises after all nodes require it.
+    /// The level whose formats the node writes. It is raised only after all nodes require the new level.
     pub active: Level,
 }
 
 impl StoredLevels {
-    /// The levels of a cluster that is not in the middle of a rise.
+    /// Returns levels with both `required` and `active` set to `level`, as when no upgrade is in progress.
     pub const fn at(level: Level) -> StoredLevels {
         StoredLevels { required: level, active: level }
     }
 
-    /// The higher of each level.
+    /// Returns the maximum of each level, with `required` raised to at least `active`.
     #[must_use]
     pub fn merged(self, other: StoredLevels) -> StoredLevels {
         let active = self.active.max(other.active);
@@ -89,18 +90,18 @@ pub struct NodeIdentity {
     record: IdentityRecord,
 }
 
-/// What the disk keeps of itself.
+/// The contents of `node/identity`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct IdentityRecord {
     directory: DirectoryId,
     members: InitialMembers,
-    /// The node whose disk it is; `None` where an earlier release wrote the record.
+    /// The node that owns the disk, or `None` in a record from a release that predates this field.
     owner: Option<NodeId>,
     levels: StoredLevels,
 }
 
 impl IdentityRecord {
-    /// Whose disk it is, as far as the record tells: the list names the nodes that the cluster was bootstrapped with.
+    /// Returns the stored owner, or else the initial member that has this directory id.
     fn owner(&self) -> Option<NodeId> {
         let initial_member = || self.members.iter().find(|(_, directory)| **directory == self.directory);
         self.owner.or_else(|| initial_member().map(|(node, _)| *node))
@@ -108,12 +109,12 @@ impl IdentityRecord {
 }
 
 impl NodeIdentity {
-    /// Reads the identity of the disk on which `node` starts. A disk without one gets `new_directory`, durably, before this
-    /// returns.
+    /// Reads the identity of the disk on which `node` starts. If there is none, durably creates one with the
+    /// id `new_directory`.
     ///
     /// # Errors
-    /// The disk belongs to another node, requires a level above this release's, or fails, or both copies of the record
-    /// are damaged.
+    /// The disk belongs to another node, requires a level that this release does not support, or fails, or
+    /// both copies of the record are corrupt.
     pub fn open(
         disk: Arc<dyn Disk>,
         new_directory: DirectoryId,
@@ -137,7 +138,8 @@ impl NodeIdentity {
         if record.owner.is_none() {
             record.owner = Some(node);
             match store(&*disk, &record) {
-                // The node can do without for now, and a full disk is no reason to refuse what is on it.
+                // Storing the owner can wait until the next start. A full disk must not keep the node from
+                // starting.
                 Ok(()) | Err(LogError::DiskFull { .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -145,17 +147,17 @@ impl NodeIdentity {
         Ok(NodeIdentity { disk, record })
     }
 
-    /// The disk's id.
+    /// Returns the directory id, which identifies this disk in the cluster.
     pub fn directory(&self) -> DirectoryId {
         self.record.directory
     }
 
-    /// The disks the cluster was bootstrapped with; empty until this disk has been told.
+    /// Returns the disks that the cluster was bootstrapped with. The map is empty until
+    /// [`set_members`](Self::set_members) has been called on this disk.
     pub fn members(&self) -> &InitialMembers {
         &self.record.members
     }
 
-    /// The stored cluster level.
     pub fn levels(&self) -> StoredLevels {
         self.record.levels
     }
@@ -172,10 +174,11 @@ impl NodeIdentity {
         self.replace(IdentityRecord { levels, ..self.record.clone() })
     }
 
-    /// Writes the list down, durably and together with the cluster's levels. It is written once in the life of a disk.
+    /// Durably stores the initial members together with the cluster's levels. It may succeed only once for
+    /// each disk.
     ///
     /// # Errors
-    /// The disk fails; the list counts as not known here then.
+    /// The disk fails; the members count as unset then.
     pub fn set_members(&mut self, members: InitialMembers, levels: StoredLevels) -> Result<(), LogError> {
         assert!(self.record.members.is_empty(), "the initial members are already set");
         assert!(members.len() <= IDENTITY_MEMBERS_MAX, "too many initial members");
@@ -193,18 +196,20 @@ impl NodeIdentity {
     }
 }
 
-/// What a disk says it is, and which disks its cluster was bootstrapped with; `None` if no node has started on it.
+/// Reads a disk's directory id and initial members. Returns `None` if no node has started on the disk.
 ///
 /// # Errors
-/// The disk fails, or both copies of the record are damaged.
+/// The disk requires a level that this release does not support or fails, or both copies of the record are
+/// corrupt.
 pub fn read_identity(disk: &dyn Disk) -> Result<Option<(DirectoryId, InitialMembers)>, LogError> {
     Ok(load_if_present(disk)?.map(|record| (record.directory, record.members)))
 }
 
-/// The cluster level that a disk stores; `None` if no node has started on it.
+/// Reads the cluster level from a disk. Returns `None` if no node has started on the disk.
 ///
 /// # Errors
-/// The disk requires a level above this release's or fails, or both copies of the record are corrupt.
+/// The disk requires a level that this release does not support or fails, or both copies of the record are
+/// corrupt.
 pub fn read_levels(disk: &dyn Disk) -> Result<Option<StoredLevels>, LogError> {
     Ok(load_if_present(disk)?.map(|record| record.levels))
 }
@@ -214,7 +219,7 @@ fn load_if_present(disk: &dyn Disk) -> Result<Option<IdentityRecord>, LogError> 
     exists.then(|| load(disk)).transpose()
 }
 
-/// Writes the record so that it is there whole, or the former one is.
+/// Replaces the identity file atomically and durably.
 fn store(disk: &dyn Disk, record: &IdentityRecord) -> Result<(), LogError> {
     disk.create_dir(DIR)?;
     if disk.list(DIR)?.iter().any(|name| name == TEMPORARY_FILE) {
@@ -237,7 +242,7 @@ fn load(disk: &dyn Disk) -> Result<IdentityRecord, LogError> {
         let start = (copy * COPY_STRIDE_BYTES) as u64;
         let length = file.len().saturating_sub(start).min(COPY_STRIDE_BYTES as u64) as usize;
         let bytes = file.read_at(start.min(file.len()), length, length)?;
-        // A later release may have changed the rest of the record.
+        // Check the level first, because a later release may have changed the rest of the record.
         if let Ok(levels) = decode_levels(&mut Reader::new(bytes.clone())) {
             levels.check(Level::LATEST)?;
         }
@@ -276,7 +281,7 @@ fn encode(record: &IdentityRecord) -> Bytes {
     out.freeze()
 }
 
-/// Reads one copy, whatever follows it.
+/// Decodes one copy of the record and ignores the bytes after it.
 fn decode(bytes: Bytes) -> Result<IdentityRecord, DecodeError> {
     let mut reader = Reader::new(bytes.clone());
     reader.set_context("identity");
@@ -313,10 +318,10 @@ fn decode_levels(reader: &mut Reader) -> Result<StoredLevels, DecodeError> {
     Ok(StoredLevels { required: Level(levels.read_u16()?), active: Level(levels.read_u16()?) })
 }
 
-/// Reads what follows the list: the node, or nothing.
+/// Decodes the optional owner field, which follows the member list.
 fn decode_owner(mut reader: Reader) -> Result<Option<NodeId>, DecodeError> {
     let magic = reader.take(reader.remaining().min(OWNER_MAGIC.len()))?;
-    // Between the copies there are zeros.
+    // Without an owner field, the list is followed by zero padding or by the end of the file.
     if magic.iter().all(|byte| *byte == 0) {
         return Ok(None);
     }
@@ -349,7 +354,7 @@ mod tests {
         NodeIdentity::open(Arc::new(disk.clone()), DirectoryId(new_directory), node)
     }
 
-    /// Puts a record there as an earlier release wrote it.
+    /// Stores a record in the format that predates the owner field.
     fn store_without_owner(disk: &MemDisk, members: InitialMembers) {
         store(disk, &IdentityRecord { directory: FRESH, members, owner: None, levels: LEVEL_1 }).unwrap();
     }
@@ -472,7 +477,7 @@ mod tests {
         let disk = MemDisk::new();
         let later = Level(Level::LATEST.0 + 1);
         open(&disk, 7).raise_levels(StoredLevels::at(later)).unwrap();
-        // The later release has its own layout behind the levels.
+        // Simulate a later release that uses a different layout after the levels.
         disk.open(DIR, FILE).unwrap().write_at(16, &[0xff; 32]).unwrap();
         let error = open_as(&disk, 8, NODE).unwrap_err();
         assert!(matches!(error, LogError::UnsupportedLevel { required, .. } if required == later), "{error}");
@@ -485,7 +490,7 @@ mod tests {
         let bytes = encode(&record);
         assert_eq!(decode(bytes.clone()), Ok(record.clone()));
         let without_owner = bytes.len() - OWNER_BYTES;
-        // Each crc covers what follows it.
+        // The magic numbers and CRCs pin the on-disk format.
         assert_eq!(bytes[..12], *b"CHRIDEN1\xedF3!");
         assert_eq!(bytes[without_owner..], *b"CHRIOWN1\x9c\xad/,\x00\x00\x00\x07");
         assert_eq!(decode(bytes.slice(..without_owner)), Ok(IdentityRecord { owner: None, ..record }));

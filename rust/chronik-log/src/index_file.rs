@@ -1,18 +1,22 @@
-//! The index file of a closed segment, or of a file of the compacted prefix: all that opening a log would learn by
-//! reading the segment from end to end.
+//! The index file of a segment or of a file of the compacted prefix. It holds the sparse index and a summary
+//! of the segment, so that recovery does not have to scan the segment.
 //!
 //! ```text
-//! 0 magic · 8 crc of 12..length · 12 version · 16 length · 20 points · 24 terms
+//! 0 magic · 8 crc of 12..length · 12 version · 16 length · 20 point count · 24 term count
 //! 28 first index · 36 generation · 44 base offset · 52 previous term · 60 next index · 68 end offset · 76 size
-//! 84 max timestamp · 92 first timestamp · 100 where the last entry lies · 108 its header
+//! 84 max timestamp · 92 first timestamp · 100 position of the last entry · 108 header of the last entry
 //! 172 terms that begin in the segment: term · first index · start offset
 //!     the first point of each block
-//! length: the blocks, each of 256 points and their crc                                          (big endian)
+//! length: the blocks, each with up to 256 points and their crc                      (big endian)
 //! ```
-//! It is written when every byte that it describes is durable, and never needed: without it, or if anything in it is wrong,
-//! the segment is read. What it says is believed if the very entry that it names last is still in its place. An entry
-//! of the same index and term follows the same entries, whatever was truncated in between; Raft sees to that. The segment
-//! may have grown since: then the rest is read.
+//!
+//! An index file is written only after all bytes that it describes are durable. It is only an optimization:
+//! if it is missing or invalid, recovery scans the segment.
+//!
+//! An index file is trusted if the segment still has the recorded last entry header at the recorded position.
+//! By Raft's Log Matching property, an entry with the same index and term is preceded by the same entries,
+//! even if the log was truncated in the meantime. If the segment has grown since, recovery scans only the
+//! additional bytes.
 
 use std::sync::Arc;
 
@@ -35,10 +39,11 @@ const FIXED_BYTES: usize = 172;
 const POINT_BYTES: usize = 20;
 const CRC_BYTES: usize = 4;
 
-/// Points of one block of an index file, the first of which stays in memory.
+/// Number of index points in one block of an index file. The first point of each block is kept in memory.
 pub(crate) const BLOCK_POINTS: usize = 256;
 
-/// An entry, where it lies, and the largest timestamp *before* it.
+/// A point of the sparse index: an entry's byte position, and the largest timestamp *before* that entry in
+/// the segment. The deltas are relative to the segment's first index and base offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct IndexPoint {
     pub(crate) index_delta: u32,
@@ -47,7 +52,7 @@ pub(crate) struct IndexPoint {
     pub(crate) max_timestamp_before: i64,
 }
 
-/// What is known of a closed segment without reading it.
+/// The metadata of a segment that its index file stores.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SegmentSummary {
     pub(crate) header: SegmentHeader,
@@ -57,7 +62,7 @@ pub(crate) struct SegmentSummary {
     pub(crate) max_timestamp: i64,
     pub(crate) first_timestamp: i64,
     pub(crate) last_entry_position: u64,
-    /// The header of the last entry, as it is stored.
+    /// The encoded header of the last entry, exactly as it is stored in the segment.
     pub(crate) last_entry_header: [u8; ENTRY_HEADER_BYTES],
     /// The terms that begin in the segment.
     pub(crate) terms: Vec<TermStart>,
@@ -68,12 +73,13 @@ impl SegmentSummary {
         SegmentId { generation: self.header.generation, first_index: self.header.first_index }
     }
 
-    /// Whether the segment is the one that was summed up, to the last byte.
+    /// Whether this summary describes the whole of `file`. Only the length and the last entry header are
+    /// compared.
     pub(crate) fn matches_file(&self, file: &dyn DiskFile) -> Result<bool, DiskError> {
         Ok(file.len() == self.size_bytes && self.matches_start_of_file(file)?)
     }
 
-    /// Whether the segment is the one that was summed up, or begins with it.
+    /// Whether this summary describes the first `size_bytes` bytes of `file`, which may have grown since.
     pub(crate) fn matches_start_of_file(&self, file: &dyn DiskFile) -> Result<bool, DiskError> {
         if file.len() < self.size_bytes {
             return Ok(false);
@@ -89,17 +95,16 @@ impl SegmentSummary {
     }
 }
 
-/// Name of the index file of the segment that begins at `first_index`.
+/// Returns the name of the index file for the segment that begins at `first_index`.
 pub(crate) fn file_name(generation: u64, first_index: Index) -> String {
     format!("{}{SUFFIX}", file_stem(generation, first_index))
 }
 
-/// Generation and first index of the segment whose index file has this name; `None` for any other file.
+/// Parses an index file's name into generation and first index. Returns `None` for any other file.
 pub(crate) fn parse_file_name(name: &str) -> Option<(u64, Index)> {
     parse_file_stem(name.strip_suffix(SUFFIX)?)
 }
 
-/// The bytes of an index file.
 pub(crate) fn encode(summary: &SegmentSummary, points: &[IndexPoint]) -> Bytes {
     let blocks = points.chunks(BLOCK_POINTS);
     let length = head_bytes(summary.terms.len(), points.len());
@@ -133,10 +138,11 @@ pub(crate) fn encode(summary: &SegmentSummary, points: &[IndexPoint]) -> Bytes {
     out.freeze()
 }
 
-/// What an index file says of its segment, and the points that stay in memory.
+/// The segment's summary, the first point of each block, and the handle for reading the other points.
 pub(crate) type LoadedIndex = (SegmentSummary, Vec<IndexPoint>, IndexFile);
 
-/// Reads an index file; `None` if it is damaged, cannot be read, or is of another version: nobody needs it.
+/// Reads an index file. Returns `None` if the file is corrupt, unreadable or of an unknown version, because
+/// the caller can scan the segment instead. Only transient errors are returned.
 pub(crate) fn load(
     disk: &Arc<dyn Disk>,
     dir: &str,
@@ -225,12 +231,13 @@ fn read_points(reader: &mut Reader, count: usize) -> Result<Vec<IndexPoint>, Dec
     (0..count).map(point).collect()
 }
 
-/// Bytes before the first block.
+/// Returns the size of the part of an index file that precedes the first block.
 fn head_bytes(terms: usize, points: usize) -> usize {
     FIXED_BYTES + terms * TermStart::BYTES + points.div_ceil(BLOCK_POINTS) * POINT_BYTES
 }
 
-/// An index file, for the points that are not in memory. It is opened for the occasion, so that it costs no descriptor.
+/// A handle for reading index points from an index file. It opens the file for each read, so it holds no file
+/// descriptor.
 #[derive(Debug)]
 pub(crate) struct IndexFile {
     disk: Arc<dyn Disk>,
@@ -241,7 +248,8 @@ pub(crate) struct IndexFile {
 }
 
 impl IndexFile {
-    /// The file `name`, which holds what [`encode`] made of these.
+    /// Creates a handle for the file `name`, which [`encode`] produced from `summary` and `points` index
+    /// points.
     pub(crate) fn new(
         disk: Arc<dyn Disk>,
         dir: &str,
@@ -252,7 +260,7 @@ impl IndexFile {
         IndexFile { disk, dir: dir.into(), name, head_bytes: head_bytes(summary.terms.len(), points), points }
     }
 
-    /// All points; `None` if they cannot be read.
+    /// Reads all blocks. Returns `None` if one of them is corrupt or unreadable.
     pub(crate) fn read_all_points(&self) -> Option<Vec<IndexPoint>> {
         let mut points = Vec::with_capacity(self.points);
         for number in 0..self.points.div_ceil(BLOCK_POINTS) {
@@ -261,7 +269,7 @@ impl IndexFile {
         Some(points)
     }
 
-    /// The points of a block; `None` if they cannot be read.
+    /// Reads the points of one block. Returns `None` if the block is corrupt or unreadable.
     pub(crate) fn read_block(&self, number: usize) -> Option<Vec<IndexPoint>> {
         let first_point = number * BLOCK_POINTS;
         let points = self.points.checked_sub(first_point)?.min(BLOCK_POINTS);

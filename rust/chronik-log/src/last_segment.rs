@@ -1,13 +1,16 @@
-//! The record of a log's last segment, without which a log that has lost that file would look complete.
+//! The last-segment record, which lets recovery detect that a log's newest segment file is missing. Without
+//! it, such a log would look like a valid shorter log.
 //!
-//! It is stored in the state file, in a sector after the two slots. The first sync after a roll writes and syncs it
-//! once the new segment and its name are durable, and before any entry of that segment is acknowledged. A crash
-//! therefore never leaves a record without its segment. Truncation lowers the record before it removes a segment.
+//! The record is stored in the state file, in the sector after the two slots. The first sync after a segment
+//! roll writes and syncs it. This happens after the new segment and its directory entry are durable, and
+//! before any entry of that segment is acknowledged. Truncation lowers the record before it removes a
+//! segment. A crash therefore never leaves a record that refers to a missing segment.
 //!
-//! Release 0.1 cuts the state file after the second slot when it opens a log, so a rollback leaves no stale record.
+//! Release 0.1 truncates the state file after the second slot when it opens a log, so a downgrade leaves no
+//! stale record.
 //!
 //! ```text
-//! 0 magic · 8 crc of 12..28 · 12 generation · 20 index                                          (big endian)
+//! 0 magic · 8 crc of 12..28 · 12 generation · 20 index                      (big endian)
 //! ```
 
 use std::sync::Arc;
@@ -27,7 +30,7 @@ const BYTES: usize = 28;
 /// Length of a state file that has the record.
 pub(crate) const RECORD_END: u64 = POSITION + BYTES as u64;
 
-/// An entry of the last segment that is known to be durable.
+/// The generation and index of a durable entry in the last segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct LastSegmentRecord {
     generation: u64,
@@ -61,7 +64,7 @@ struct RecordState {
 pub(crate) struct LastSegment(Arc<Mutex<RecordState>>);
 
 impl LastSegment {
-    /// Reads the record from the state file at `path`, if there is such a file and it has one.
+    /// Reads the record from the state file, if both exist. `path` is used in errors.
     pub(crate) fn read(file: Option<&dyn DiskFile>, path: &str) -> Result<LastSegment, LogError> {
         let mut record = LastSegmentRecord { generation: 0, index: Index::ZERO };
         if let Some(file) = file.filter(|file| file.len() >= RECORD_END) {
@@ -75,13 +78,15 @@ impl LastSegment {
         Ok(LastSegment(Arc::new(Mutex::new(RecordState { record, truncations: 0 }))))
     }
 
-    /// The index that a log of this generation must reach.
+    /// Returns the index that a log of this generation must reach, or zero if the record is for another
+    /// generation.
     pub(crate) fn required_index(&self, generation: u64) -> Index {
         let record = self.0.lock().record;
         if record.generation == generation { record.index } else { Index::ZERO }
     }
 
-    /// The update that records the segment that begins at `index`; `None` if it is already recorded.
+    /// Returns the update that records the segment beginning at `index`, or `None` if that segment is already
+    /// recorded.
     pub(crate) fn prepare_update(
         &self,
         file: &Arc<dyn DiskFile>,
@@ -97,8 +102,9 @@ impl LastSegment {
         })
     }
 
-    /// Prepares the removal of the entries after `last`. Returns true if the file was written: then the caller must
-    /// sync it first.
+    /// Lowers the record to `last` and cancels in-flight updates, in preparation for truncating the entries
+    /// after `last`. Returns true if the file was written, in which case the caller must sync it before
+    /// truncating.
     pub(crate) fn lower(&self, file: &dyn DiskFile, generation: u64, last: Index) -> Result<bool, DiskError> {
         let (record, mut written) = (LastSegmentRecord { generation, index: last }, self.0.lock());
         written.truncations += 1;
@@ -111,7 +117,7 @@ impl LastSegment {
     }
 }
 
-/// The last step of a sync that follows a roll.
+/// A pending write of the record. It runs as the last step of the first sync after a segment roll.
 #[derive(Debug)]
 pub(crate) struct LastSegmentUpdate {
     target: LastSegment,
@@ -121,7 +127,7 @@ pub(crate) struct LastSegmentUpdate {
 }
 
 impl LastSegmentUpdate {
-    /// Writes and syncs the record. The segment and its name must be durable.
+    /// Writes and syncs the record. The segment and its directory entry must already be durable.
     pub(crate) fn run(self) -> Result<(), LogError> {
         let mut written = self.target.0.lock();
         if written.truncations != self.truncations || written.record >= self.record {

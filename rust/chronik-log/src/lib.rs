@@ -1,51 +1,67 @@
-//! One partition's append-only log, which is its Raft log and its Kafka log at once.
+//! The append-only log of one partition, which serves as both its Raft log and its Kafka log.
 //!
-//! One produced record batch is one Raft entry, and the entry's payload is the batch, byte for byte. So a
-//! replica writes once, and replication, fetch and disk share the same `Bytes`. The crate is synchronous: no
-//! thread, no clock, no socket; files only behind [`Disk`], in `disk/file.rs`.
+//! Each produced record batch is one Raft entry, whose payload is the unmodified batch. A replica therefore
+//! writes each batch once, and replication, fetches and disk writes share the same `Bytes`. The crate is
+//! synchronous and uses no threads, clocks or sockets. It accesses files only through [`Disk`];
+//! `disk/file.rs` implements that for real files.
 //!
 //! # The interface
-//! - [`PartitionLog::open`] recovers a log; nothing exists on disk before its first write.
-//! - *Raft writes*: [`append`](PartitionLog::append), [`set_hard_state`](PartitionLog::set_hard_state),
-//!   [`install_snapshot`](PartitionLog::install_snapshot); then [`take_sync`](PartitionLog::take_sync), a sync
-//!   on any thread, [`on_synced`](PartitionLog::on_synced). Only then the turn's promises may leave.
+//! - *Opening*: [`PartitionLog::open`] recovers a log, as described in `log/recovery.rs`. A new log creates
+//!   no files before its first write.
+//! - *Raft writes*: [`append`](PartitionLog::append), [`set_hard_state`](PartitionLog::set_hard_state) and
+//!   [`install_snapshot`](PartitionLog::install_snapshot). The caller then calls
+//!   [`take_sync`](PartitionLog::take_sync), runs the sync on any thread, and calls
+//!   [`on_synced`](PartitionLog::on_synced). Only then may it send votes and acknowledgements.
 //! - *Raft reads*: [`first_index`](PartitionLog::first_index), [`last_index`](PartitionLog::last_index),
-//!   [`term`](PartitionLog::term), [`entries`](PartitionLog::entries), [`snapshot`](PartitionLog::snapshot).
+//!   [`term`](PartitionLog::term), [`entries`](PartitionLog::entries) and
+//!   [`snapshot`](PartitionLog::snapshot).
 //! - *Kafka reads*: [`read`](PartitionLog::read), [`log_start`](PartitionLog::log_start),
-//!   [`log_end`](PartitionLog::log_end), lookups by time and by epoch.
-//! - *Between the two*: [`offset_after_index`](PartitionLog::offset_after_index) and
-//!   [`index_of_offset`](PartitionLog::index_of_offset). Nothing else turns an index into an offset.
-//! - *Retention*: [`retention_candidate`](PartitionLog::retention_candidate) proposes,
-//!   [`set_log_start`](PartitionLog::set_log_start) obeys the replicated decision,
+//!   [`log_end`](PartitionLog::log_end), and lookups by timestamp and by leader epoch.
+//! - *Conversion*: [`offset_after_index`](PartitionLog::offset_after_index) and
+//!   [`index_of_offset`](PartitionLog::index_of_offset) are the only conversions between Raft indexes and
+//!   Kafka offsets.
+//! - *Retention*: [`retention_candidate`](PartitionLog::retention_candidate) suggests a new log start offset,
+//!   and [`set_log_start`](PartitionLog::set_log_start) applies it after Raft has committed it.
 //!   [`next_snapshot_boundary`](PartitionLog::next_snapshot_boundary) and
-//!   [`save_snapshot`](PartitionLog::save_snapshot) keep the state at segment ends,
-//!   [`drop_segments_below_log_start`](PartitionLog::drop_segments_below_log_start) lets segments go, and
-//!   [`begin_snapshot_job`](PartitionLog::begin_snapshot_job) hands out what of both waits for the disk.
-//!
-//! - *Compaction*: [`compaction_candidate`](PartitionLog::compaction_candidate) proposes,
-//!   [`begin_compaction`](PartitionLog::begin_compaction) obeys the replicated decision, the job runs elsewhere, and
-//!   [`finish_compaction`](PartitionLog::finish_compaction) puts its result in place; see [`compaction`].
-//!
-//! - *Closed segments*: [`begin_segment_job`](PartitionLog::begin_segment_job) hands out what is to be done about them,
-//!   on any thread, so that opening a log need not read them.
-//!
-//! - *Looking*: [`inspect`] reads the files of a log without opening it, also while a node runs on them.
+//!   [`save_snapshot`](PartitionLog::save_snapshot) record the replica's state at the end of each segment, so
+//!   that [`drop_segments_below_log_start`](PartitionLog::drop_segments_below_log_start) can drop segments.
+//!   [`begin_snapshot_job`](PartitionLog::begin_snapshot_job) returns the disk I/O for both as a background
+//!   job.
+//! - *Compaction*: [`compaction_candidate`](PartitionLog::compaction_candidate) suggests an offset to compact
+//!   up to. After Raft has committed the plan, [`begin_compaction`](PartitionLog::begin_compaction) returns a
+//!   background job, and [`finish_compaction`](PartitionLog::finish_compaction) installs its result; see
+//!   [`compaction`].
+//! - *Index files*: [`begin_segment_job`](PartitionLog::begin_segment_job) returns background jobs that write
+//!   index files, so that recovery can skip those segments, and that verify the skipped segments later.
+//! - *Inspection*: [`inspect`] reads the files of a log without opening it, even while a node is using them.
 //!
 //! # On disk
-//! A directory per partition: `state` (two slots of hard state, log start, first index), segments
-//! `GENERATION-FIRSTINDEX.log` with an index file `.index` once they are closed, snapshots `snapshot-INDEX.bin`, and of
-//! a compacted log the manifest `compacted` with the files `compacted-*.log` that it names. Beside the partitions the
-//! directory `node` holds the disk's own identity ([`NodeIdentity`]), by which a wiped disk is told from one that was
-//! not, and the [`ReplicaRegistry`], by which a deleted replica is told from a new one.
+//! Each partition has a directory with these files:
+//!
+//! | file | contents |
+//! |---|---|
+//! | `state` | Raft hard state, log start offset, first index and last synced index |
+//! | `GENERATION-FIRSTINDEX.log` | a segment |
+//! | `GENERATION-FIRSTINDEX.index` | the optional index file of that segment |
+//! | `snapshot-INDEX.bin` | the replica's state as of that index |
+//! | `compacted` | the manifest of the compacted prefix, if the log has been compacted |
+//! | `compacted-*.log` | the files that the manifest lists |
+//!
+//! Next to the partitions, the directory `node` holds the [`NodeIdentity`], which reveals a wiped disk, the
+//! [`DiskHistory`], which reveals a restored disk, and the [`ReplicaRegistry`], which distinguishes a deleted
+//! replica from a new one.
 //!
 //! # Invariants
-//! - An entry that was synced is never cut by recovery: it is there, or the log refuses to open. (The one
-//!   exception is told in `log/recovery.rs`: damage to the last sync that looks like a sector lost before it.)
-//! - A state that was synced is never forgotten; damage to it refuses to open.
-//! - A log that lacks a file with synced entries refuses to open, and a log that refuses to open deletes no data.
-//! - The log begins right after a snapshot that is there, or at index 1. Only a compacted prefix reaches below.
-//! - After a failed sync or write, a full disk apart, nothing is written any more.
-//! - Every byte that leaves a segment file was checked against a CRC.
+//! - Recovery never truncates a synced entry: either the entry is intact, or the log fails to open. The one
+//!   exception is corruption of the most recent sync that looks exactly like a torn write; see
+//!   `log/recovery.rs`.
+//! - A synced hard state is never forgotten. If it is corrupt, the log fails to open.
+//! - A log fails to open if a file with synced entries is missing, and a failed open deletes no data.
+//! - The log begins at index 1 or directly after a stored snapshot. Earlier records exist only in a compacted
+//!   prefix.
+//! - After a failed sync, or a write that failed with a non-transient error, the log rejects all further
+//!   writes.
+//! - Every byte that is returned from a segment file has been verified against a CRC.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 

@@ -1,7 +1,7 @@
-//! Raft positions: the newtypes that keep an index from being mistaken for an offset.
+//! Newtypes for Raft indexes and terms, which keep an index from being mistaken for a Kafka offset.
 //!
-//! An index counts *entries* from 1, an offset counts *records* from 0. The only conversion between the two is
-//! `PartitionLog::offset_after_index` and `PartitionLog::index_of_offset`.
+//! An index counts *entries* from 1, and an offset counts *records* from 0. The only conversions between the
+//! two are `PartitionLog::offset_after_index` and `PartitionLog::index_of_offset`.
 
 use std::fmt;
 
@@ -35,16 +35,15 @@ position!(
 );
 
 impl Index {
-    /// Before the first entry.
+    /// The index before the first entry.
     pub const ZERO: Index = Index(0);
 
-    /// The index that follows.
     #[must_use]
     pub const fn next(self) -> Index {
         Index(self.0 + 1)
     }
 
-    /// The index before; zero stays zero.
+    /// Returns the previous index, saturating at zero.
     #[must_use]
     pub const fn prev(self) -> Index {
         Index(self.0.saturating_sub(1))
@@ -52,6 +51,6 @@ impl Index {
 }
 
 impl Term {
-    /// No term.
+    /// The term before the first election.
     pub const ZERO: Term = Term(0);
 }

@@ -1,7 +1,8 @@
-//! Walks the entries of one segment file, verifying whatever it hands out.
+//! A buffered reader for one segment file, which verifies the CRC of every header and payload that it
+//! returns.
 //!
-//! Every cold read goes through here, so a flipped bit is found no matter which question was asked. Reads are
-//! windowed: a file answers with as much as the window holds, memory with what it has in one piece.
+//! Every read of entries from a file goes through it, so corruption is detected regardless of the kind of
+//! request. It reads ahead by up to `window_bytes`. An in-memory disk may return less, to avoid a copy.
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use crate::segment_header::SegmentId;
 /// Why an entry could not be read.
 #[derive(Debug)]
 pub(crate) enum ReadFault {
-    /// The bytes are no valid entry.
+    /// The bytes are not a valid entry, for the given reason.
     Corrupt(&'static str),
     /// The disk failed.
     Disk(DiskError),
@@ -40,7 +41,7 @@ pub(crate) struct SegmentReader {
 }
 
 impl SegmentReader {
-    /// A reader of the first `end` bytes of the file of segment `id`.
+    /// Creates a reader for the first `end` bytes of the segment `id`.
     pub(crate) fn new(
         file: Arc<dyn DiskFile>,
         id: SegmentId,
@@ -50,7 +51,8 @@ impl SegmentReader {
         SegmentReader { file, id, end, window_bytes, buffer: Bytes::new(), buffer_start: 0 }
     }
 
-    /// The header at `position`; `None` at the end. The payload is not looked at.
+    /// Reads and verifies the header at `position`, but not its payload. Returns `None` at the end of the
+    /// segment.
     pub(crate) fn header(&mut self, position: u64) -> Result<Option<EntryHeader>, ReadFault> {
         if position >= self.end {
             return Ok(None);
@@ -59,14 +61,14 @@ impl SegmentReader {
         EntryHeader::decode(self.id.location(position), &bytes).map(Some).map_err(ReadFault::Corrupt)
     }
 
-    /// The verified payload of the entry at `position`.
+    /// Reads and verifies the payload of the entry at `position`.
     pub(crate) fn data(&mut self, position: u64, header: &EntryHeader) -> Result<Bytes, ReadFault> {
         let data = self.read_bytes(position + ENTRY_HEADER_BYTES as u64, header.data_length as usize)?;
         header.verify(&data).map_err(ReadFault::Corrupt)?;
         Ok(data)
     }
 
-    /// Bytes from `position` on, at least `length`.
+    /// Returns exactly `length` bytes from `position`, without verifying them.
     pub(crate) fn read_bytes(&mut self, position: u64, length: usize) -> Result<Bytes, ReadFault> {
         if length == 0 {
             return Ok(Bytes::new());

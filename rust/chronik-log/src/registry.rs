@@ -1,15 +1,15 @@
-//! The replicas that a node has created on its disk: the file `node/replicas`.
+//! The registry of the replicas that a node has created on its disk, stored in `node/replicas`.
 //!
-//! Without it, a replica whose directory was deleted would look new, and would vote without its log. A replica is
-//! registered after its directory and state file are durable, and before it starts. A registered replica without a
-//! state file has therefore lost data, whenever the node crashed.
+//! Without it, a replica whose directory was deleted would look new, and would vote without its log. A
+//! replica is registered after its directory and state file are durable, and before it starts. A registered
+//! replica without a state file has therefore lost data, regardless of when the node crashed.
 //!
-//! The file is a journal: a header, then one record for each replica that was added or removed. Records are 32 bytes
-//! long and never cross a sector boundary, so a torn append leaves only whole records, zeros and a partial last record.
-//! Any other invalid record is corruption.
+//! The file is a journal: a header, then one record for each replica that was added or removed. Records are
+//! 32 bytes long and never cross a sector boundary, so a torn append leaves only whole records, zeros and a
+//! partial last record. Any other invalid record is corruption.
 //!
 //! ```text
-//! 0 operation · 4 topic id · 20 partition · 24 generation · 28 crc of 0..28                     (big endian)
+//! 0 operation · 4 topic id · 20 partition · 24 generation · 28 crc of 0..28           (big endian)
 //! ```
 
 use std::collections::BTreeSet;
@@ -47,7 +47,7 @@ pub struct ReplicaRegistry {
 }
 
 impl ReplicaRegistry {
-    /// A registry of `replicas` that is not on the disk until it is [stored](Self::store) or changed.
+    /// Creates a registry of `replicas` in memory. It is written when it is [stored](Self::store) or changed.
     pub fn new(disk: Arc<dyn Disk>, replicas: BTreeSet<ReplicaId>) -> ReplicaRegistry {
         ReplicaRegistry { disk, replicas: Mutex::new(replicas), records: Mutex::new(None) }
     }
@@ -86,7 +86,7 @@ impl ReplicaRegistry {
         self.replicas.lock().contains(&replica)
     }
 
-    /// All registered replicas.
+    /// Returns all registered replicas.
     pub fn replicas(&self) -> BTreeSet<ReplicaId> {
         self.replicas.lock().clone()
     }
@@ -102,11 +102,11 @@ impl ReplicaRegistry {
         Ok(())
     }
 
-    /// Registers replicas with the names of their directories, and first creates an empty log in each directory that
-    /// has no files. Blocks for one sync of each directory and one of the registry.
+    /// Registers replicas, each given with the name of its directory. It first creates an empty log in each
+    /// directory that has no files. Blocks for one sync of each directory and one of the registry.
     ///
     /// # Errors
-    /// The disk fails or is full. Then the replicas must not start, and the call can be repeated.
+    /// The disk fails or is full. The replicas must not start then, and the call can be retried.
     pub fn add(&self, replicas: &[(ReplicaId, String)]) -> Result<(), LogError> {
         for (_, dir) in replicas {
             if self.disk.list(dir)?.is_empty() {
@@ -158,7 +158,8 @@ impl ReplicaRegistry {
         Ok(())
     }
 
-    /// Returns false without writing if the file was deleted or belongs to a hard-link copy too.
+    /// Appends and syncs `records`. Returns false without writing if the file was deleted or has another hard
+    /// link.
     fn append(&self, records: Bytes) -> Result<bool, DiskError> {
         let file = match self.disk.open(DIR, FILE) {
             Err(DiskError::NotFound { .. }) => return Ok(false),
@@ -196,7 +197,7 @@ fn encode<'a>(operation: u32, replicas: impl IntoIterator<Item = &'a ReplicaId>)
     out.freeze()
 }
 
-/// `record` has [`RECORD_BYTES`] bytes.
+/// Decodes a record of [`RECORD_BYTES`] bytes into operation and replica. Returns `None` on a CRC mismatch.
 fn decode(mut record: &[u8]) -> Option<(u32, ReplicaId)> {
     let crc = crc32c::crc32c(&record[..RECORD_BYTES - 4]);
     let operation = record.get_u32();

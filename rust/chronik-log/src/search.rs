@@ -1,5 +1,7 @@
-//! Finds entries in a file whose bytes may be anything. A header is one only in its own place, so that nothing else is
-//! taken for it.
+//! Searches a possibly corrupt segment file for entry headers, by their magic number.
+//!
+//! The header CRC covers the header's location, so a copy of a header inside a payload is not mistaken for an
+//! entry.
 
 use std::ops::ControlFlow;
 
@@ -8,7 +10,7 @@ use crate::entry::{ENTRY_HEADER_BYTES, ENTRY_MAGIC, EntryHeader};
 use crate::limits::{SCAN_WINDOW_BYTES, TAIL_WINDOW_BYTES};
 use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentId};
 
-/// Calls `visit` for every header from byte `from` on, with its position, until it breaks.
+/// Calls `visit` with the position and contents of each valid header from byte `from` on, until it breaks.
 pub(crate) fn visit_headers<B>(
     file: &dyn DiskFile,
     id: SegmentId,
@@ -31,14 +33,14 @@ pub(crate) fn visit_headers<B>(
         if window.len() < ENTRY_HEADER_BYTES || window.len() == rest {
             break;
         }
-        // The windows overlap, so that a header across the border is seen.
+        // The windows overlap, so that a header that spans two of them is found.
         position += (window.len() - ENTRY_HEADER_BYTES + 1) as u64;
     }
     Ok(None)
 }
 
-/// The last entry that lies in the first `end` bytes as a whole, with its position. Looks from the end, so that a large
-/// file costs no more than a small one.
+/// Returns the position and header of the last entry that ends within the first `end` bytes. It searches
+/// backwards, so the cost does not depend on the file size.
 pub(crate) fn find_last_entry(
     file: &dyn DiskFile,
     id: SegmentId,
@@ -48,7 +50,7 @@ pub(crate) fn find_last_entry(
     let mut to = end;
     while to > first {
         let from = to.saturating_sub(TAIL_WINDOW_BYTES).max(first);
-        // A header that begins in this window may end in the one that was looked at before.
+        // Read past `to`, because a header that begins in this window may end after it.
         let length = (to + ENTRY_HEADER_BYTES as u64).min(end) - from;
         let length = usize::try_from(length).unwrap_or(usize::MAX);
         let window = file.read_at(from, length, length)?;
@@ -65,7 +67,7 @@ pub(crate) fn find_last_entry(
     Ok(None)
 }
 
-/// Where in a window an entry header may begin.
+/// Returns the positions in `window` at which the entry magic number occurs.
 fn magic_positions(window: &[u8]) -> impl DoubleEndedIterator<Item = usize> {
     window
         .windows(ENTRY_MAGIC.len())

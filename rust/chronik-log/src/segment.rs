@@ -1,4 +1,5 @@
-//! One segment: a file of consecutive entries, what is known about it, and its sparse index.
+//! The in-memory metadata of one segment, which is a file of consecutive entries: its ranges, timestamps and
+//! sparse index.
 
 use std::sync::Arc;
 
@@ -13,34 +14,33 @@ use crate::sparse_index::SparseIndex;
 
 const SUFFIX: &str = ".log";
 
-/// What DescribeLogDirs and operators see of a segment.
+/// The public description of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentInfo {
     /// Index of its first entry.
     pub first_index: Index,
     /// Index of its last entry.
     pub last_index: Index,
-    /// Log end before its first entry.
+    /// The log end offset before its first entry.
     pub base_offset: Offset,
-    /// Log end after its last entry.
+    /// The log end offset after its last entry.
     pub end_offset: Offset,
-    /// Size of the file, bytes.
     pub size_bytes: u64,
     /// Largest batch timestamp, wall-clock milliseconds; `None` if no batch carries one.
     pub max_timestamp_ms: Option<i64>,
 }
 
-/// Name of the segment file that begins at `first_index`.
+/// Returns the name of the segment file that begins at `first_index`.
 pub(crate) fn file_name(generation: u64, first_index: Index) -> String {
     format!("{}{SUFFIX}", file_stem(generation, first_index))
 }
 
-/// Generation and first index of a segment file; `None` for any other file.
+/// Parses a segment's file name into generation and first index. Returns `None` for any other file.
 pub(crate) fn parse_file_name(name: &str) -> Option<(u64, Index)> {
     parse_file_stem(name.strip_suffix(SUFFIX)?)
 }
 
-/// A segment in memory. Small: an idle partition has one.
+/// The in-memory metadata of a segment. It is kept small, because every idle partition has one.
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub(crate) first_index: Index,
@@ -48,27 +48,26 @@ pub(crate) struct Segment {
     pub(crate) base_offset: Offset,
     pub(crate) end_offset: Offset,
     pub(crate) size_bytes: u64,
-    /// Of all batches; [`NO_TIMESTAMP`] without one.
+    /// The largest batch timestamp, or [`NO_TIMESTAMP`] if there is none.
     pub(crate) max_timestamp: i64,
-    /// Of all batches of the segments before it, when it was begun.
+    /// The largest timestamp in all earlier segments when this one was created.
     earlier_max_timestamp: i64,
-    /// Of the first batch that has one.
+    /// The largest timestamp of the first batch that has timestamps.
     first_timestamp: i64,
-    /// Where the last entry lies.
     pub(crate) last_entry_position: u64,
     pub(crate) index: SparseIndex,
-    /// How many of its bytes an index file on the disk describes.
+    /// The number of leading bytes that the segment's index file describes.
     pub(crate) indexed_bytes: u64,
-    /// Opening the log passed over its entries.
+    /// Whether a job must verify the entries, because recovery skipped them or a read found corruption.
     pub(crate) unverified: bool,
-    /// Kept open while the segment is appended to or unsynced.
+    /// Kept open while the segment is active or dirty.
     pub(crate) file: Option<Arc<dyn DiskFile>>,
-    /// Holds bytes that were not handed to a sync.
+    /// Whether the segment has writes that no sync batch includes yet.
     pub(crate) dirty: bool,
 }
 
 impl Segment {
-    /// A segment without entries.
+    /// Creates a segment without entries.
     pub(crate) fn new(first_index: Index, base_offset: Offset) -> Segment {
         Segment {
             first_index,
@@ -88,7 +87,7 @@ impl Segment {
         }
     }
 
-    /// A segment as its index file describes it.
+    /// Creates an unverified segment from the summary in its index file.
     pub(crate) fn from_summary(summary: &SegmentSummary, index: SparseIndex) -> Segment {
         Segment {
             next_index: summary.next_index,
@@ -104,14 +103,14 @@ impl Segment {
         }
     }
 
-    /// Places it behind another one.
+    /// Returns this segment with the running maximum timestamp carried over from `previous`.
     pub(crate) fn following(self, previous: Option<&Segment>) -> Segment {
         let earlier_max_timestamp = previous.map_or(NO_TIMESTAMP, Segment::max_timestamp_so_far);
         Segment { earlier_max_timestamp, ..self }
     }
 
-    /// Largest timestamp here and in the segments before. Timestamps are the producers' and come in any order; this one
-    /// never falls from one segment to the next, so that it can be searched.
+    /// Returns the largest timestamp in this and all earlier segments. Producers set timestamps in any order,
+    /// but this value never decreases from one segment to the next, so it allows a binary search.
     pub(crate) fn max_timestamp_so_far(&self) -> i64 {
         self.max_timestamp.max(self.earlier_max_timestamp)
     }
@@ -120,7 +119,7 @@ impl Segment {
         self.next_index.prev()
     }
 
-    /// Timestamp of the first batch that has one, else [`NO_TIMESTAMP`].
+    /// Returns the timestamp of the first batch that has one, or [`NO_TIMESTAMP`].
     pub(crate) fn first_timestamp(&self) -> i64 {
         self.first_timestamp
     }
@@ -129,8 +128,8 @@ impl Segment {
         self.end_offset > self.base_offset
     }
 
-    /// Whether an entry fits behind `size_bytes` bytes of this segment, given the limits of the
-    /// configuration. The first entry always fits.
+    /// Whether an entry may be appended when this segment has `size_bytes` bytes, given the size and time
+    /// limits and the 32-bit deltas of the sparse index. An empty segment accepts any entry.
     pub(crate) fn can_append(
         &self,
         header: &EntryHeader,
@@ -152,16 +151,18 @@ impl Segment {
         size_bytes + header.stored_bytes() <= limit_bytes && !overflows_delta && !too_old
     }
 
-    /// Notes an entry that lies at the end of the file.
+    /// Updates the metadata and the sparse index for the next entry of the file.
     pub(crate) fn record_entry(&mut self, header: &EntryHeader, index_interval_bytes: u32) {
         debug_assert_eq!((header.index, header.base_offset), (self.next_index, self.end_offset));
         self.record_compacted_entry(header, index_interval_bytes);
     }
 
-    /// Notes an entry at the end of a file of a compacted prefix, where indexes and offsets leave gaps.
+    /// Like [`record_entry`](Self::record_entry), but allows gaps in indexes and offsets, as in a file of a
+    /// compacted prefix.
     pub(crate) fn record_compacted_entry(&mut self, header: &EntryHeader, index_interval_bytes: u32) {
         debug_assert!(header.index >= self.next_index && header.base_offset >= self.end_offset);
-        // Past 32 bits there is no point; lookups walk from the last one. Rolling keeps that from happening.
+        // An entry whose position or deltas exceed 32 bits gets no index point, and lookups scan from the
+        // last point. Segment rolling prevents this case.
         if self.index.needs_point_at(self.size_bytes, index_interval_bytes)
             && let (Ok(position), Ok(index_delta), Ok(offset_delta)) = (
                 u32::try_from(self.size_bytes),
@@ -184,27 +185,28 @@ impl Segment {
         self.end_offset = header.next_offset();
     }
 
-    /// A position at or before the entry at `index`.
+    /// Returns a byte position at or before the entry at `index`.
     pub(crate) fn position_before_index(&self, index: Index) -> u64 {
         let delta = index.0.saturating_sub(self.first_index.0);
         self.last_position(|point| u64::from(point.index_delta) <= delta)
     }
 
-    /// A position at or before the entry that holds `offset`.
+    /// Returns a byte position at or before the entry that contains `offset`.
     ///
-    /// Several points may share a base offset, since only batches take offsets; the batch is the last entry
-    /// that has it, so the last such point still lies at or before the batch.
+    /// Several index points may share a base offset, because only batches occupy offsets. The batch is the
+    /// last entry with that base offset, so the last such point is still at or before the batch.
     pub(crate) fn position_before_offset(&self, offset: Offset) -> u64 {
         let delta = u64::try_from(offset.0.saturating_sub(self.base_offset.0)).unwrap_or(0);
         self.last_position(|point| u64::from(point.offset_delta) <= delta)
     }
 
-    /// A position before which no batch has a timestamp of `timestamp` or later.
+    /// Returns a byte position before which no batch has a timestamp of `timestamp` or later.
     pub(crate) fn position_before_timestamp(&self, timestamp: i64) -> u64 {
         self.last_position(|point| point.max_timestamp_before < timestamp)
     }
 
-    /// Largest timestamp before `position`, and the position up to which it counts.
+    /// Finds the last index point at or before `position`. Returns the largest timestamp before that point,
+    /// and the point's position.
     pub(crate) fn max_timestamp_before(&self, position: u64) -> (i64, u64) {
         let point = self.index.last(|point| u64::from(point.position) <= position);
         point.map_or((NO_TIMESTAMP, SEGMENT_HEADER_BYTES as u64), |point| {
@@ -212,12 +214,12 @@ impl Segment {
         })
     }
 
-    /// Position of the last point that `precedes` holds for.
+    /// Returns the position of the last index point that satisfies `precedes`, or else that of the first
+    /// entry.
     fn last_position(&self, precedes: impl Fn(&IndexPoint) -> bool) -> u64 {
         self.index.last(precedes).map_or(SEGMENT_HEADER_BYTES as u64, |point| u64::from(point.position))
     }
 
-    /// What others may know.
     pub(crate) fn info(&self) -> SegmentInfo {
         SegmentInfo {
             first_index: self.first_index,
@@ -229,7 +231,7 @@ impl Segment {
         }
     }
 
-    /// Forgets the entries that were noted, for a rebuild by walking the file.
+    /// Resets the metadata to that of an empty segment, so that it can be rebuilt by scanning the file.
     pub(crate) fn reset_entries(&mut self) {
         *self = Segment {
             file: self.file.take(),

@@ -1,8 +1,8 @@
-//! What identifies a segment: the header of its file, and the stem of its file names.
+//! The identity of a segment: the header of its file, and the stem of its file names.
 //!
 //! ```text
 //! 0 magic · 8 crc of 12..48 · 12 version · 16 first index · 24 base offset · 32 previous term · 40 generation
-//! 48 first entry ...                                                                      (big endian)
+//! 48 first entry ...                                                         (big endian)
 //! ```
 
 use bytes::{BufMut, Bytes};
@@ -11,13 +11,12 @@ use chronik_wire::types::Offset;
 use crate::entry::EntryLocation;
 use crate::{Index, Term, checksummed};
 
-/// Bytes before the first entry of a segment.
 pub(crate) const SEGMENT_HEADER_BYTES: usize = 48;
 
 const MAGIC: [u8; 8] = *b"CHRONIK\x01";
 const VERSION: u32 = 2;
 
-/// First bytes of a segment file: which part of which log it is.
+/// The header of a segment file, which records where in the log the segment begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SegmentHeader {
     pub(crate) first_index: Index,
@@ -63,7 +62,8 @@ impl SegmentHeader {
     }
 }
 
-/// Names a segment of a log for ever: no other one, of this or an earlier generation, has the same.
+/// Identifies a segment within its log. A segment that is created after a truncation may reuse the id of a
+/// removed one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SegmentId {
     pub(crate) generation: u64,
@@ -71,13 +71,13 @@ pub(crate) struct SegmentId {
 }
 
 impl SegmentId {
-    /// Byte `position` of this segment.
+    /// Returns the location of byte `position` in this segment.
     pub(crate) fn location(self, position: u64) -> EntryLocation {
         EntryLocation { generation: self.generation, first_index: self.first_index, position }
     }
 }
 
-/// What the names of all files of a segment begin with.
+/// Returns the common part of the names of a segment's data file and index file.
 pub(crate) fn file_stem(generation: u64, first_index: Index) -> String {
     format!("{generation:08x}-{:020}", first_index.0)
 }

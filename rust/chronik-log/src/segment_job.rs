@@ -1,5 +1,6 @@
-//! What is to be done about a closed segment, beside the log and on any thread: its index file is written, or the
-//! entries that opening the log passed over are read and checked. Files of the compacted prefix are checked, too.
+//! The background job for one segment, which can run on any thread. It either writes the segment's index
+//! file, or verifies entries that recovery skipped. It also verifies files of the compacted prefix.
+//! `log/segment_jobs.rs` schedules these jobs.
 
 use std::sync::Arc;
 
@@ -15,17 +16,17 @@ use crate::segment;
 use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
 use crate::snapshot::{self, Snapshot, SnapshotMetadata, SnapshotWriter, TEMPORARY_SUFFIX};
 
-/// Work on one closed segment. May be dropped at any time; what it wrote is then removed when the log is next opened.
+/// A job that indexes or verifies one file. It may be dropped at any time; recovery then removes its
+/// temporary files.
 #[derive(Debug)]
 pub struct SegmentJob {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: Box<str>,
-    /// Truncations that the log had seen.
+    /// The log's truncation count when the job began. If it has changed by the end, the result is discarded.
     pub(crate) truncations: u64,
     pub(crate) work: SegmentWork,
-    /// Whether the index file is that of the active segment.
     pub(crate) indexes_active_segment: bool,
-    /// The replica's state, which is stored with it.
+    /// A snapshot of the replica's state, to be stored after the index file.
     pub(crate) replica_snapshot: Option<Box<Snapshot>>,
     pub(crate) io_bytes: u64,
 }
@@ -34,19 +35,19 @@ pub struct SegmentJob {
 pub(crate) enum SegmentWork {
     /// Write the index file.
     Index {
-        /// What the log says of the segment. The job adds the header of the last entry.
+        /// The segment's metadata. The job fills in the header of the last entry.
         summary: SegmentSummary,
         points: Vec<IndexPoint>,
-        /// Nobody has synced the segment: the log does not sync.
+        /// Whether the job must sync the segment first, because the log runs without fsync.
         needs_sync: bool,
     },
-    /// Read every entry.
+    /// Read and verify every entry of a segment.
     Verify { summary: SegmentSummary, progress: Option<Box<VerifyProgress>> },
-    /// Read a file of the compacted prefix.
+    /// Read and verify a file of the compacted prefix.
     VerifyPrefix(Box<PrefixCheck>),
 }
 
-/// How far a check is.
+/// The progress of a segment's verification between steps.
 #[derive(Debug)]
 pub(crate) struct VerifyProgress {
     reader: SegmentReader,
@@ -54,23 +55,23 @@ pub(crate) struct VerifyProgress {
     last: Option<EntryHeader>,
 }
 
-/// What became of a job, for [`finish_segment_job`](crate::PartitionLog::finish_segment_job).
+/// The result of a job, to be passed to [`finish_segment_job`](crate::PartitionLog::finish_segment_job).
 #[derive(Debug)]
 pub struct SegmentJobReport {
     pub(crate) id: SegmentId,
     pub(crate) truncations: u64,
-    /// What was stored of the replica's state.
+    /// The snapshot that the job stored, if any.
     pub(crate) replica_snapshot: Option<SnapshotMetadata>,
     pub(crate) result: Result<SegmentOutcome, LogError>,
 }
 
 impl SegmentJobReport {
-    /// Whether the job did what it was to do.
+    /// Whether the job succeeded.
     pub fn is_ok(&self) -> bool {
         self.result.is_ok()
     }
 
-    /// Whether the segment was read to the end and is whole.
+    /// Whether the job verified a file and found no corruption.
     pub fn is_verified(&self) -> bool {
         matches!(self.result, Ok(SegmentOutcome::Verified))
     }
@@ -78,33 +79,35 @@ impl SegmentJobReport {
 
 #[derive(Debug)]
 pub(crate) enum SegmentOutcome {
-    /// The index file is written, under its temporary name; it describes so many bytes of the segment.
+    /// The index file, still under its temporary name, and the number of segment bytes that it describes.
     Indexed(IndexFile, u64),
     Verified,
 }
 
 impl SegmentJob {
-    /// Whether it only reads what was written long ago.
+    /// Whether the job only verifies existing data and writes nothing.
     pub fn is_verification(&self) -> bool {
         !matches!(self.work, SegmentWork::Index { .. })
     }
 
-    /// Whether the replica's state should be stored, too: then the next start has little to read and little to apply.
+    /// Whether the caller should attach a snapshot with [`set_snapshot`](Self::set_snapshot). The index file
+    /// shortens the scan at the next start, and the snapshot shortens the replay.
     pub fn needs_snapshot(&self) -> bool {
         self.indexes_active_segment
     }
 
-    /// Has the replica's state as of an applied entry stored.
+    /// Attaches a snapshot of the replica's applied state, which the job stores.
     pub fn set_snapshot(&mut self, replica_snapshot: Snapshot) {
         self.replica_snapshot = Some(Box::new(replica_snapshot));
     }
 
-    /// Bytes that it has read and written so far.
+    /// Returns the number of bytes that the job has read and written so far.
     pub fn io_bytes(&self) -> u64 {
         self.io_bytes
     }
 
-    /// Reads or writes `bytes`, and to the end of the entry at hand; blocks on the disk. The report, once it is over.
+    /// Runs one blocking step, and returns the report when the job has finished. A verification step reads
+    /// `bytes`, rounded up to a whole entry. An index file is written in a single step.
     pub fn step(&mut self, bytes: u64) -> Option<SegmentJobReport> {
         let (disk, dir) = (&self.disk, &*self.dir);
         let (id, stepped) = match &mut self.work {
@@ -150,7 +153,7 @@ fn segment_name(summary: &SegmentSummary) -> String {
     segment::file_name(summary.header.generation, summary.header.first_index)
 }
 
-/// Writes an index file under its temporary name; how many bytes that took.
+/// Writes an index file under its temporary name. Returns its size and a handle for its final name.
 fn write_index(
     disk: &Arc<dyn Disk>,
     dir: &str,
@@ -169,9 +172,9 @@ fn write_index(
     let SegmentId { generation, first_index } = summary.id();
     let temporary = temporary_name(generation, first_index);
     let file = disk.create_or_replace(dir, &temporary)?;
-    // Not synced: a torn one is found out.
+    // The file is not synced, because its CRCs reveal a torn write and it can be rebuilt.
     if let Err(error) = file.append(&[encoded]) {
-        // What cannot be removed now is removed when the log is opened.
+        // If the removal fails, recovery removes the file when the log is next opened.
         let _ = disk.remove(dir, &temporary);
         return Err(error.into());
     }
@@ -179,8 +182,8 @@ fn write_index(
     Ok((bytes, IndexFile::new(Arc::clone(disk), dir, name, summary, points.len())))
 }
 
-/// Reads on for `bytes`; how many it read, and that all is checked once the whole segment was found to be what its
-/// index file says.
+/// Verifies about `bytes` more of a segment. Returns the number of bytes read, and an outcome once the whole
+/// segment has been found to match `summary`.
 fn verify_segment(
     disk: &dyn Disk,
     dir: &str,
@@ -211,7 +214,7 @@ fn verify_segment(
 }
 
 impl VerifyProgress {
-    /// Reads the segment's header, or an entry; true behind the last one.
+    /// Verifies the segment header or the next entry. Returns true at the end of the segment.
     fn read_next(&mut self, summary: &SegmentSummary) -> Result<bool, ReadFault> {
         if self.position == 0 {
             let header = SegmentHeader::decode(&self.reader.read_bytes(0, SEGMENT_HEADER_BYTES)?);
@@ -243,7 +246,7 @@ impl VerifyProgress {
     }
 }
 
-/// The name of an index file that does not count yet. Opening a log removes it.
+/// Returns the temporary name of an index file. Recovery removes files with such names.
 pub(crate) fn temporary_name(generation: u64, first_index: Index) -> String {
     format!("{}{TEMPORARY_SUFFIX}", index_file::file_name(generation, first_index))
 }

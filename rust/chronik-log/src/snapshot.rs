@@ -1,8 +1,10 @@
-//! Snapshots: the replica's state as of one index, opaque to the log, and their files.
+//! Snapshots and their file format. A snapshot holds the replica's state as of one index, and is opaque to
+//! the log.
 //!
-//! The log wants one per segment boundary, so that the segments before it can be dropped. What a follower
-//! that is too far behind installs is therefore small: the state at the truncation point; the retained
-//! segments reach it as ordinary entries, and a compacted prefix, which is no entries any more, file by file.
+//! The log needs a snapshot at a segment's end before it can drop that segment. A follower that is too far
+//! behind installs the snapshot before the leader's first entry, which holds only the state and none of the
+//! log's data. The follower receives the compacted prefix as files, and the retained segments as ordinary
+//! Raft entries.
 
 use bytes::{BufMut, Bytes};
 use chronik_wire::codec::DecodeError;
@@ -18,7 +20,7 @@ const HEADER_BYTES: usize = 68;
 const PREFIX: &str = "snapshot-";
 const SUFFIX: &str = ".bin";
 
-/// Ending of a file that was being written when the node went down.
+/// The suffix of files that are still being written. Recovery removes such files.
 pub(crate) const TEMPORARY_SUFFIX: &str = ".tmp";
 
 /// A replica's state after it applied the entry at `index`.
@@ -28,21 +30,21 @@ pub struct Snapshot {
     pub index: Index,
     /// Term of that entry.
     pub term: Term,
-    /// Log end after that entry.
+    /// The log end offset after that entry.
     pub next_offset: Offset,
-    /// Log start as of that entry.
+    /// The log start offset as of that entry.
     pub log_start: Offset,
-    /// The group's members; opaque to the log.
+    /// The encoded membership of the Raft group; opaque to the log.
     pub conf_state: Bytes,
-    /// The state machine: producers, transactions and the like; opaque to the log.
+    /// The encoded replica state, such as producers and transactions; opaque to the log.
     pub state_machine: Bytes,
-    /// Manifest of the compacted prefix that the log begins with, for a member that has to fetch it. Empty without one,
-    /// and in snapshots on disk.
+    /// The manifest of the log's compacted prefix, for a replica that must fetch it. It is empty if there is
+    /// no prefix, and in snapshots on disk.
     pub prefix: Bytes,
 }
 
 impl Snapshot {
-    /// One blob with a CRC, for the disk and for the wire.
+    /// Encodes the snapshot with a CRC. The same format is used on disk and between nodes.
     pub fn encode(&self) -> Bytes {
         let bytes = HEADER_BYTES + self.conf_state.len() + self.state_machine.len() + self.prefix.len();
         let mut out = checksummed::begin(MAGIC, bytes);
@@ -66,15 +68,16 @@ impl Snapshot {
         (HEADER_BYTES + self.conf_state.len() + self.state_machine.len()) as u64 <= SNAPSHOT_BYTES_MAX
     }
 
-    /// The CRC in the header of an encoded snapshot, unverified; `None` if the bytes are too short to have one.
+    /// Returns the CRC in the header of an encoded snapshot without verifying it, or `None` if the input is
+    /// too short.
     pub fn header_crc(encoded: &[u8]) -> Option<u32> {
         encoded.get(MAGIC.len()..)?.first_chunk().copied().map(u32::from_be_bytes)
     }
 
-    /// Reads a blob, sharing its bytes.
+    /// Decodes a snapshot without copying its contents.
     ///
     /// # Errors
-    /// The bytes are no snapshot, or not a whole one.
+    /// The bytes are truncated, corrupt or not a snapshot.
     pub fn decode(bytes: &Bytes) -> Result<Snapshot, DecodeError> {
         let mut reader = checksummed::open("snapshot", MAGIC, bytes)?;
         let (index, term) = (Index(reader.read_u64()?), Term(reader.read_u64()?));
@@ -87,7 +90,7 @@ impl Snapshot {
     }
 }
 
-/// What stays in memory of a snapshot on disk.
+/// The fields of a stored snapshot that are kept in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SnapshotMetadata {
     pub(crate) index: Index,
@@ -115,7 +118,8 @@ pub(crate) fn parse_file_name(name: &str) -> Option<Index> {
     name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.parse().ok().map(Index)
 }
 
-/// Who stores a snapshot. Each has a temporary name of its own, since two may store the same one at a time.
+/// The code that stores a snapshot. Each writer uses its own temporary name, because two may store the same
+/// snapshot concurrently.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SnapshotWriter {
     Log,
@@ -123,7 +127,7 @@ pub(crate) enum SnapshotWriter {
     SnapshotJob,
 }
 
-/// Writes a snapshot so that it is there whole, or not at all.
+/// Writes a snapshot file atomically and durably.
 pub(crate) fn store(
     disk: &dyn Disk,
     dir: &str,
@@ -143,7 +147,7 @@ pub(crate) fn store(
     Ok(())
 }
 
-/// Reads a snapshot back.
+/// Reads and verifies the snapshot at `index`.
 pub(crate) fn load(disk: &dyn Disk, dir: &str, index: Index) -> Result<Snapshot, LogError> {
     let name = file_name(index);
     let file = disk.open(dir, &name)?;

@@ -1,5 +1,5 @@
-//! What keeps a log short and has to wait for the disk, beside the log and on any thread: files that it needs no more
-//! are removed, and snapshots at the ends of its segments are stored.
+//! The background job that removes a log's leftover files and writes its pending snapshots. It can run on any
+//! thread, and `log/snapshot_jobs.rs` schedules it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,44 +12,45 @@ use crate::disk::{Disk, DiskError, DiskFile};
 use crate::error::LogError;
 use crate::snapshot::{self, Snapshot, SnapshotMetadata, SnapshotWriter};
 
-/// Work for one log. May be dropped at any time: opening the log removes what is left, and snapshots are taken again
-/// when their entries are applied again.
+/// A job that removes leftover files and writes snapshots for one log. It may be dropped at any time:
+/// recovery removes the remaining files, and the snapshots are taken again when their entries are replayed.
 #[derive(Debug)]
 pub struct SnapshotJob {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: Box<str>,
-    /// Until that is done.
+    /// The sync that must precede all removals; `None` if it is done or not needed.
     pub(crate) sync: Option<SyncBeforeRemoval>,
     pub(crate) leftovers: VecDeque<String>,
-    /// Another log may have the directory once this one is closed, with files of the same names.
+    /// Removals stop when the log is closed, because a new log may reuse the directory and the file names.
     pub(crate) log_is_open: Arc<RwLock<bool>>,
     pub(crate) snapshots: VecDeque<Snapshot>,
     pub(crate) synced_prefix: Option<PrefixId>,
     pub(crate) stored: Vec<SnapshotMetadata>,
 }
 
-/// What is synced before any file goes, with the directory: it names the snapshot and the manifest that take their
-/// place.
+/// What must be durable before a file is removed: the state file, and the directory with the snapshot and
+/// manifest that replace the removed data.
 #[derive(Debug)]
 pub(crate) struct SyncBeforeRemoval {
-    /// It says where the log begins.
+    /// The state file, which records where the log begins.
     pub(crate) state: Arc<dyn DiskFile>,
-    /// The compacted prefix that is durable then, if that is news.
+    /// The compacted prefix that this sync makes durable, if it was unsynced.
     pub(crate) prefix: Option<PrefixId>,
 }
 
-/// What became of a job, for [`finish_snapshot_job`](crate::PartitionLog::finish_snapshot_job).
+/// The result of a job, to be passed to [`finish_snapshot_job`](crate::PartitionLog::finish_snapshot_job).
 #[derive(Debug)]
 pub struct SnapshotJobReport {
     pub(crate) synced_prefix: Option<PrefixId>,
-    /// Files that are still there.
+    /// The files that the job did not remove.
     pub(crate) leftovers: VecDeque<String>,
     pub(crate) stored: Vec<SnapshotMetadata>,
     pub(crate) result: Result<(), LogError>,
 }
 
 impl SnapshotJob {
-    /// Syncs, or removes or stores one file; blocks on the disk. The report, once it is over.
+    /// Runs one blocking step: the initial sync, one removal, or one snapshot write. Returns the report when
+    /// the job has finished or failed.
     pub fn step(&mut self) -> Option<SnapshotJobReport> {
         let result = self.run_next_operation();
         if result.is_ok() && *self.log_is_open() && !(self.leftovers.is_empty() && self.snapshots.is_empty())
@@ -60,7 +61,8 @@ impl SnapshotJob {
         Some(SnapshotJobReport { synced_prefix: self.synced_prefix, leftovers, stored, result })
     }
 
-    /// Removals come first: a full disk has no room for a snapshot before.
+    /// Runs the next operation. Removals precede snapshots, because they free the space that a snapshot needs
+    /// on a full disk.
     fn run_next_operation(&mut self) -> Result<(), LogError> {
         if let Some(sync) = self.sync.take().filter(|_| !is_injected(Mutant::SegmentsDeletedEarly)) {
             self.disk.sync_dir(&self.dir)?;
@@ -76,7 +78,7 @@ impl SnapshotJob {
         Ok(())
     }
 
-    /// The log is not closed while the answer is kept.
+    /// Returns a guard for the flag. Closing the log blocks while the guard is held.
     fn log_is_open(&self) -> RwLockReadGuard<'_, bool> {
         self.log_is_open.read()
     }

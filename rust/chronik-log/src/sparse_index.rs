@@ -1,7 +1,8 @@
-//! The sparse index of a segment: where an entry lies, every few kilobytes.
+//! The sparse index of a segment, which has a point with an entry's byte position every few kilobytes.
 //!
-//! All its points are in memory until the segment's index file is written. From then on there is one for every
-//! [`BLOCK_POINTS`], and the others are read from that file when they are asked for. Must not know what an entry is.
+//! All points are in memory until the closed segment's index file is written. After that, memory keeps one in
+//! every [`BLOCK_POINTS`], and the others are read from the file on demand. This module does not depend on
+//! the entry format.
 
 use crate::index_file::{BLOCK_POINTS, IndexFile, IndexPoint};
 
@@ -9,22 +10,23 @@ use crate::index_file::{BLOCK_POINTS, IndexFile, IndexPoint};
 #[derive(Debug, Default)]
 pub(crate) struct SparseIndex {
     points: Vec<IndexPoint>,
-    /// Holds what is not in memory.
+    /// If set, this file has all points, and `points` has only the first of each block.
     file: Option<IndexFile>,
 }
 
 impl SparseIndex {
-    /// The index of a segment whose `file` holds all points; `first_of_blocks` are those that stay in memory.
+    /// Creates the index of a closed segment. `file` has all points, and `first_of_blocks` stay in memory.
     pub(crate) fn backed_by_file(first_of_blocks: Vec<IndexPoint>, file: IndexFile) -> SparseIndex {
         SparseIndex { points: first_of_blocks, file: Some(file) }
     }
 
-    /// The index of a segment that goes on: all points that `file` holds, in memory. `None` if they cannot be read.
+    /// Reads all points of `file` into memory, for a segment that may get more entries. Returns `None` if
+    /// they cannot be read.
     pub(crate) fn load_into_memory(file: &IndexFile) -> Option<SparseIndex> {
         Some(SparseIndex { points: file.read_all_points()?, file: None })
     }
 
-    /// Whether an entry at `position` gets a point.
+    /// Whether an entry at `position` is the first, or at least `interval_bytes` after the last point.
     pub(crate) fn needs_point_at(&self, position: u64, interval_bytes: u32) -> bool {
         let last = self.points.last().map(|point| u64::from(point.position));
         last.is_none_or(|last| position - last >= u64::from(interval_bytes))
@@ -38,30 +40,31 @@ impl SparseIndex {
         self.points.push(point);
     }
 
-    /// All points, while they are in memory.
+    /// Returns all points, or `None` if they have been offloaded to the index file.
     pub(crate) fn all(&self) -> Option<&[IndexPoint]> {
         if self.file.is_none() { Some(&self.points) } else { None }
     }
 
-    /// Whether the segment has its index file.
+    /// Whether the points have been offloaded to the index file.
     pub(crate) fn is_backed_by_file(&self) -> bool {
         self.file.is_some()
     }
 
-    /// All points are in `file` now: memory keeps the first of each block.
+    /// Keeps only the first point of each block in memory. `file` must have all points.
     pub(crate) fn offload_to(&mut self, file: IndexFile) {
         self.points = self.points.iter().copied().step_by(BLOCK_POINTS).collect();
         self.file = Some(file);
     }
 
-    /// The last point that `precedes` holds for; it does for those up to some point and for none behind it.
+    /// Returns the last point that satisfies `precedes`. The predicate must be true up to some point and
+    /// false after it.
     pub(crate) fn last(&self, precedes: impl Fn(&IndexPoint) -> bool) -> Option<IndexPoint> {
         let last = |points: &[IndexPoint]| {
             let count = points.partition_point(&precedes);
             count.checked_sub(1).map(|at| (at, points[at]))
         };
         let (at, point) = last(&self.points)?;
-        // A block that cannot be read costs a longer walk through the segment, and nothing else.
+        // If the block is unreadable, its first point is used, which only lengthens the scan of the segment.
         let block = self.file.as_ref().and_then(|file| file.read_block(at));
         Some(block.and_then(|block| last(&block)).map_or(point, |(_, point)| point))
     }

@@ -1,10 +1,15 @@
-//! The partition's small state: Raft hard state, log start, first index, and how far the log was synced.
+//! The state file of a partition: Raft hard state, log start offset, first index, last synced index and
+//! generation.
 //!
-//! Two slots in one file, 512 bytes apart so that each lies in a sector of its own. A write goes to the slot
-//! that was not last handed to a sync, so the last promised state is never overwritten before its successor
-//! is durable. A slot that holds anything but zeros and does not match its CRC is damage: falling back to the
-//! other slot could forget a vote. The CRC covers which slot it is, so that one is never read as the other.
-//! The record of the [last segment](crate::last_segment) follows the slots.
+//! The file has two slots, 512 bytes apart so that each is in its own sector. The slot with the higher
+//! sequence number is current. Writes never go to the slot that was most recently passed to a sync, so an
+//! unsynced write cannot destroy that state.
+//!
+//! A slot that is not all zeros and fails its CRC is reported as corruption, because falling back to the
+//! other slot could forget a vote. The CRC also covers the slot number, which detects misdirected reads and
+//! writes.
+//!
+//! The [last-segment record](crate::last_segment) follows the slots.
 
 use std::sync::Arc;
 
@@ -16,12 +21,12 @@ use crate::last_segment::RECORD_END;
 use crate::snapshot::TEMPORARY_SUFFIX;
 use crate::{Index, Term};
 
-/// Raft's hard state. The default is that of a member that never voted.
+/// Raft's hard state. The default is the state of a member that has never voted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HardState {
     /// Current term.
     pub term: Term,
-    /// The Raft id voted for in that term; zero is nobody.
+    /// The Raft id voted for in that term, or zero if there is no vote.
     pub vote: u64,
     /// Last index known to be committed.
     pub commit: Index,
@@ -31,23 +36,23 @@ pub struct HardState {
 pub(crate) const STATE_FILE: &str = "state";
 
 const SLOT_BYTES: usize = 72;
-/// Where the part of a slot begins that its crc covers.
+/// Position of the first byte of a slot that its CRC covers.
 const FIELDS_START: usize = 8;
 const SLOT_STRIDE_BYTES: u64 = 512;
 const SLOTS: usize = 2;
 const MAGIC: [u8; 4] = *b"CHST";
 
-/// Everything a slot holds.
+/// The contents of one slot of the state file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LogState {
     pub(crate) hard: HardState,
-    /// Logical log start.
+    /// The log start offset. The oldest segment may still contain earlier records.
     pub(crate) log_start: Offset,
-    /// First index of the log; files of earlier entries are leftovers.
+    /// The index of the first entry. Segments before it are leftovers.
     pub(crate) first_index: Index,
-    /// The log was synced at least up to here.
+    /// A lower bound for the last synced index.
     pub(crate) synced_through: Index,
-    /// Part of the segment names; changes when a snapshot replaces the whole log.
+    /// Part of every segment's file name. It is incremented when a snapshot replaces the whole log.
     pub(crate) generation: u64,
 }
 
@@ -64,7 +69,7 @@ impl Default for LogState {
 }
 
 impl LogState {
-    /// Whether the segment of that name is part of the log.
+    /// Whether the segment with this generation and first index belongs to the log.
     pub(crate) fn has_segment(&self, generation: u64, first_index: Index) -> bool {
         generation == self.generation && first_index >= self.first_index
     }
@@ -90,7 +95,7 @@ impl LogState {
         out
     }
 
-    /// Sequence number and state of a slot; `None` if it was never written.
+    /// Decodes a slot into its sequence number and state. Returns `None` if the slot was never written.
     fn decode(slot_number: usize, slot: &[u8]) -> Result<Option<(u64, LogState)>, &'static str> {
         if slot.iter().all(|byte| *byte == 0) {
             return Ok(None);
@@ -119,19 +124,21 @@ impl LogState {
     }
 }
 
-/// The state file. Does not exist on disk until the first write.
+/// The state file, which does not exist on disk until the first write.
 #[derive(Debug, Default)]
 pub(crate) struct StateFile {
     file: Option<Arc<dyn DiskFile>>,
     sequence: u64,
-    /// Slot of the newest state.
+    /// The slot with the newest state.
     newest: usize,
-    /// Whether the newest state was handed to a sync, so that its slot must be left alone.
+    /// Whether the newest slot may be durable or is being synced, so that the next write must use the other
+    /// slot.
     is_newest_protected: bool,
 }
 
 impl StateFile {
-    /// Reads the newest state; the default if the file is not there or nothing in it was completed.
+    /// Opens the file and reads the newest state. Returns the default state if the file does not exist or has
+    /// no written slot.
     pub(crate) fn open(disk: &dyn Disk, dir: &str, exists: bool) -> Result<(StateFile, LogState), LogError> {
         if !exists {
             return Ok((StateFile::default(), LogState::default()));
@@ -139,8 +146,8 @@ impl StateFile {
         let file = disk.open(dir, STATE_FILE)?;
         let end = complete_slots(&*file).checked_sub(1).map_or(0, slot_end);
         if file.len() > end && file.len() < RECORD_END {
-            // The first write of a slot extends the file; cut short, it was never synced. Its stump must not
-            // look like a damaged slot once the next one is written.
+            // The first write of a slot extends the file, so a partial slot was never synced. Remove it, or
+            // it would look corrupt once the file grows past it.
             file.truncate(end)?;
         }
         let newest = newest_slot(&*file, dir)?;
@@ -148,12 +155,10 @@ impl StateFile {
         Ok((StateFile { file: Some(file), sequence, newest, is_newest_protected: true }, state))
     }
 
-    /// Whether there is a file on disk.
     pub(crate) fn exists(&self) -> bool {
         self.file.is_some()
     }
 
-    /// The file, if there is one.
     pub(crate) fn file(&self) -> Option<&Arc<dyn DiskFile>> {
         self.file.as_ref()
     }
@@ -169,7 +174,8 @@ impl StateFile {
         self.write_slot(state, |file, position, slot| file.write_at(position, slot).map(|()| true))
     }
 
-    /// The same for a state that promises no more than the one before. Skipped while the file has another hard link.
+    /// Like [`write`](Self::write), for a change that is safe to lose. The write is skipped while the file
+    /// has another hard link.
     pub(crate) fn write_best_effort(&mut self, state: &LogState) -> Result<(), DiskError> {
         self.write_slot(state, |file, position, slot| file.write_best_effort_at(position, slot))
     }
@@ -189,14 +195,15 @@ impl StateFile {
         Ok(())
     }
 
-    /// The file, for a sync; from here on the newest state is left alone.
+    /// Returns the file for syncing, and protects the newest slot from the next write.
     pub(crate) fn prepare_sync(&mut self) -> Option<Arc<dyn DiskFile>> {
         self.is_newest_protected = true;
         self.file.clone()
     }
 }
 
-/// Reads the newest state without a change to the file; `None` if there is no file, or nothing in it was completed.
+/// Reads the newest state without modifying the file. Returns `None` if the file does not exist or has no
+/// written slot.
 pub(crate) fn read(disk: &dyn Disk, dir: &str) -> Result<Option<LogState>, LogError> {
     let file = match disk.open(dir, STATE_FILE) {
         Err(DiskError::NotFound { .. }) => return Ok(None),
@@ -215,7 +222,7 @@ pub fn lacks_last_segment_record(disk: &dyn Disk, dir: &str) -> Result<bool, Log
     Ok(has_synced_entries && disk.open(dir, STATE_FILE)?.len() < RECORD_END)
 }
 
-/// Replaces the state file of a closed log by one that holds only `state`, atomically and durably.
+/// Atomically and durably replaces the state file of a closed log with one that holds only `state`.
 pub(crate) fn replace(disk: &dyn Disk, dir: &str, state: &LogState) -> Result<(), DiskError> {
     let temporary = format!("{STATE_FILE}{TEMPORARY_SUFFIX}");
     let file = disk.create_or_replace(dir, &temporary)?;
@@ -225,7 +232,7 @@ pub(crate) fn replace(disk: &dyn Disk, dir: &str, state: &LogState) -> Result<()
     disk.sync_dir(dir)
 }
 
-/// Sequence number, state and slot of what was written last.
+/// Returns the sequence number, state and slot number of the most recent write.
 fn newest_slot(file: &dyn DiskFile, dir: &str) -> Result<Option<(u64, LogState, usize)>, LogError> {
     let mut newest: Option<(u64, LogState, usize)> = None;
     for slot in 0..complete_slots(file) {
@@ -246,7 +253,7 @@ fn complete_slots(file: &dyn DiskFile) -> usize {
     (0..SLOTS).take_while(|slot| slot_end(*slot) <= file.len()).count()
 }
 
-/// CRC32C of a slot's number and its fields.
+/// Returns the CRC32C of a slot's number and its fields.
 fn slot_crc(slot: usize, fields: &[u8]) -> u32 {
     let mut covered = [0; 8 + SLOT_BYTES - FIELDS_START];
     let (number, rest) = covered.split_at_mut(8);

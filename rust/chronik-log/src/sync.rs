@@ -1,7 +1,7 @@
-//! What one partition needs synced, detached from the log so that a disk thread can do it.
+//! The pending sync of one partition, detached from the log so that a disk thread can run it.
 //!
-//! The I/O layer collects the batches of all dirty partitions of a turn, syncs them, and only then lets go of the
-//! messages that promise persistence.
+//! The I/O layer collects the batches of all partitions that a turn has written to and syncs them. Only then
+//! does it send the votes and acknowledgements that depend on those writes.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,21 +11,21 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::LogError;
 use crate::last_segment::LastSegmentUpdate;
 
-/// Files, and perhaps the directory, of one partition that hold unsynced promises.
+/// The files of one partition that must be synced, and its directory if files were created in it.
 #[must_use = "nothing is persisted until the batch is synced"]
 pub struct SyncBatch {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: Box<str>,
     pub(crate) files: Vec<Arc<dyn DiskFile>>,
     pub(crate) with_dir: bool,
-    /// Set if the last segment is new.
+    /// Set if the last segment is not yet recorded in the state file.
     pub(crate) last_segment: Option<LastSegmentUpdate>,
-    /// The log refuses to promise anything: the batch fails.
+    /// Whether the log was poisoned when the batch was taken, in which case the sync fails.
     pub(crate) poisoned: bool,
     pub(crate) done: SyncDone,
 }
 
-/// Proof of a sync, for [`on_synced`](crate::PartitionLog::on_synced).
+/// The result of a successful sync, to be passed to [`on_synced`](crate::PartitionLog::on_synced).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SyncDone {
     pub(crate) through: Index,
@@ -33,15 +33,16 @@ pub struct SyncDone {
 }
 
 impl SyncDone {
-    /// Last index that the sync covers.
+    /// Returns the last index that the sync covers.
     pub fn through(&self) -> Index {
         self.through
     }
 }
 
 impl SyncBatch {
-    /// Syncs everything, each file once; blocks. On an error call
-    /// [`poison`](crate::PartitionLog::poison) and stop the replica: a failed sync is never retried.
+    /// Syncs the files and the directory, blocking until they are durable. After an error, call
+    /// [`poison`](crate::PartitionLog::poison) and stop the replica. A failed fsync must not be retried,
+    /// because the retry can succeed although the data is lost.
     pub fn sync(self) -> Result<SyncDone, LogError> {
         if self.poisoned {
             return Err(LogError::Poisoned { dir: self.dir.into() });
@@ -56,12 +57,12 @@ impl SyncBatch {
         Ok(self.done)
     }
 
-    /// Name of the partition's directory.
+    /// Returns the name of the partition's directory.
     pub fn dir(&self) -> &str {
         &self.dir
     }
 
-    /// How many files it syncs, the directory apart.
+    /// Returns the number of files to sync, not counting the directory.
     pub fn file_count(&self) -> usize {
         self.files.len()
     }

@@ -1,6 +1,7 @@
-//! The newest entries, in memory: what Raft sends and what tailing consumers read.
+//! The tail cache: the newest entries in memory, which serve replication and consumers at the end of the log.
 //!
-//! A cache with a byte budget, contiguous up to the log's last entry; the segments hold everything.
+//! The cached entries are contiguous, end at the log's last entry, and are limited by a byte budget. All of
+//! them are also in the segments.
 
 use std::collections::VecDeque;
 
@@ -8,7 +9,7 @@ use chronik_wire::types::Offset;
 
 use crate::{Entry, Index};
 
-/// What an entry costs beside its payload.
+/// The estimated memory use of a cached entry in addition to its payload.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
 
 #[derive(Debug, Default)]
@@ -18,12 +19,12 @@ pub(crate) struct TailCache {
 }
 
 impl TailCache {
-    /// Bytes held.
+    /// Returns the size of the cached entries, including their overhead.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Adds the entry that follows the last one, and lets go of the oldest beyond the budget.
+    /// Adds the next entry, and evicts the oldest ones if the budget is exceeded.
     pub(crate) fn push(&mut self, entry: Entry, budget_bytes: usize) {
         debug_assert!(self.entries.back().is_none_or(|last| last.index.next() == entry.index));
         self.bytes += cost(&entry);
@@ -31,7 +32,7 @@ impl TailCache {
         self.shrink(budget_bytes);
     }
 
-    /// Lets go of the oldest entries beyond the budget, but never of the last one.
+    /// Evicts the oldest entries until the cache fits the budget, but always keeps the newest.
     pub(crate) fn shrink(&mut self, budget_bytes: usize) {
         while self.bytes > budget_bytes && self.entries.len() > 1 {
             if let Some(entry) = self.entries.pop_front() {
@@ -40,12 +41,12 @@ impl TailCache {
         }
     }
 
-    /// Lets go of everything.
+    /// Evicts all entries and frees the buffer.
     pub(crate) fn clear(&mut self) {
         *self = TailCache::default();
     }
 
-    /// Forgets the entries from `index` on.
+    /// Removes the entries from `index` on.
     pub(crate) fn truncate_from(&mut self, index: Index) {
         while let Some(last) = self.entries.back().filter(|last| last.index >= index) {
             self.bytes -= cost(last);
@@ -53,7 +54,7 @@ impl TailCache {
         }
     }
 
-    /// Forgets the entries before `index`.
+    /// Removes the entries before `index`.
     pub(crate) fn drop_before(&mut self, index: Index) {
         while let Some(first) = self.entries.front().filter(|first| first.index < index) {
             self.bytes -= cost(first);
@@ -61,30 +62,30 @@ impl TailCache {
         }
     }
 
-    /// Index of the oldest entry held.
+    /// Returns the index of the oldest cached entry.
     pub(crate) fn first_index(&self) -> Option<Index> {
         self.entries.front().map(|entry| entry.index)
     }
 
-    /// Log end before the oldest entry held.
+    /// Returns the base offset of the oldest cached entry.
     pub(crate) fn first_offset(&self) -> Option<Offset> {
         self.entries.front().map(|entry| entry.base_offset)
     }
 
-    /// The entry at `index`.
     pub(crate) fn get(&self, index: Index) -> Option<&Entry> {
         let first = self.first_index()?;
         self.entries.get(usize::try_from(index.0.checked_sub(first.0)?).ok()?)
     }
 
-    /// The entries from `index` on; nothing if that one is not held.
+    /// Iterates over the entries from `index` on. Yields nothing if that entry is not cached.
     pub(crate) fn iter_from(&self, index: Index) -> impl Iterator<Item = &Entry> {
         let skip = self.first_index().and_then(|first| index.0.checked_sub(first.0));
         let skip = skip.and_then(|skip| usize::try_from(skip).ok()).unwrap_or(usize::MAX);
         self.entries.range(skip.min(self.entries.len())..)
     }
 
-    /// The entries from the one that holds `offset` on. The caller made sure that it is held.
+    /// Iterates over the entries from the one that contains `offset`. The caller must ensure that `offset` is
+    /// not before the cached range.
     pub(crate) fn iter_from_offset(&self, offset: Offset) -> impl Iterator<Item = &Entry> {
         let skip = self.entries.partition_point(|entry| entry.next_offset() <= offset);
         self.entries.range(skip..)
@@ -100,7 +101,7 @@ mod tests {
     use super::*;
     use crate::testing::batch_entry;
 
-    /// What each entry of the test costs.
+    /// Returns the cached size of each test entry.
     fn bytes_per_entry() -> usize {
         cost(&batch_entry(1, 1, 0, 2, &[0; 39]))
     }

@@ -1,7 +1,8 @@
-//! Where each term begins, in both coordinates.
+//! The term table: the first index and first offset of each Raft term. It corresponds to Kafka's leader epoch
+//! cache.
 //!
-//! Terms change rarely, so the whole table stays in memory: it answers Raft's `term(index)` and Kafka's
-//! "end offset of a leader epoch" without touching the disk.
+//! Terms change rarely, so the whole table stays in memory. It serves Raft's `term(index)` and Kafka's
+//! OffsetForLeaderEpoch without reading the terms from disk.
 
 use bytes::{BufMut, BytesMut};
 use chronik_wire::codec::{DecodeError, Reader};
@@ -9,7 +10,7 @@ use chronik_wire::types::Offset;
 
 use crate::{Index, Term};
 
-/// First entry of a term.
+/// The index and offset at which a term begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TermStart {
     pub(crate) term: Term,
@@ -18,7 +19,7 @@ pub(crate) struct TermStart {
 }
 
 impl TermStart {
-    /// Bytes of one in a file.
+    /// The encoded size.
     pub(crate) const BYTES: usize = 24;
 
     pub(crate) fn encode(&self, out: &mut BytesMut) {
@@ -45,19 +46,21 @@ pub struct EpochEnd {
     pub end_offset: Offset,
 }
 
-/// The terms of the log's entries, ascending. The first one also answers for the entry before the log.
+/// The start of each term in the log, ascending. The table also covers the index directly before the first
+/// entry.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TermTable {
     starts: Vec<TermStart>,
 }
 
 impl TermTable {
-    /// The log now begins after the entry at `index`.
+    /// Resets the table for a log that begins after the snapshot at `index`.
     pub(crate) fn reset(&mut self, index: Index, term: Term, next_offset: Offset) {
         self.starts = vec![TermStart { term, first_index: index, start_offset: next_offset }];
     }
 
-    /// The log begins with a compacted prefix: these terms, up to the entry at `index`, are those before it.
+    /// Prepends the terms of a compacted prefix that begin at or before `index`, the index before the first
+    /// entry. They replace what the table has for the same or earlier terms.
     pub(crate) fn prepend(&mut self, terms: &[TermStart], index: Index) {
         let known = terms.iter().filter(|start| start.first_index <= index).copied();
         let last = known.clone().last().map_or(Term::ZERO, |start| start.term);
@@ -65,17 +68,17 @@ impl TermTable {
         self.starts.splice(0..0, known);
     }
 
-    /// The terms that began below `offset`.
+    /// Returns the terms that begin below `offset`.
     pub(crate) fn starts_below(&self, offset: Offset) -> Vec<TermStart> {
         self.starts.iter().filter(|start| start.start_offset < offset).copied().collect()
     }
 
-    /// The terms that began with an entry between `first` and before `next`.
+    /// Returns the terms whose first index is in `first..next`.
     pub(crate) fn starts_between(&self, first: Index, next: Index) -> Vec<TermStart> {
         self.starts.iter().filter(|start| (first..next).contains(&start.first_index)).copied().collect()
     }
 
-    /// Notes an appended entry.
+    /// Records an appended entry, which starts a new term if its term is higher than the last one.
     pub(crate) fn record_entry(&mut self, term: Term, index: Index, offset: Offset) {
         let last = self.starts.last().map_or(Term::ZERO, |start| start.term);
         assert!(term >= last, "entry {index} of term {term} follows an entry of term {last}");
@@ -84,26 +87,28 @@ impl TermTable {
         }
     }
 
-    /// Forgets the entries from `index` on.
+    /// Removes the terms that begin at or after `index`.
     pub(crate) fn truncate_from(&mut self, index: Index) {
         self.starts.truncate(self.starts.partition_point(|start| start.first_index < index));
     }
 
-    /// Forgets what only concerns entries before `index`, the entry before the log, and offsets below `log_start`.
+    /// Removes the terms that are needed neither for entries from `index` on nor for offsets from `log_start`
+    /// on. `index` is the index before the first entry.
     pub(crate) fn drop_before(&mut self, index: Index, log_start: Offset) {
         let before = |start: &TermStart| start.first_index <= index && start.start_offset <= log_start;
         let keep = self.starts.partition_point(before).saturating_sub(1);
         self.starts.drain(..keep);
     }
 
-    /// Term of an entry that the caller knows to be covered.
+    /// Returns the term of the entry at `index`. The caller must ensure that the index is within the log.
     pub(crate) fn term_at(&self, index: Index) -> Term {
         let after = self.starts.partition_point(|start| start.first_index <= index);
         after.checked_sub(1).and_then(|at| self.starts.get(at)).map_or(Term::ZERO, |start| start.term)
     }
 
-    /// End of the largest epoch not above `epoch`, among the entries up to `applied` that still hold records
-    /// at or above `log_start`. `applied_end` is the log end at `applied`.
+    /// Returns the end of the largest epoch that is at most `epoch`. It considers only entries up to
+    /// `applied`, and ignores epochs that end at or below `log_start`, except for the latest one.
+    /// `applied_end` is the log end offset at `applied`.
     pub(crate) fn epoch_end(
         &self,
         epoch: Term,
@@ -120,7 +125,8 @@ impl TermTable {
         let visible = &self.starts[first..applied_terms];
         let known = visible.partition_point(|start| start.term <= epoch);
         if known == 0 {
-            // Older than anything left: all that epoch wrote lies before the first epoch we know.
+            // The requested epoch is older than all remaining ones, so it ends where the first of them
+            // becomes readable.
             let end_offset = visible.first()?.start_offset.max(log_start);
             return Some(EpochEnd { epoch, end_offset });
         }

@@ -1,4 +1,4 @@
-//! Files that a backup links to or reads, and files that are deleted while a log is open.
+//! Tests with files that a backup hard-links or reads, and with files that are deleted while the log is open.
 #![cfg(unix)]
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
@@ -15,7 +15,7 @@ use chronik_log::{
     Disk, Entry, EntryKind, FileDisk, HardState, Index, LogConfig, LogError, Offset, PartitionLog, Term,
 };
 
-/// Larger than the files that are deleted in one step.
+/// Large enough for a file to be removed in the background, in steps.
 const LARGE_BYTES: u64 = 17 << 20;
 
 fn open(root: &Path, dir: &str) -> PartitionLog {
@@ -35,7 +35,8 @@ fn filled_log(root: &Path) -> PartitionLog {
     log
 }
 
-/// The indexes after those of `filled_log`, for as long as a test waits for the log to notice a change of its files.
+/// Yields the indexes after those of `filled_log` for up to 120 seconds, while a test waits for the log to
+/// notice a change to its files.
 fn further_indexes() -> impl Iterator<Item = u64> {
     let started = Instant::now();
     (6..).take_while(move |_| started.elapsed() < Duration::from_secs(120))
@@ -46,7 +47,7 @@ fn contents(dir: &Path) -> BTreeMap<OsString, Vec<u8>> {
     files.map(|file| (file.file_name(), fs::read(file.path()).unwrap())).collect()
 }
 
-/// Links the files of `p` into `copy`.
+/// Hard-links the files of directory `p` into directory `copy`.
 fn link_backup(root: &Path) {
     fs::create_dir(root.join("copy")).unwrap();
     for name in contents(&root.join("p")).keys() {
@@ -159,7 +160,7 @@ fn deletion_truncates_no_file_that_has_a_link_or_a_reader() {
     }
 }
 
-/// A descriptor opened with `O_PATH` shows the length of a file without being one of its readers.
+/// A descriptor opened with `O_PATH` can observe the file's length without counting as a reader.
 #[cfg(target_os = "linux")]
 #[test]
 fn deletion_still_frees_a_large_private_file_in_steps() {

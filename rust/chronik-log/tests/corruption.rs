@@ -1,4 +1,5 @@
-//! Arbitrary damage to the files of a log: opening it gives what was synced, or refuses, and never panics.
+//! Tests with arbitrary corruption of a log's files. Opening the log either recovers all synced entries or
+//! fails, and never panics.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod common;
@@ -41,7 +42,8 @@ fn config() -> Arc<LogConfig> {
     Arc::new(LogConfig { segment_bytes: 900, ..LogConfig::default() })
 }
 
-/// A log of which the first `SYNCED` entries are synced, and known to be by the later ones.
+/// Writes `WRITTEN` entries and returns them. The first `SYNCED` are synced, which the headers of the later
+/// ones record.
 fn write_log(disk: &MemDisk) -> Vec<Entry> {
     let mut log = PartitionLog::open(Arc::new(disk.clone()), "topic-0", config()).unwrap();
     for index in 1..=WRITTEN {
@@ -144,7 +146,7 @@ fn torn_write_with_a_surviving_later_sector_is_truncated_not_rejected() {
     assert!(torn_tails > 20, "only {torn_tails} of the crashes left a torn tail");
 }
 
-/// A record whose value is a copy of the log's own files, as a backup that somebody produces.
+/// Returns the concatenated files of the log, to be produced as a record value, as a backup tool might do.
 fn copy_of_the_log(disk: &MemDisk) -> Vec<u8> {
     let mut copy = Vec::new();
     for name in disk.list("topic-0").unwrap() {
@@ -165,13 +167,13 @@ fn torn_payload_containing_segment_data_is_not_mistaken_for_corruption() {
             let data = common::batch(end, 1, 5, payload);
             log.append(&[Entry::new(Index(index), Term(term), EntryKind::Batch, data)]).unwrap();
         };
-        // Every entry calls those before it synced.
+        // Each entry's header records that the entries before it are synced.
         for index in 1..=40 {
             append(&mut log, index, 1, b"short");
             log.sync_now().unwrap();
         }
         let copy = copy_of_the_log(&disk);
-        // A new leader replaces them by one that holds a copy of them all.
+        // A new leader replaces entries 11 to 40 with one entry whose payload is a copy of the whole log.
         append(&mut log, 11, 2, &copy);
         disk.crash(UnsyncedPolicy::Torn { seed });
         let log = PartitionLog::open(Arc::new(disk.clone()), "topic-0", Arc::clone(&config));
@@ -228,7 +230,8 @@ fn a_misdirected_read_while_opening_loses_nothing_that_was_synced() {
         for misdirected in 0..20 {
             let disk = MemDisk::new();
             let entries = write_log(&disk);
-            // The generator of the fault counts how often it was played.
+            // The fault's random generator is seeded with the number of times it has fired, so fire it a few
+            // times to vary the position.
             let file = disk.open("topic-0", "state").unwrap();
             for _ in 0..misdirected {
                 misdirect_next_read(&disk);

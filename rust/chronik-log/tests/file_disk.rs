@@ -1,4 +1,5 @@
-//! What only the operating system's files can show: real length limits, many pieces, and a second opening.
+//! Tests of `FileDisk` that need real files: resource limits, vectored writes, background removal, the page
+//! cache and reopening.
 #![cfg(unix)]
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
@@ -55,7 +56,7 @@ fn many_files_share_few_descriptors() {
     let links = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
     let targets = links.filter_map(|link| std::fs::read_link(link.path()).ok());
     let open = targets.filter(|target| target.starts_with(root.path().join("p"))).count();
-    // Tests beside this one have files as well.
+    // Concurrent tests share the limit, so fewer than `MAX` of these files may be open.
     assert!((1..=MAX).contains(&open), "{open} files are open");
     for (number, file) in files.iter().enumerate() {
         let number = number as u8;
@@ -83,7 +84,7 @@ fn large_removals_unlink_immediately_and_free_space_in_the_background() {
     }
     disk.finish_removals();
     assert_eq!(std::fs::read_dir(root.path()).unwrap().count(), 0);
-    // A process that ended in between leaves it to the next.
+    // The next process completes a removal that was interrupted.
     std::fs::create_dir(root.path().join("p.removed")).unwrap();
     let disk = FileDisk::open(root.path()).unwrap();
     disk.finish_removals();
@@ -94,7 +95,7 @@ fn large_removals_unlink_immediately_and_free_space_in_the_background() {
 fn removing_many_directories_only_renames_them_before_returning() {
     let root = tempfile::tempdir().unwrap();
     let disk = FileDisk::open(root.path()).unwrap();
-    // The thread waits for this reader, and so cannot have come to the directories.
+    // The removal thread waits for this handle to close, so it cannot reach the directories yet.
     disk.create_dir("kept").unwrap();
     let reader = disk.create("kept", "a").unwrap();
     reader.append(&[Bytes::from(vec![1; 20 << 20])]).unwrap();
@@ -181,7 +182,7 @@ fn file_backed_log_is_read_back_without_the_tail_cache() {
     }
 }
 
-/// Runs in a process whose files cannot grow beyond 64 KiB; see the test below.
+/// Runs in a child process whose files cannot grow beyond 64 KiB; see the test below.
 fn append_until_disk_full(root: &Path) {
     let disk = Arc::new(FileDisk::open(root).unwrap());
     let mut log = PartitionLog::open(disk.clone(), "topic-0", Arc::default()).unwrap();
@@ -248,7 +249,8 @@ fn listing_a_directory_closes_an_idle_log_file_when_no_descriptor_is_left() {
     println!("listed with {} other open files", others.len());
 }
 
-/// Runs one of these tests in a process with a `ulimit` and a directory of its own; what it printed.
+/// Runs `test` in a child process with the `ulimit` option `limit` and its own directory, and returns its
+/// standard output.
 fn run_limited(test: &str, limit: &str) -> String {
     let root = tempfile::tempdir().unwrap();
     let script = format!("trap '' XFSZ; ulimit {limit}; exec \"$0\" --exact --nocapture {test}");
@@ -277,7 +279,7 @@ fn non_blocking_read_reports_the_uncached_range_and_succeeds_after_prefetch() {
     rustix::fs::fadvise(&opened, 0, None, rustix::fs::Advice::DontNeed).unwrap();
     let read = || read_non_blocking(|| file.read_at(300_000, 1_000, 1_000));
     let mut missed = 0;
-    // A system may take the memory away again at any time.
+    // Loop, because the kernel may evict the pages again at any time.
     let found = loop {
         let (found, cold) = read();
         let Some(bytes) = cold else { break found };

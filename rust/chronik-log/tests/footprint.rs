@@ -1,4 +1,5 @@
-//! What an idle partition costs in memory: a thousand of them, three times replicated, live in one process.
+//! Tests the memory footprint of an idle partition. It matters because one process may hold a thousand
+//! partitions with three replicas each.
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 

@@ -1,4 +1,5 @@
-//! The faults of the disk in memory: each comes when it was planned, hits what it was planned for, and is over.
+//! Tests of fault injection in `MemDisk`: each fault fires when planned, affects only the planned files, and
+//! then stops.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::sync::Arc;

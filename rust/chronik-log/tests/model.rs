@@ -1,8 +1,10 @@
-//! A log under random operations and crashes, against a model of a dozen fields.
+//! Model-based test: applies random operations and crashes to a log and compares it with a simple model.
 //!
-//! What must hold after any crash: the log opens; it is a prefix of what was written, no shorter than what
-//! was synced; the hard state is the last synced one or a later one; a snapshot read back is one that was
-//! saved.
+//! After any crash with fsync enabled, the following must hold:
+//! - The log opens.
+//! - It is a prefix of what was written, and includes everything that was synced.
+//! - The hard state is the last synced one or a later one.
+//! - Any snapshot that is read back is one that was saved.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod common;
@@ -41,7 +43,7 @@ enum Op {
     SwitchFsync,
 }
 
-/// Kind selector and payload size of the entries of one append.
+/// Generates the kind selector and payload size of each entry of one append.
 fn sizes() -> impl Strategy<Value = Vec<(u8, u16)>> {
     let size = prop_oneof![8 => 0..200_u16, 1 => 1000..2000_u16];
     prop::collection::vec((0..8_u8, size), 1..6)
@@ -81,17 +83,18 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// What the log should be.
+/// The expected state of the log.
 struct Model {
-    /// Entries from `first_index` on.
+    /// The entries from `first_index` on.
     entries: Vec<Entry>,
     first_index: Index,
     first_offset: Offset,
     previous_term: Term,
     log_start: Offset,
-    /// Entries up to here survive any crash.
+    /// Entries up to this index survive any crash.
     durable_index: Index,
-    /// Hard states written, oldest first; those from `oldest_possible_state` on may be found after a crash.
+    /// All hard states written, oldest first. Any from `oldest_possible_state` on may be recovered after a
+    /// crash.
     hard_states: Vec<HardState>,
     oldest_possible_state: usize,
     state_dirty: bool,
@@ -156,7 +159,7 @@ impl Model {
         Offset(self.log_start.0 + span * i64::from(percent) / 100)
     }
 
-    /// What a read of the log must answer.
+    /// Returns the batches that a read of the log must return.
     fn read(&self, from: Offset, up_to: Offset, max_bytes: usize) -> Vec<Bytes> {
         let mut bytes = 0;
         let batches = self.entries.iter().filter(|entry| entry.kind == EntryKind::Batch);
@@ -178,9 +181,10 @@ struct Harness {
     config: Arc<LogConfig>,
     log: Option<PartitionLog>,
     model: Model,
-    /// Syncs under way: the batch, what it promises, and the hard state it covers.
+    /// The syncs in flight: the batch, the last Raft index that it covers, and the position in `hard_states`
+    /// that it covers.
     syncing: Vec<(SyncBatch, Index, Option<usize>)>,
-    /// Work on a closed segment under way.
+    /// The segment job in progress.
     job: Option<SegmentJob>,
     clock: i64,
 }
@@ -237,7 +241,8 @@ impl Harness {
                 self.model.log_start = offset;
             }
             Op::SaveBoundarySnapshot => {
-                // The replica applies only what is persisted.
+                // `save_snapshot` skips entries that are not persisted, because a replica applies only
+                // persisted entries.
                 let from = self.model.first_index.prev();
                 if let Some(index) = self.log().next_snapshot_boundary(from) {
                     self.save_snapshot(index);
@@ -270,7 +275,8 @@ impl Harness {
         self.check_bounds();
     }
 
-    /// A new leader's entries may replace the last `back` uncommitted ones; where they begin.
+    /// Starts a new term whose leader replaces up to `back` uncommitted entries. Returns the index of its
+    /// first entry.
     fn raise_term_for(&mut self, back: u64) -> Index {
         let lowest = self.model.hard().commit.max(self.model.first_index.prev()).next();
         let term = Term(self.model.hard().term.0 + 1);
@@ -284,7 +290,7 @@ impl Harness {
             self.write_hard_state(HardState { term, ..self.model.hard() }, true);
         }
         self.model.truncate_from(first);
-        // A sync under way proves nothing for what is replaced meanwhile.
+        // A sync in flight does not cover entries that are replaced after it began.
         for (_, through, _) in &mut self.syncing {
             *through = (*through).min(first.prev());
         }
@@ -416,8 +422,8 @@ impl Harness {
             if self.config.fsync { self.model.hard_states.len() - 1 } else { 0 };
     }
 
-    /// A power cut without fsync may take anything. The log must open with something that fits together, or
-    /// refuse; the model believes what it finds.
+    /// Simulates a power cut without fsync, which may lose anything. The log must either open in a consistent
+    /// state or report corruption. The model is then rebuilt from the opened log.
     fn lose_power_without_fsync(&mut self, policy: UnsyncedPolicy) {
         self.syncing.clear();
         (self.log, self.job) = (None, None);
@@ -447,7 +453,7 @@ impl Harness {
         self.check_everything();
     }
 
-    /// The node goes down and comes back; the model follows what it may have lost.
+    /// Restarts the node, checks what was recovered, and removes from the model what was legitimately lost.
     fn restart(&mut self, policy: UnsyncedPolicy) {
         if !self.config.fsync && policy != UnsyncedPolicy::Keep && self.backing.loses_unsynced_bytes() {
             return self.lose_power_without_fsync(policy);
@@ -485,7 +491,7 @@ impl Harness {
         model.hard_states = vec![hard];
         model.oldest_possible_state = 0;
         model.state_dirty = false;
-        // Opening syncs what it read.
+        // Opening the log syncs the recovered entries.
         model.durable_index = if self.config.fsync { log.last_index() } else { Index(0) };
         let newest = log.newest_snapshot().unwrap();
         let newest_index = newest.as_ref().map_or(Index(0), |snapshot| snapshot.index);
@@ -496,7 +502,7 @@ impl Harness {
         self.check_everything();
     }
 
-    /// The cheap views, after every operation.
+    /// Compares the log's bounds, hard state and size with the model. Runs after every operation.
     fn check_bounds(&mut self) {
         let (log, model) = (self.log.as_ref().unwrap(), &self.model);
         assert_eq!((log.first_index(), log.last_index()), (model.first_index, model.last_index()));
@@ -508,7 +514,7 @@ impl Harness {
         assert_eq!(log.size_bytes(), sizes);
     }
 
-    /// Every entry, every offset, every timestamp.
+    /// Compares every entry, offset lookup and timestamp lookup with the model.
     fn check_everything(&mut self) {
         let (log, model) = (self.log.as_ref().unwrap(), &self.model);
         let (first, last) = (model.first_index, model.last_index());
@@ -542,7 +548,7 @@ fn run(backing: Backing, segment_bytes: u64, ops: &[Op]) -> Harness {
     harness
 }
 
-/// How many schedules to run; `PROPTEST_CASES` asks for more.
+/// Returns a configuration that runs `default_cases` cases, unless `PROPTEST_CASES` overrides the number.
 fn case_config(default_cases: u32) -> ProptestConfig {
     let requested = std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok());
     ProptestConfig {
@@ -572,7 +578,7 @@ proptest! {
         segment_bytes in prop_oneof![Just(200_u64), 500..3000_u64, Just(1 << 20)],
         ops in prop::collection::vec(op(), 1..60),
     ) {
-        // Every file is closed and opened again all the time.
+        // Force files to be evicted and reopened constantly.
         chronik_log::disk::limit_open_files(1);
         run(Backing::files(), segment_bytes, &ops);
     }

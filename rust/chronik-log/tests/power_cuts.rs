@@ -1,4 +1,4 @@
-//! The power goes between any two operations on the disk: whatever was promised before is there afterwards.
+//! Cuts the power between every two disk operations of a scenario, and checks that all synced state survives.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod common;
@@ -12,7 +12,7 @@ use chronik_log::{
 };
 
 const DIR: &str = "topic-0";
-/// Different outcomes of each power cut.
+/// The number of crash outcomes tried for each power cut.
 const SEEDS: u64 = 12;
 
 fn open(disk: &MemDisk) -> Result<PartitionLog, LogError> {
@@ -20,18 +20,19 @@ fn open(disk: &MemDisk) -> Result<PartitionLog, LogError> {
     PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::new(config))
 }
 
-/// What the log has promised so far, in the order of the promises.
+/// The state that the log has reported as durable so far.
 #[derive(Clone, Debug, Default)]
 struct DurableState {
     hard: HardState,
     first_index: Index,
-    /// Entries from `first_index` on that were synced; a truncation takes its part out before it begins.
+    /// The synced entries from `first_index` on. Entries are removed from this list before the log truncates
+    /// them.
     entries: Vec<Entry>,
-    /// Last entry that may be there without a promise.
+    /// The highest index that may be in the log, whether synced or not.
     max_written: Index,
 }
 
-/// A log whose life is written down beside it.
+/// A log, together with a record of what it has made durable.
 struct Scenario {
     log: PartitionLog,
     durable: DurableState,
@@ -66,7 +67,7 @@ impl Scenario {
         Ok(())
     }
 
-    /// Closed segments get their index files, and what an opening passed over is read.
+    /// Runs all pending segment jobs, which write index files and verify the segments that opening skipped.
     fn run_segment_jobs(&mut self) -> Result<(), LogError> {
         while let Some(mut job) = self.log.begin_segment_job() {
             let report = std::iter::from_fn(|| Some(job.step(u64::MAX))).flatten().next().unwrap();
@@ -88,7 +89,7 @@ impl Scenario {
         })
     }
 
-    /// Everything a log does: rolling, truncation over segments, snapshots, retention, replacement by a snapshot.
+    /// Exercises rolling, truncation across segments, snapshots, retention and snapshot installation.
     fn run(&mut self) -> Result<(), LogError> {
         self.set_hard_state(1, 1, 0)?;
         self.append(1, 4, 1)?;
@@ -97,7 +98,7 @@ impl Scenario {
         self.sync()?;
         self.run_segment_jobs()?;
         self.append(13, 2, 1)?;
-        // A sync is under way while its entries are replaced: it says nothing about the new ones.
+        // Replace entries while their sync is in flight. That sync does not cover the new entries.
         let in_flight = self.log.take_sync();
         self.append(8, 3, 2)?;
         if let Some(batch) = in_flight {
@@ -117,7 +118,7 @@ impl Scenario {
         }
         self.log.run_snapshot_jobs()?;
         self.log.set_log_start(Offset(16))?;
-        // Dropped entries are promised no more, from before the first of them goes.
+        // Stop expecting the entries that retention drops, before the first one is removed.
         let kept =
             self.log.segments().iter().find(|segment| segment.end_offset > Offset(16)).unwrap().first_index;
         self.durable.entries.retain(|entry| entry.index >= kept);
@@ -146,7 +147,8 @@ impl Scenario {
     }
 }
 
-/// Runs the life until the power goes after so many changes. What was promised, and whether the life ended before.
+/// Runs the scenario with a power cut after `changes` disk mutations. Returns the durable state and whether
+/// the scenario completed first.
 fn run_until_power_cut(disk: &MemDisk, changes: u64) -> (DurableState, bool) {
     let mut scenario = Scenario { log: open(disk).unwrap(), durable: DurableState::default() };
     disk.cut_power_after(changes);
@@ -199,7 +201,8 @@ fn power_cut_at_any_point_loses_no_synced_state() {
             let mut log = open(&disk).unwrap_or_else(|error| panic!("{context}: {error}"));
             check(&log, &durable, &context);
             torn_tails += u32::from(log.recovery().truncated_bytes > 0);
-            // The log goes on from there, and a second cut while it opens again loses nothing either.
+            // The recovered log accepts writes, and a second power cut during the next recovery loses nothing
+            // either.
             let term = Term(log.hard_state().term.0 + 1);
             log.set_hard_state(HardState { term, vote: 2, ..log.hard_state() }, true).unwrap();
             let data = common::batch(log.log_end(), 1, 9, b"after the cut");
@@ -222,7 +225,7 @@ fn power_cut_at_any_point_loses_no_synced_state() {
     assert!(torn_tails > 100, "only {torn_tails} openings found a torn tail");
 }
 
-/// With its bug planted the scenario fails.
+/// Checks that the power cut test fails when one of these mutants (injected bugs) is active.
 #[cfg(feature = "mutants")]
 #[test]
 fn power_cuts_kill_their_bugs() {

@@ -1,25 +1,28 @@
-//! Whether it is time to compact, and how far: what a leader looks at before it proposes a plan.
+//! Decides whether a log is due for compaction, and up to which offset. The leader evaluates this before it
+//! proposes a [`CompactionPlan`](super::CompactionPlan).
 
 use chronik_wire::types::Offset;
 
 use crate::entry::NO_TIMESTAMP;
 use crate::segment::Segment;
 
-/// The part of a topic's configuration that compaction goes by.
+/// The topic configuration that controls compaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompactionRules {
-    /// Records younger than this are left alone, in milliseconds.
+    /// Records younger than this are not compacted (`min.compaction.lag.ms`).
     pub min_lag_ms: u64,
-    /// Records older than this are compacted whatever the ratio, in milliseconds; `None`: no such bound.
+    /// Records older than this trigger a compaction regardless of the dirty ratio (`max.compaction.lag.ms`).
+    /// `None` means no limit.
     pub max_lag_ms: Option<u64>,
-    /// The log is compacted when the part that was not makes up more than this share of it, in millionths.
+    /// The log is compacted when its dirty (not yet compacted) fraction exceeds this value, in millionths
+    /// (`min.cleanable.dirty.ratio`).
     pub min_dirty_millionths: u32,
-    /// How long tombstones stay readable after they were first compacted, in milliseconds.
+    /// How long tombstones stay readable after their first compaction (`delete.retention.ms`).
     pub delete_retention_ms: u64,
 }
 
 impl Default for CompactionRules {
-    /// Kafka's defaults.
+    /// Returns Kafka's defaults.
     fn default() -> Self {
         CompactionRules {
             min_lag_ms: 0,
@@ -30,9 +33,11 @@ impl Default for CompactionRules {
     }
 }
 
-/// Up to where the log should be compacted now, if it should: the end of a segment behind which a replica can
-/// start. `dirty` are the closed segments that were not compacted yet, and `clean_bytes` is the size of what
-/// was.
+/// Returns the offset up to which the log should be compacted now, or `None` if no compaction is due.
+///
+/// `dirty` yields the closed segments that are not yet compacted, and `clean_bytes` is the size of the
+/// compacted prefix. The result is the end of a segment for which `has_snapshot_at_end` holds, because the
+/// Raft log can only start right after a snapshot.
 pub(crate) fn select_compaction_end<'a>(
     now_ms: i64,
     rules: &CompactionRules,
@@ -63,7 +68,7 @@ pub(crate) fn select_compaction_end<'a>(
     up_to.filter(|_| overdue || dirty_enough)
 }
 
-/// Whether a segment holds batches, the first of them older than `age_ms`.
+/// Whether the segment has batches and the first one with a timestamp is at least `age_ms` old.
 pub(crate) fn has_batch_older_than(segment: &Segment, now_ms: i64, age_ms: u64) -> bool {
     let first_timestamp = segment.first_timestamp();
     segment.has_batches()

@@ -1,4 +1,4 @@
-//! What a plan leaves of one batch.
+//! Applies a compaction plan to a single batch: decides which of its records are retained.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::AbortedRecords;
 use super::keys::NewestOffsets;
 use super::yielding::YieldCounter;
 
-/// The records of aborted transactions, by producer.
+/// The offset ranges of aborted transactions, by producer id.
 #[derive(Debug, Default)]
 pub(crate) struct AbortedRanges {
     by_producer: BTreeMap<i64, Vec<(Offset, Offset)>>,
@@ -29,8 +29,8 @@ impl AbortedRanges {
         AbortedRanges { by_producer }
     }
 
-    /// Whether a batch belongs to a transaction that was aborted. A producer has one transaction at a time, so its
-    /// ranges do not overlap.
+    /// Whether the batch is a data batch of an aborted transaction. A producer has one transaction at a time,
+    /// so its ranges do not overlap.
     fn contains(&self, header: &BatchHeader) -> bool {
         let Some(ranges) = self.by_producer.get(&header.producer_id) else { return false };
         if !header.attributes.is_transactional() || header.attributes.is_control() {
@@ -42,25 +42,28 @@ impl AbortedRanges {
     }
 }
 
-/// What is left of a batch, and the first of it that a later plan may remove.
+/// The retained part of a batch, and the offset of its first tombstone or transaction marker, which a later
+/// plan may remove.
 pub(super) struct FilteredBatch {
     pub(super) batch: Bytes,
     pub(super) first_removable: Option<Offset>,
 }
 
-/// One pass over the log: the keys of the part that was not compacted yet, and the plan's bounds.
+/// The filter of one compaction pass: the newest offset of each key in the dirty range, and the bounds of the
+/// plan.
 pub(super) struct BatchFilter<'a> {
     pub(super) newest: &'a NewestOffsets,
     pub(super) aborted: &'a AbortedRanges,
-    /// This pass compacts below here.
+    /// The end of this pass (exclusive).
     pub(super) up_to: Offset,
     pub(super) tombstones_below: Offset,
     pub(super) log_start: Offset,
 }
 
 impl BatchFilter<'_> {
-    /// What this pass leaves of a batch; `None` if nothing. A batch whose records cannot be read stays as it is: who
-    /// reads it will be told.
+    /// Returns the retained part of `batch`, or `None` if the whole batch is removed. The last batch of the
+    /// pass is emptied instead of removed. A batch whose records cannot be decoded is kept unchanged, so that
+    /// the consumer that reads it sees the error.
     pub(super) fn filter_batch(&self, batch: &BatchView) -> Option<FilteredBatch> {
         let header = batch.header();
         let is_last = header.next_offset() == self.up_to;
@@ -108,14 +111,15 @@ impl BatchFilter<'_> {
     }
 }
 
-/// Notes the keys of a batch that counts.
+/// Adds the keys of `batch` to `newest`. Control batches and batches of aborted transactions are ignored.
 pub(super) fn collect_keys(newest: &mut NewestOffsets, aborted: &AbortedRanges, batch: &BatchView) {
     let header = batch.header();
     if header.attributes.is_control() || aborted.contains(header) {
         return;
     }
     let mut yield_counter = YieldCounter::default();
-    // A batch that cannot be read to its end stays as it is, and so do the records met before the fault.
+    // Decoding errors are ignored: the filter keeps such a batch unchanged, including the records whose keys
+    // were collected before the error.
     let _ = visit_records(batch, |record| {
         yield_counter.count_record();
         if let Some(key) = record.key {

@@ -1,6 +1,7 @@
-//! A compacted prefix on its way from another member, piece by piece.
+//! Receives a compacted prefix from another replica, chunk by chunk.
 //!
-//! Its files carry names that do not count until all of them are whole and a snapshot is installed that needs them.
+//! The files are written under temporary names. They get their final names only when all of them are complete
+//! and a snapshot that depends on them is installed.
 
 use std::sync::Arc;
 
@@ -16,27 +17,28 @@ use crate::reader::ReadFault;
 use crate::segment::Segment;
 use crate::snapshot::TEMPORARY_SUFFIX;
 
-/// A byte of a compacted prefix: which prefix, which of its files, where in it.
+/// A byte position in a compacted prefix. `up_to` and `tombstones_below` together identify the prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PrefixPosition {
-    /// Where the prefix ends.
+    /// The end offset of the prefix (exclusive).
     pub up_to: Offset,
-    /// Below this offset it holds no tombstone.
+    /// The prefix has no tombstone below this offset.
     pub tombstones_below: Offset,
-    /// Number of the file.
+    /// The number of the file, as listed in the manifest.
     pub file: u32,
-    /// Position in the file, bytes.
+    /// The byte position in that file.
     pub position: u64,
 }
 
-/// What has come of a prefix so far.
+/// The progress of a prefix that is being received.
 pub(crate) struct IncomingPrefix {
     pub(crate) manifest: Manifest,
-    /// The file that is being received, by its place in the manifest.
+    /// The index in `manifest.files` of the file that is being received.
     file_index: usize,
     position: u64,
+    /// The file that is being received, and the CRC32C of its bytes so far.
     open_file: Option<(Arc<dyn DiskFile>, u32)>,
-    /// The files that are whole, in the order of the manifest.
+    /// The completed files, in manifest order.
     files: Vec<PrefixFile>,
 }
 
@@ -55,27 +57,27 @@ impl IncomingPrefix {
         IncomingPrefix { manifest, file_index: 0, position: 0, open_file: None, files: Vec::new() }
     }
 
-    /// What is needed next; `None` if everything is there.
+    /// Returns the position of the next chunk to request, or `None` if the prefix is complete.
     pub(crate) fn next_position(&self) -> Option<PrefixPosition> {
         let file = self.manifest.files.get(self.file_index)?;
         let (up_to, tombstones_below) = self.manifest.id();
         Some(PrefixPosition { up_to, tombstones_below, file: file.number, position: self.position })
     }
 
-    /// Name under which the file at `file_index` is received.
+    /// Returns the temporary name under which the file at `file_index` is received.
     pub(crate) fn temporary_name(&self, file_index: usize) -> Option<String> {
         let file = self.manifest.files.get(file_index)?;
         Some(format!("{}{TEMPORARY_SUFFIX}", file_name(self.manifest.id(), file.number)))
     }
 
-    /// The whole prefix; `None` if something is missing.
+    /// Returns the received prefix, or `None` if it is incomplete.
     pub(crate) fn into_prefix(self) -> Option<Prefix> {
         let is_complete = self.next_position().is_none() && self.files.len() == self.manifest.files.len();
         is_complete.then_some(Prefix { manifest: self.manifest, files: self.files })
     }
 
-    /// Takes the bytes at the place that was wanted. False if they are not what the manifest says: the file is fetched
-    /// again from its beginning.
+    /// Appends the chunk that starts at [`next_position`](Self::next_position). Returns false if the chunk or
+    /// the completed file does not match the manifest; the file is then fetched again from its start.
     pub(crate) fn write_chunk(
         &mut self,
         disk: &Arc<dyn Disk>,
@@ -117,7 +119,8 @@ impl IncomingPrefix {
         }
     }
 
-    /// Checks a file that has come whole and builds its index; `None` if it is not what belongs there.
+    /// Verifies a completely received file and builds its sparse index. Returns `None` if the file is corrupt
+    /// or does not match the manifest.
     fn verify_and_index(
         &self,
         file: Arc<dyn DiskFile>,
@@ -143,14 +146,14 @@ impl IncomingPrefix {
 
     fn restart_file(&mut self, disk: &dyn Disk, dir: &str, name: &str) -> bool {
         if self.open_file.take().is_some() {
-            // If it cannot be removed, creating it again says so.
+            // If the removal fails, the error surfaces when the file is created again.
             let _ = disk.remove(dir, name);
         }
         self.position = 0;
         false
     }
 
-    /// Removes what has come.
+    /// Removes the files received so far.
     pub(crate) fn discard(self, disk: &dyn Disk, dir: &str) {
         let received = self.file_index + usize::from(self.open_file.is_some());
         let index_files = self
@@ -159,7 +162,7 @@ impl IncomingPrefix {
             .map(|file| index_file_name(&file_name(self.manifest.id(), file.metadata.number)));
         for name in (0..received).filter_map(|file_index| self.temporary_name(file_index)).chain(index_files)
         {
-            // What cannot be removed now is removed when the log is opened.
+            // A file that cannot be removed now is removed when the log is next opened.
             let _ = disk.remove(dir, &name);
         }
     }

@@ -1,7 +1,9 @@
-//! The work of a compaction, detached from the log: reads files that do not change any more, writes new ones.
+//! The background job that runs a compaction. It is detached from the log: it reads only data that no longer
+//! changes, and writes new files.
 //!
-//! A pass first notes the keys of the part that was not compacted yet, as many as fit, and then copies the log up
-//! to there without what they supersede. What a pass has written is the compacted part of the next one.
+//! Each pass has two stages. It first collects the keys of the dirty (not yet compacted) range, up to
+//! `COMPACTION_KEYS_MAX` of them. It then copies the log up to the last batch whose keys were collected, and
+//! omits the superseded records. The output of one pass is the compacted input of the next.
 
 use std::sync::Arc;
 
@@ -25,44 +27,44 @@ use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentId};
 use crate::snapshot::TEMPORARY_SUFFIX;
 use crate::terms::TermStart;
 
-/// A file to read from.
+/// An input file of a job: a segment or a file of a compacted prefix.
 #[derive(Clone, Debug)]
 pub(crate) struct SourceFile {
     pub(crate) name: String,
     pub(crate) id: SegmentId,
-    /// Bytes of it that count.
+    /// The number of bytes to read, fixed when the source is listed.
     pub(crate) size_bytes: u64,
-    /// It is part of a compacted prefix.
+    /// Whether the file belongs to a compacted prefix.
     pub(crate) compacted: bool,
 }
 
-/// Everything a job starts from.
+/// The state of the log that a job needs, captured when the job is created.
 pub(crate) struct CompactionInput {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: Box<str>,
     pub(crate) generation: u64,
     pub(crate) plan: CompactionPlan,
     pub(crate) log_start: Offset,
-    /// The log is compacted up to here.
+    /// The offset below which the log is already compacted.
     pub(crate) compacted_to: Offset,
     pub(crate) aborted: AbortedRanges,
-    /// Compacted files first, in the order of their offsets.
+    /// The files of the compacted prefix, then the segments, in offset order.
     pub(crate) sources: Vec<SourceFile>,
     pub(crate) terms: Vec<TermStart>,
     pub(crate) index_interval_bytes: u32,
 }
 
-/// How far a job is.
+/// The result of one [`CompactionJob::step`].
 #[derive(Debug)]
 pub enum CompactionProgress {
-    /// There is more to do.
+    /// The job needs more steps.
     Working,
-    /// The files and their manifest are durable; [`finish_compaction`](crate::PartitionLog::finish_compaction) makes
-    /// them count.
+    /// The new files and their manifest are synced.
+    /// [`finish_compaction`](crate::PartitionLog::finish_compaction) installs them.
     Done(CompactionDone),
 }
 
-/// A new compacted prefix, ready to take its place.
+/// A new compacted prefix that is ready to be installed.
 #[derive(Debug)]
 pub struct CompactionDone {
     pub(crate) generation: u64,
@@ -76,15 +78,16 @@ enum Stage {
     Finished,
 }
 
-/// A compaction under way. May be dropped at any time; what it wrote is then removed when the log is next opened.
+/// A compaction in progress. It may be dropped at any time; its files are then removed when the log is next
+/// opened.
 pub struct CompactionJob {
     input: CompactionInput,
     stage: Stage,
     newest: NewestOffsets,
     cursor: SourceCursor,
-    /// End of the last batch whose keys were noted.
+    /// The end offset of the last batch whose keys were collected.
     keys_collected_to: Offset,
-    /// Files that earlier passes of this job wrote.
+    /// The files that the previous pass of this job wrote.
     intermediate_files: Vec<String>,
     processed_bytes: u64,
 }
@@ -95,7 +98,7 @@ impl std::fmt::Debug for CompactionJob {
     }
 }
 
-/// Where in the sources the job reads.
+/// The job's read position in its source files.
 #[derive(Default)]
 struct SourceCursor {
     source_index: usize,
@@ -117,18 +120,18 @@ impl CompactionJob {
         }
     }
 
-    /// The plan that it carries out.
+    /// Returns the plan that this job runs.
     pub fn plan(&self) -> CompactionPlan {
         self.input.plan
     }
 
-    /// Bytes that it has read, passed over and written so far.
+    /// Returns the number of bytes read, skipped and written so far.
     pub fn processed_bytes(&self) -> u64 {
         self.processed_bytes
     }
 
-    /// How many bytes of its files the present pass has read, and how many it will: the part that is not compacted yet
-    /// for its keys, then all of them to copy.
+    /// Returns the progress of the current pass as `(bytes read, total bytes to read)`. The total counts the
+    /// dirty segments twice, because they are read once for their keys and once to be copied.
     pub fn read_and_total_bytes(&self) -> (u64, u64) {
         let sources = &self.input.sources;
         let size = |source: &SourceFile| source.size_bytes;
@@ -145,11 +148,12 @@ impl CompactionJob {
         (read.min(total), total)
     }
 
-    /// Works until `bytes` were read and written, and to the end of the batch at hand; blocks on the disk, and lets
-    /// other threads go first between its reads, writes and runs of records. After an error the job is over.
+    /// Runs the job until it is done or has read and written at least `bytes` more bytes, always finishing
+    /// the current batch. Blocks on the disk, and yields the CPU between reads, writes and groups of records.
     ///
-    /// [`LogError::Corrupt`] if the log is damaged, [`LogError::DiskFull`] if there is no room for the new files; what
-    /// was written is removed then.
+    /// # Errors
+    /// [`LogError::Corrupt`] if the log is corrupt, and [`LogError::DiskFull`] if there is no space for the
+    /// new files. Any error ends the job and removes the files that it wrote.
     pub fn step(&mut self, bytes: u64) -> Result<CompactionProgress, LogError> {
         let result = self.run_step(bytes);
         if result.is_err() {
@@ -179,7 +183,7 @@ impl CompactionJob {
         Ok(CompactionProgress::Working)
     }
 
-    /// Notes the keys of one batch.
+    /// Reads the next entry and, if it is a batch, collects its keys.
     fn collect_next_keys(&mut self) -> Result<StepOutcome, LogError> {
         if self.newest.len() >= COMPACTION_KEYS_MAX {
             return Ok(StepOutcome::KeysCollected);
@@ -206,12 +210,12 @@ impl CompactionJob {
         self.stage = Stage::Copy { writer, pass_end };
     }
 
-    /// The prefix that a pass up to `pass_end` writes.
+    /// Returns the id of the prefix that a pass ending at `pass_end` writes.
     fn prefix_id_at(&self, pass_end: Offset) -> PrefixId {
         (pass_end, self.input.plan.tombstones_below.min(pass_end))
     }
 
-    /// Copies what is left of one batch.
+    /// Reads the next entry and, if it is a batch, copies its retained records.
     fn copy_next_batch(&mut self) -> Result<StepOutcome, LogError> {
         let Stage::Copy { writer, pass_end } = &mut self.stage else { return Ok(StepOutcome::BatchesCopied) };
         let (header, batch) = match self.cursor.read_next(&self.input, Offset::ZERO, *pass_end)? {
@@ -236,7 +240,8 @@ impl CompactionJob {
         Ok(StepOutcome::Bytes(header.stored_bytes() + written))
     }
 
-    /// The log is copied up to the end of this pass: either all is done, or the next pass goes on from there.
+    /// Completes a pass whose batches are all copied. Returns the result if the plan's end is reached, and
+    /// otherwise prepares the next pass.
     fn end_pass(&mut self) -> Result<Option<CompactionDone>, LogError> {
         if let Stage::Copy { writer, .. } = &mut self.stage {
             writer.close_file()?;
@@ -296,7 +301,7 @@ impl CompactionJob {
         }
     }
 
-    /// Removes what was written so far, as far as the disk lets it.
+    /// Ends the job and removes the files that it wrote, ignoring errors.
     fn abort(&mut self) {
         if let Stage::Copy { writer, .. } = std::mem::replace(&mut self.stage, Stage::Finished) {
             writer.discard();
@@ -307,7 +312,8 @@ impl CompactionJob {
     }
 }
 
-/// Writes a manifest durably under a temporary name, which does not count: opening a log removes it.
+/// Writes and syncs a manifest under the temporary name `name`. It takes effect only when it is renamed;
+/// until then, opening the log removes it.
 pub(crate) fn write_manifest(
     disk: &dyn Disk,
     dir: &str,
@@ -317,19 +323,20 @@ pub(crate) fn write_manifest(
     let file = disk.create_or_replace(dir, name)?;
     let written = file.append(&[manifest.encode()]).and_then(|_| file.sync());
     if let Err(error) = written {
-        // What cannot be removed now is removed when the log is opened.
+        // A file that cannot be removed now is removed when the log is next opened.
         let _ = disk.remove(dir, name);
         return Err(error.into());
     }
     Ok(())
 }
 
-/// The temporary name of a manifest that a job writes. The log may write another meanwhile.
+/// Returns the temporary name for a job's manifest. The name includes the prefix id because the log may write
+/// another temporary manifest at the same time.
 pub(crate) fn job_manifest_name(manifest: &Manifest) -> String {
     format!("{MANIFEST_FILE}-{}-{}{TEMPORARY_SUFFIX}", manifest.up_to.0, manifest.tombstones_below.0)
 }
 
-/// What one step of a stage did.
+/// The outcome of processing one entry: the bytes processed, or the end of the stage.
 enum StepOutcome {
     Bytes(u64),
     KeysCollected,
@@ -338,13 +345,14 @@ enum StepOutcome {
 
 enum NextEntry {
     Batch(EntryHeader, BatchView),
-    /// This many bytes were passed over.
+    /// The number of bytes skipped; zero when the cursor moves to the next file.
     Skipped(u64),
     End,
 }
 
 impl SourceCursor {
-    /// At the first segment: its keys are the first that are not known to be distinct.
+    /// Returns a cursor at the first source that is not compacted. Key collection starts there, because the
+    /// keys in the compacted files are already unique.
     fn at_first_segment(sources: &[SourceFile]) -> SourceCursor {
         SourceCursor {
             source_index: sources.iter().take_while(|source| source.compacted).count(),
@@ -352,7 +360,8 @@ impl SourceCursor {
         }
     }
 
-    /// The next entry: a batch between `from` and `up_to`, or something to be passed over.
+    /// Reads the next entry. Entries that are not batches, and batches below `from`, are skipped; a batch
+    /// that extends past `up_to` ends the read.
     fn read_next(
         &mut self,
         input: &CompactionInput,

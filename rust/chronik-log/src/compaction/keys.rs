@@ -1,14 +1,15 @@
-//! The newest offset of every key met, in bounded memory.
+//! The map from each key to its newest offset, like the `OffsetMap` of Kafka's log cleaner.
 //!
-//! A key is remembered by 128 bits of hash: 24 bytes per key whatever its length. Two keys of one hash would be taken
-//! for one, which happens once in 10^25 pairs; all replicas would agree about it.
+//! A key is stored as a 128-bit hash, so an entry takes 24 bytes regardless of the key's length. Two keys
+//! with the same hash would be treated as one, which is negligibly unlikely. The hash has no random seed, so
+//! it is the same on all replicas.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, DefaultHasher, Hash, Hasher};
 
 use chronik_wire::types::Offset;
 
-/// A map whose keys are hashes already.
+/// A hasher for map keys that are already hashes.
 #[derive(Default)]
 struct PassThroughHasher(u64);
 
@@ -45,36 +46,35 @@ impl Fingerprint {
         let mut hasher = DefaultHasher::new();
         hasher.write(key);
         let primary = hasher.finish();
-        // The state of the first hash goes on: a second one that differs in what it has read.
+        // Derive the second 64 bits by feeding one more byte to the same hasher.
         hasher.write_u8(0xC4);
         Fingerprint { primary, secondary: hasher.finish() }
     }
 }
 
-/// The largest offset at which each key was met.
+/// The largest offset at which each key was seen.
 #[derive(Default)]
 pub(super) struct NewestOffsets {
     by_key: HashMap<Fingerprint, Offset, BuildHasherDefault<PassThroughHasher>>,
 }
 
 impl NewestOffsets {
-    /// The key was met at `offset`.
+    /// Records that `key` occurs at `offset`.
     pub(super) fn insert(&mut self, key: &[u8], offset: Offset) {
         let newest = self.by_key.entry(Fingerprint::from_key(key)).or_insert(offset);
         *newest = offset.max(*newest);
     }
 
-    /// Whether the key was met at a larger offset.
+    /// Whether `key` was seen at an offset larger than `offset`.
     pub(super) fn is_superseded(&self, key: &[u8], offset: Offset) -> bool {
         self.by_key.get(&Fingerprint::from_key(key)).is_some_and(|newest| *newest > offset)
     }
 
-    /// Keys remembered.
+    /// Returns the number of distinct keys.
     pub(super) fn len(&self) -> usize {
         self.by_key.len()
     }
 
-    /// Forgets everything.
     pub(super) fn clear(&mut self) {
         self.by_key.clear();
     }

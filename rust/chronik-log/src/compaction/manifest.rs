@@ -1,4 +1,5 @@
-//! The manifest of a compacted prefix: the one file whose rename makes a compaction real.
+//! The manifest of a compacted prefix, which lists its files, and the names of those files. A compaction
+//! takes effect atomically when its manifest is renamed into place.
 
 use bytes::{BufMut, Bytes};
 use chronik_wire::codec::{DecodeError, Reader};
@@ -11,7 +12,7 @@ use crate::segment_header::SegmentId;
 use crate::terms::TermStart;
 use crate::{Index, checksummed};
 
-/// Name of the manifest in a partition's directory.
+/// The name of the manifest in a partition's directory.
 pub(crate) const MANIFEST_FILE: &str = "compacted";
 
 const MAGIC: [u8; 8] = *b"CHRONCMP";
@@ -27,14 +28,15 @@ const PREFIX: &str = "compacted-";
 const SUFFIX: &str = ".log";
 const INDEX_SUFFIX: &str = ".index";
 
-/// One file of a compacted prefix.
+/// The manifest's description of one file of a compacted prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PrefixFileMetadata {
     pub(crate) number: u32,
     pub(crate) first_index: Index,
     pub(crate) base_offset: Offset,
     pub(crate) size_bytes: u64,
-    /// CRC32C of the whole file, for those who fetch it.
+    /// The CRC32C of the whole file, checked after a transfer from another replica and by the background
+    /// verification.
     pub(crate) crc: u32,
 }
 
@@ -50,22 +52,24 @@ impl PrefixFileMetadata {
     }
 }
 
-/// What a compacted prefix consists of.
+/// The bounds and the files of a compacted prefix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Manifest {
     pub(crate) up_to: Offset,
     pub(crate) tombstones_below: Offset,
-    /// Everything readable from here on is in the files; the log start lies nowhere below.
+    /// The log start offset when the manifest was written. The files hold all retained records from this
+    /// offset on, and the log start is never lower.
     pub(crate) log_start: Offset,
-    /// The first tombstone or marker that is left.
+    /// The offset of the first remaining tombstone or transaction marker.
     pub(crate) removable_from: Option<Offset>,
-    /// The terms that began below `up_to`.
+    /// The Raft terms that began below `up_to`, kept for leader epoch lookups.
     pub(crate) terms: Vec<TermStart>,
-    /// In the order of their offsets.
+    /// In offset order.
     pub(crate) files: Vec<PrefixFileMetadata>,
 }
 
-/// Tells one prefix from another: by purity of compaction, two that agree here hold the same.
+/// Identifies a prefix by `(up_to, tombstones_below)`. Compaction is deterministic, so two prefixes of a
+/// partition with the same id hold the same readable records.
 pub(crate) type PrefixId = (Offset, Offset);
 
 impl Manifest {
@@ -73,7 +77,7 @@ impl Manifest {
         (self.up_to, self.tombstones_below)
     }
 
-    /// Reads the manifest of a partition's directory, which has one.
+    /// Reads the manifest in the partition directory `dir`. Fails if there is none.
     pub(crate) fn read(disk: &dyn Disk, dir: &str) -> Result<Manifest, LogError> {
         let corrupt = |reason: &str| LogError::corrupt(format!("{dir}/{MANIFEST_FILE}"), 0, reason);
         let file = disk.open(dir, MANIFEST_FILE)?;
@@ -83,7 +87,7 @@ impl Manifest {
         decoded.map_err(|error| corrupt(&error.to_string()))
     }
 
-    /// Names and places of its files, in the order of their offsets.
+    /// Returns the name and segment id of each file, in offset order.
     pub(crate) fn files(&self) -> impl Iterator<Item = (String, SegmentId)> {
         let id = self.id();
         self.files.iter().map(move |file| (file_name(id, file.number), segment_id(id, file.number)))
@@ -141,7 +145,8 @@ impl Manifest {
         Ok(manifest)
     }
 
-    /// A manifest may come from another node: what it says is believed only as far as it makes sense.
+    /// Checks that the files and terms are ordered and the offsets are in range. A manifest may come from
+    /// another node, so a valid CRC is not enough.
     fn validate(&self) -> Result<(), DecodeError> {
         let ordered = self.files.is_sorted_by(|a, b| a.base_offset < b.base_offset && a.number < b.number)
             && self.terms.is_sorted_by(|a, b| {
@@ -156,7 +161,8 @@ impl Manifest {
     }
 }
 
-/// Names a file's place for the CRCs of its entry headers. No segment has a generation that large.
+/// Returns the id that the CRCs of a prefix file's entry headers cover. The top bit of the generation is set,
+/// so it never equals the id of a real segment.
 pub(crate) fn segment_id((up_to, tombstones_below): PrefixId, number: u32) -> SegmentId {
     SegmentId {
         generation: 1 << 63 | up_to.0.unsigned_abs(),
@@ -164,12 +170,12 @@ pub(crate) fn segment_id((up_to, tombstones_below): PrefixId, number: u32) -> Se
     }
 }
 
-/// Name of a file of a compacted prefix.
+/// Returns the name of file `number` of a compacted prefix.
 pub(crate) fn file_name((up_to, tombstones_below): PrefixId, number: u32) -> String {
     format!("{PREFIX}{:020}-{:020}-{number:08}{SUFFIX}", up_to.0, tombstones_below.0)
 }
 
-/// The prefix and number that a file name says; `None` for any other file.
+/// Parses the prefix id and file number from a file name. Returns `None` for any other file.
 pub(crate) fn parse_file_name(name: &str) -> Option<(PrefixId, u32)> {
     let mut parts = name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.splitn(3, '-');
     let up_to = Offset(parts.next()?.parse().ok()?);
@@ -177,18 +183,18 @@ pub(crate) fn parse_file_name(name: &str) -> Option<(PrefixId, u32)> {
     Some(((up_to, tombstones_below), parts.next()?.parse().ok()?))
 }
 
-/// Name of the index file of a file of a compacted prefix.
+/// Returns the name of the index file that belongs to the prefix file `file_name`.
 pub(crate) fn index_file_name(file_name: &str) -> String {
     format!("{}{INDEX_SUFFIX}", file_name.strip_suffix(SUFFIX).unwrap_or(file_name))
 }
 
-/// Whether a name is that of a file of a compacted prefix, or of its index file.
+/// Whether `name` is a data file or an index file of a compacted prefix.
 pub(crate) fn is_prefix_file_name(name: &str) -> bool {
     let data_file_name = name.strip_suffix(INDEX_SUFFIX).map(|stem| format!("{stem}{SUFFIX}"));
     parse_file_name(data_file_name.as_deref().unwrap_or(name)).is_some()
 }
 
-/// The place that the name of a file of a compacted prefix says; `None` for any other file.
+/// Derives the segment id from the name of a prefix file. Returns `None` for any other file.
 pub(crate) fn parse_segment_id(name: &str) -> Option<SegmentId> {
     parse_file_name(name).map(|(id, number)| segment_id(id, number))
 }

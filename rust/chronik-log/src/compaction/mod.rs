@@ -1,34 +1,49 @@
-//! Compaction: the newest record of every key is kept, and what it superseded goes.
+//! Log compaction: keeps the newest record of each key and removes the records that it supersedes.
 //!
-//! # What a replica keeps
-//! The log of a compacted partition has two parts. The *compacted prefix* is Kafka log and nothing else: files of
-//! batches with gaps between them, named by a manifest. Behind it come the segments, which are Raft log as well. A
-//! compaction rewrites a prefix of the log up to an offset, publishes it by renaming one manifest, and then lets go of
-//! the segments below it, as far as the snapshot at their end is there: Raft's first index moves up. Where the
-//! last segment reaches beyond the prefix, both hold the same offsets for a while; readers take the prefix's.
+//! # Layout
+//! The log of a compacted partition has two parts. The *compacted prefix* belongs only to the Kafka log: it
+//! is a set of files of batches with offset gaps, listed in a manifest. It is followed by the segments, which
+//! are both the Kafka log and the Raft log. A segment that the prefix covers is dropped once there is a
+//! snapshot at its end, which advances Raft's first index. A segment that extends past the end of the prefix
+//! overlaps it for a while; readers use the prefix for those offsets.
 //!
-//! # Why the decision is replicated, and the work is not
-//! A [`CompactionPlan`] comes to every replica in one Raft entry. What it leaves is a function of the log below
-//! [`up_to`](CompactionPlan::up_to) and the plan, and of nothing else:
-//! - the record at the largest offset below `up_to` stays for each key, transactions that were aborted not counted;
-//! - unless it is a tombstone below [`tombstones_below`](CompactionPlan::tombstones_below); so do markers of
-//!   transactions at or above that offset;
-//! - the batch that ends at `up_to` stays, without records if need be, so that readers move on to the end.
+//! # Sequence
+//! 1. The leader finds that a compaction is due (`decision.rs`) and proposes a [`CompactionPlan`] in one Raft
+//!    entry.
+//! 2. Each replica that applies the entry runs its own [`CompactionJob`], which writes the new prefix next to
+//!    the old one (`job.rs`).
+//! 3. The replica installs the new prefix by renaming its manifest.
+//! 4. When the rename is durable, the old prefix and the covered segments are removed.
+//! 5. A follower that needs a dropped entry fetches the leader's prefix (`incoming.rs`) and then installs its
+//!    snapshot.
 //!
-//! This does not depend on the compactions that ran before. What an earlier plan removed has a smaller `up_to` and a
-//! smaller `tombstones_below`: its records were superseded below the later plan's end, too, or were tombstones below
-//! the later plan's bound, and a tombstone only goes together with all that it superseded. So a replica may run a plan
-//! late, in pieces, or skip it for a later one, while it serves reads; once it has run a plan, whoever reads from the
-//! log start gets what every other replica that ran it gives, byte for byte. (A batch wholly below the log start at the
-//! time of the rewrite is left out; nobody reads it.) The sequence numbers of producers live in the replica's snapshots
-//! and are never rebuilt from the prefix, so no batch is kept for their sake.
+//! # Why only the plan is replicated
+//! The result depends only on the plan and on the log below [`up_to`](CompactionPlan::up_to):
+//! - For each key, the record with the largest offset below `up_to` is kept. Aborted transactions are ignored
+//!   and removed.
+//! - Tombstones and transaction markers below [`tombstones_below`](CompactionPlan::tombstones_below) are
+//!   removed.
+//! - The batch that ends at `up_to` is kept, without records if necessary, so that consumers advance to the
+//!   end.
 //!
-//! # How it runs
-//! A [`CompactionJob`] works beside the log, on any thread, a bounded step at a time, and remembers a bounded
-//! number of keys: a longer log is compacted in several passes. Everything it reads is checked against its CRCs. What a
-//! crash leaves of it is removed when the log is opened.
+//! For example, take the log `0: a=1, 1: b=1, 2: a=2, 3: b=null`. A plan with `up_to` 4 and
+//! `tombstones_below` 0 keeps offsets 2 and 3. A later plan with `tombstones_below` 4 keeps only the record
+//! at offset 2.
 //!
-//! Must not: decide when to compact, know the time, or touch the log's own state before the job is done.
+//! The result does not depend on earlier compactions, because neither bound decreases from one plan to the
+//! next. A record that an earlier plan removed is also superseded or expired under the later plan, and a
+//! tombstone is removed only together with all records that it supersedes. A replica may therefore run a plan
+//! late or in several passes, or skip it for a later one, while it serves reads. All replicas that have run a
+//! plan return the same bytes from the log start on. (A batch that is entirely below the log start during the
+//! rewrite is omitted, because it cannot be read.) Producer sequence numbers are stored in the replica's
+//! snapshots and never rebuilt from the prefix, so no batch is kept to preserve them.
+//!
+//! # Execution
+//! A job runs on any thread, in bounded steps, while the log stays in use. It holds a bounded number of keys,
+//! so a log with more keys takes several passes. All data that it reads is checked against its CRCs. Files
+//! left by a crash are removed when the log is opened.
+//!
+//! A job must not decide when to compact, read a clock, or change the state of the log before it is done.
 
 mod decision;
 mod filter;
@@ -58,38 +73,38 @@ pub(crate) use manifest::{
 };
 pub(crate) use prefix::{Prefix, PrefixCheck};
 
-/// A decision to compact, the same at every replica.
+/// The replicated decision to compact, which is identical on every replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompactionPlan {
-    /// The log is compacted below this offset, at which a batch ends. All transactions with records below it have
-    /// ended.
+    /// The log is compacted below this offset. A batch ends exactly here, and all transactions with records
+    /// below it are complete.
     pub up_to: Offset,
-    /// Tombstones and markers of transactions below this offset go as well. At most `up_to`.
+    /// Tombstones and transaction markers below this offset are removed as well. At most `up_to`.
     pub tombstones_below: Offset,
-    /// Size at which a file of the compacted prefix is closed, bytes.
+    /// The size in bytes at which a file of the compacted prefix is rolled.
     pub file_bytes: u64,
 }
 
-/// The records of one producer between two offsets, inclusive, that belong to a transaction that was aborted.
+/// The inclusive offset range of one aborted transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AbortedRecords {
-    /// The producer.
+    /// The producer whose transaction was aborted.
     pub producer_id: i64,
-    /// Its first record in the transaction.
+    /// The offset of the transaction's first record.
     pub first: Offset,
-    /// The marker that ended it.
+    /// The offset of the abort marker.
     pub last: Offset,
 }
 
-/// The compacted prefix of a log.
+/// A summary of a log's compacted prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompactedInfo {
-    /// The plan that was carried out last reached up to here.
+    /// The end offset (exclusive) of the most recent compaction.
     pub up_to: Offset,
-    /// No tombstone and no marker of a transaction is left below this offset.
+    /// No tombstone or transaction marker remains below this offset.
     pub tombstones_below: Offset,
-    /// The first tombstone or marker that is left.
+    /// The offset of the first remaining tombstone or transaction marker.
     pub removable_from: Option<Offset>,
-    /// Its size on disk, bytes.
+    /// The total size of the prefix's data files.
     pub size_bytes: u64,
 }

@@ -1,7 +1,7 @@
-//! A compacted prefix in memory: its manifest and what is known about each of its files.
+//! The in-memory state of a compacted prefix: its manifest and the sparse index of each file.
 //!
-//! Opening the log takes a file as its index file describes it, and reads one that has none. What was passed over is
-//! checked later, beside the log.
+//! When the log is opened, a file with a valid index file is not read, and a file without one is scanned. The
+//! skipped files are verified later by a background job (see [`PrefixCheck`]).
 
 use std::sync::Arc;
 
@@ -22,18 +22,18 @@ use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
 use crate::sparse_index::SparseIndex;
 use crate::{Index, Term};
 
-/// One file, with its sparse index.
+/// One file of a compacted prefix, with its offset range and sparse index.
 #[derive(Debug)]
 pub(crate) struct PrefixFile {
     pub(crate) metadata: PrefixFileMetadata,
     pub(crate) segment: Segment,
 }
 
-/// The compacted part of a log.
+/// The compacted part of a log, which precedes its segments.
 #[derive(Debug)]
 pub(crate) struct Prefix {
     pub(crate) manifest: Manifest,
-    /// In the order of the manifest.
+    /// In manifest order.
     pub(crate) files: Vec<PrefixFile>,
 }
 
@@ -55,12 +55,12 @@ impl Prefix {
         file_name(self.manifest.id(), self.files[file_index].metadata.number)
     }
 
-    /// Names of all its files.
+    /// Returns the names of all data files.
     pub(crate) fn file_names(&self) -> Vec<String> {
         (0..self.files.len()).map(|file_index| self.file_name_at(file_index)).collect()
     }
 
-    /// The check of a file that opening the log passed over; `None` if there is none.
+    /// Returns a check for the first file that is not yet verified, or `None` if there is no such file.
     pub(crate) fn next_check(&self) -> Option<PrefixCheck> {
         let file_index = self.files.iter().position(|file| file.segment.unverified)?;
         Some(PrefixCheck {
@@ -72,14 +72,15 @@ impl Prefix {
         })
     }
 
-    /// Notes whether the file `id` has yet to be checked; false if it is none of this prefix.
+    /// Sets whether the file `id` still has to be verified. Returns false if the file is not part of this
+    /// prefix.
     pub(crate) fn set_unverified(&mut self, id: SegmentId, unverified: bool) -> bool {
         let file_index = (0..self.files.len()).find(|file_index| self.segment_id_at(*file_index) == id);
         file_index.map(|file_index| self.files[file_index].segment.unverified = unverified).is_some()
     }
 
-    /// Reads a prefix back. Only damage can keep it from being what its manifest says: the manifest got its name when
-    /// all of it was durable.
+    /// Loads the prefix that `manifest` describes. Any mismatch with the manifest is corruption, because the
+    /// manifest was renamed into place only after all files were synced.
     pub(crate) fn load(
         disk: &Arc<dyn Disk>,
         dir: &str,
@@ -132,8 +133,8 @@ impl Prefix {
 }
 
 impl PrefixFile {
-    /// Writes the file's index, so that the next opening need not read the file. Nobody needs it: an error leaves it
-    /// out, and it is not synced, since a torn one is found out.
+    /// Writes the index file, so that the next open does not have to scan the data file. The index file is
+    /// optional: errors are ignored, and it is not synced, because a torn one is detected when it is loaded.
     pub(super) fn write_index_file(
         &mut self,
         disk: &Arc<dyn Disk>,
@@ -156,7 +157,7 @@ impl PrefixFile {
             first_timestamp: segment.first_timestamp(),
             last_entry_position: segment.last_entry_position,
             last_entry_header: [0; ENTRY_HEADER_BYTES],
-            // The manifest has them.
+            // The terms are stored in the manifest.
             terms: Vec::new(),
         };
         summary.last_entry_header.copy_from_slice(&last[..ENTRY_HEADER_BYTES]);
@@ -166,13 +167,14 @@ impl PrefixFile {
             let index = IndexFile::new(Arc::clone(disk), dir, name, &summary, points.len());
             segment.index.offload_to(index);
         } else {
-            // What cannot be removed now is removed when the log is opened.
+            // A file that cannot be removed now is removed when the log is next opened.
             let _ = disk.remove(dir, &name);
         }
     }
 }
 
-/// A file as its index file describes it; `None` without one that fits.
+/// Builds the in-memory state of a prefix file from its index file. Returns `None` if the index file is
+/// missing, invalid or does not match.
 fn load_from_index_file(
     disk: &Arc<dyn Disk>,
     dir: &str,
@@ -192,7 +194,8 @@ fn load_from_index_file(
     }))
 }
 
-/// The check of one file, which opening the log passed over: every byte against the sum in the manifest.
+/// An incremental check of one prefix file against the CRC in the manifest. It covers the files that were not
+/// scanned when the log was opened.
 #[derive(Debug)]
 pub(crate) struct PrefixCheck {
     pub(crate) id: SegmentId,
@@ -203,7 +206,7 @@ pub(crate) struct PrefixCheck {
 }
 
 impl PrefixCheck {
-    /// Reads on for `bytes`; how many it read, and whether that was all.
+    /// Verifies about `bytes` more bytes. Returns the number of bytes read and whether the check is complete.
     pub(crate) fn step(&mut self, disk: &dyn Disk, dir: &str, bytes: u64) -> Result<(u64, bool), LogError> {
         let file = disk.open(dir, &self.name)?;
         let corrupt =
@@ -229,7 +232,7 @@ impl PrefixCheck {
     }
 }
 
-/// The bytes that a file of a prefix begins with.
+/// Returns the header with which a prefix file starts.
 pub(super) fn file_header(id: SegmentId, base_offset: Offset) -> SegmentHeader {
     SegmentHeader {
         first_index: id.first_index,
@@ -239,7 +242,8 @@ pub(super) fn file_header(id: SegmentId, base_offset: Offset) -> SegmentHeader {
     }
 }
 
-/// Reads one file from end to end.
+/// Reads and verifies a whole prefix file and builds its sparse index. The file must start at or after the
+/// offset `previous_end`. An error carries the byte position of the fault.
 pub(super) fn scan_file(
     file: Arc<dyn DiskFile>,
     id: SegmentId,

@@ -1,4 +1,5 @@
-//! Compaction against a model, under crashes at every step, and on its way to another member.
+//! Tests of compaction: against a model, with a crash at every step, and with transfers of the prefix to
+//! another replica.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,14 +16,14 @@ use crate::{
     UnsyncedPolicy,
 };
 
-/// One batch as a test describes it.
+/// The specification of a test batch. A record is `(key, is_tombstone)`.
 #[derive(Clone, Debug)]
 enum Batch {
     Records {
         codec: Compression,
         records: Vec<(u8, bool)>,
     },
-    /// A transaction of a producer of its own, and how it ends.
+    /// A single-batch transaction with its own producer id, followed by its marker.
     Transaction {
         records: Vec<(u8, bool)>,
         commits: bool,
@@ -42,15 +43,16 @@ fn any_batch() -> impl Strategy<Value = Batch> {
     ]
 }
 
-/// What was appended: the same at every replica.
+/// The model: everything that was appended, which is the same on every replica.
 #[derive(Default)]
 struct History {
     entries: Vec<Entry>,
     end: Offset,
     aborted: Vec<AbortedRecords>,
-    /// Offset, key, value and whether the record counts; markers have no key.
+    /// The offset, key and value of each record, and a flag that is false if its transaction was aborted.
+    /// Transaction markers have no key.
     records: Vec<(Offset, Option<u8>, Option<Bytes>, bool)>,
-    /// Ends of batches.
+    /// The end offset of each batch.
     batch_ends: Vec<Offset>,
 }
 
@@ -108,7 +110,7 @@ impl History {
         self.entries.push(entry);
     }
 
-    /// Offsets of the records that a plan leaves.
+    /// Returns the offsets of the records that remain after a compaction with these bounds.
     fn retained_offsets(&self, up_to: Offset, tombstones_below: Offset, log_start: Offset) -> Vec<Offset> {
         let mut newest: BTreeMap<u8, Offset> = BTreeMap::new();
         for (offset, key, _, is_committed) in &self.records {
@@ -142,7 +144,8 @@ fn open(disk: &MemDisk, config: &Arc<LogConfig>) -> PartitionLog {
     PartitionLog::open(Arc::new(disk.clone()), "p", Arc::clone(config)).unwrap()
 }
 
-/// A log that holds the history up to `until`, committed, with a snapshot at every segment's end.
+/// Appends and commits the first `until` entries of `history`, and saves a snapshot at the end of every
+/// segment.
 fn fill(log: &mut PartitionLog, history: &History, until: usize) {
     for entry in &history.entries[..until] {
         if entry.index > log.last_index() {
@@ -180,12 +183,12 @@ fn compact(log: &mut PartitionLog, history: &History, plan: CompactionPlan) -> R
             let installed = log.finish_compaction(done)?;
             return log.run_snapshot_jobs().map(|()| installed);
         }
-        // Whoever bounds its speed counts on this.
+        // Throttling relies on this.
         assert!(job.processed_bytes() >= before + 300, "a step must process at least the requested bytes");
     }
 }
 
-/// All batches from the log start, read in portions of `max_bytes`.
+/// Returns all batches from the log start, using reads of `max_bytes`.
 fn read_all(log: &PartitionLog, max_bytes: usize) -> Vec<Bytes> {
     let mut batches = Vec::new();
     let mut from = log.log_start();
@@ -231,7 +234,8 @@ fn check_against_model(log: &PartitionLog, history: &History, plan: Option<Compa
     check_lookups(log, history, &expected);
 }
 
-/// Lookups by time and by epoch know nothing of what is gone, and everything that is left.
+/// Checks that lookups by timestamp find the retained records, and that compaction has not changed the end
+/// offset of any leader epoch.
 fn check_lookups(log: &PartitionLog, history: &History, retained: &[Offset]) {
     let data: Vec<Offset> = retained
         .iter()
@@ -264,7 +268,9 @@ fn check_lookups(log: &PartitionLog, history: &History, retained: &[Offset]) {
     }
 }
 
-/// Ends of batches at which this log can be compacted, and plans that follow each other.
+/// Builds a sequence of plans with non-decreasing bounds, one for each pair of percentages. The first
+/// percentage selects `up_to` among the stable batch ends. If the second is at least 50, `tombstones_below`
+/// advances to the previous plan's `up_to`.
 fn build_plans(history: &History, percentages: &[(usize, usize)]) -> Vec<CompactionPlan> {
     let mut plans: Vec<CompactionPlan> = Vec::new();
     for (end_percent, expiry_percent) in percentages {
@@ -284,7 +290,7 @@ fn build_plans(history: &History, percentages: &[(usize, usize)]) -> Vec<Compact
     plans
 }
 
-/// Whether no transaction is open at an offset.
+/// Whether no transaction is open at the batch end `end`.
 fn is_stable(history: &History, end: Offset) -> bool {
     let marker_at =
         |offset: Offset| history.records.iter().any(|(known, key, ..)| *known == offset && key.is_none());
@@ -308,7 +314,8 @@ proptest! {
             fill(log, &history, history.entries.len());
             check_against_model(log, &history, None);
         }
-        // One carries out every plan and is started again now and then, the other only the last.
+        // The first replica runs every plan and crashes after every second one. The other runs only the last
+        // plan.
         for (number, plan) in plans.iter().enumerate() {
             compact(&mut logs[0], &history, *plan).unwrap();
             if number % 2 == 1 {
@@ -366,7 +373,7 @@ fn a_power_cut_at_any_step_leaves_the_old_prefix_or_the_new_one() {
     let (mut old, mut new) = (0, 0);
     for cut in 0.. {
         let mut was_interrupted = false;
-        // What was not synced is lost, or part of it, or nothing.
+        // Lose all, some or none of the unsynced data.
         for policy in [UnsyncedPolicy::Drop, UnsyncedPolicy::Torn { seed: cut }, UnsyncedPolicy::Keep] {
             let disk = MemDisk::new();
             let config = config(600, 0);
@@ -398,7 +405,7 @@ fn a_power_cut_at_any_step_leaves_the_old_prefix_or_the_new_one() {
     assert!(old > 30 && new > 9, "{old} cuts before the rename, {new} after it");
 }
 
-/// A second compaction has taken its place, and nobody has synced that.
+/// Returns a log in which a second compaction is installed, but the rename of its manifest is not yet synced.
 fn log_with_unsynced_prefix(disk: &MemDisk, history: &History) -> PartitionLog {
     let [first, second] = two_plans(history);
     let mut log = open(disk, &config(600, 0));
@@ -525,13 +532,13 @@ fn failed_sync_fails_the_job_but_leaves_the_log_intact() {
     check_against_model(&log, &history, None);
 }
 
-/// Names of the files of the compacted prefix that end so.
+/// Returns the names of the prefix's files that end with `suffix`.
 fn prefix_file_names(disk: &MemDisk, suffix: &str) -> Vec<String> {
     let has_suffix = |name: &String| name.starts_with("compacted-") && name.ends_with(suffix);
     disk.list("p").unwrap().into_iter().filter(has_suffix).collect()
 }
 
-/// Does all that is to be done about closed files; the first error.
+/// Runs all pending segment jobs, and stops at the first error.
 fn run_segment_jobs(log: &mut PartitionLog) -> Result<(), LogError> {
     while let Some(mut job) = log.begin_segment_job() {
         let report = std::iter::from_fn(|| Some(job.step(100))).flatten().next().unwrap();
@@ -607,7 +614,8 @@ fn missing_or_corrupt_index_file_of_a_prefix_file_is_rebuilt() {
     assert_eq!(contents(), written);
 }
 
-/// Sends the prefix of one log to another, and installs the snapshot it comes with.
+/// Transfers the prefix of `from` to `to` and installs its snapshot. Flips a bit in chunk number
+/// `corrupt_chunk`, if given.
 fn transfer(
     from: &PartitionLog,
     to: &mut PartitionLog,
@@ -651,7 +659,7 @@ fn lagging_replica_receives_the_prefix_and_returns_the_same_bytes() {
         receiver_disk.kill();
         receiver = open(&receiver_disk, &config);
         check_against_model(&receiver, &history, Some(plan));
-        // It is as far behind again, as a follower that never heard of anything.
+        // Reset the receiver to an empty log for the next round.
         receiver.destroy().unwrap();
         receiver = open(&receiver_disk, &config);
     }
@@ -751,7 +759,7 @@ fn compaction_candidate_respects_dirty_ratio_lags_and_limit() {
     );
 }
 
-/// With its bug planted the scenario fails.
+/// Checks that the power cut test fails when its mutant (an injected bug) is active.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

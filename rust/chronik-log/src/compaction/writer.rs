@@ -1,4 +1,4 @@
-//! Writes the files of a new compacted prefix, beside the ones that are read meanwhile.
+//! Writes the files of a new compacted prefix while readers still use the old one.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::limits::{COMPACTED_FILES_MAX, COMPACTION_WRITE_BYTES};
 use crate::segment::Segment;
 use crate::segment_header::SEGMENT_HEADER_BYTES;
 
-/// The file that is being written.
+/// The file that is being written, with its write buffer.
 struct OpenPrefixFile {
     file: Arc<dyn DiskFile>,
     segment: Segment,
@@ -42,7 +42,7 @@ impl OpenPrefixFile {
     }
 }
 
-/// A prefix in the making.
+/// Writes batches to the files of a new prefix, and rolls to the next file at `file_bytes`.
 pub(super) struct PrefixWriter {
     disk: Arc<dyn Disk>,
     dir: Box<str>,
@@ -74,7 +74,8 @@ impl PrefixWriter {
         }
     }
 
-    /// Appends what is left of the batch that `original` heads; returns how many bytes that took.
+    /// Appends `batch`, the retained part of the entry whose header is `original`. Returns the stored size in
+    /// bytes.
     pub(super) fn write(
         &mut self,
         original: &EntryHeader,
@@ -115,7 +116,7 @@ impl PrefixWriter {
         base_offset: Offset,
     ) -> Result<OpenPrefixFile, LogError> {
         let name = file_name(self.id, number);
-        // A job that was given up may have left one.
+        // Replace any file of this name that an abandoned job left.
         let file = self.disk.create_or_replace(&self.dir, &name)?;
         let mut open_file = OpenPrefixFile {
             file,
@@ -128,7 +129,7 @@ impl PrefixWriter {
         Ok(open_file)
     }
 
-    /// Makes the open file durable.
+    /// Flushes, syncs and closes the current file, if there is one.
     pub(super) fn close_file(&mut self) -> Result<(), LogError> {
         if let Some(open_file) = &mut self.open_file {
             open_file.flush()?;
@@ -148,16 +149,16 @@ impl PrefixWriter {
         Ok(())
     }
 
-    /// All files that were closed, and the first tombstone or marker in them.
+    /// Returns the closed files and the offset of the first tombstone or transaction marker in them.
     pub(super) fn into_files(self) -> (Vec<PrefixFile>, Option<Offset>) {
         (self.files, self.removable_from)
     }
 
-    /// Removes what was written.
+    /// Removes all files written so far.
     pub(super) fn discard(self) {
         let written = self.files.len() + usize::from(self.open_file.is_some());
         for number in 0..written {
-            // What cannot be removed now is removed when the log is opened.
+            // A file that cannot be removed now is removed when the log is next opened.
             let _ = self.disk.remove(&self.dir, &file_name(self.id, number as u32));
         }
     }

@@ -1,23 +1,24 @@
-//! Letting other threads go first. A compaction is in no hurry, and a thread that serves clients is: where a scheduler
-//! lets whoever runs finish its slice of milliseconds, each of these points ends the slice early. A lower priority
-//! would not, and could hold up everybody who needs a lock that the compaction holds.
+//! Yield points that keep compaction from delaying the threads that serve clients.
+//!
+//! A scheduler may let a running thread finish a time slice of several milliseconds. Each yield point ends
+//! the slice early. A lower thread priority would not do that, and it could block every thread that needs a
+//! lock that the compaction holds (priority inversion).
 
-/// Records that a compaction looks at before it lets others go first: some tens of microseconds.
+/// The number of records processed between two yields, which takes some tens of microseconds.
 const RECORDS_PER_YIELD: u32 = 64;
 
-/// Lets whoever waits for this processor run now.
+/// Yields the CPU to any thread that is waiting for it.
 pub(super) fn yield_cpu() {
     std::thread::yield_now();
 }
 
-/// Counts the records of a batch, and gives way now and then.
+/// Counts the records of a batch and yields after every `RECORDS_PER_YIELD` of them.
 #[derive(Default)]
 pub(super) struct YieldCounter {
     records: u32,
 }
 
 impl YieldCounter {
-    /// Another record.
     pub(super) fn count_record(&mut self) {
         self.records += 1;
         if self.records.is_multiple_of(RECORDS_PER_YIELD) {

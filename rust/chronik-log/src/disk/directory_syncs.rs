@@ -1,4 +1,4 @@
-//! Makes the names of files durable, as far as the file system can.
+//! Syncs directories to make file creations, renames and removals durable, where the file system supports it.
 
 use std::fs::File;
 use std::io;
@@ -10,24 +10,25 @@ use super::DiskError;
 use super::error::{is_directory_sync_unsupported, is_out_of_descriptors};
 use super::open_files::open_directory;
 
-/// Syncs the directories below one root.
+/// Syncs the directories under one root directory.
 #[derive(Debug)]
 pub(super) struct DirectorySyncer {
     is_supported: bool,
-    /// Kept open for the times when nothing can be opened.
+    /// Kept open so that the file system can still be synced when no file descriptor is available.
     root: Mutex<Option<File>>,
 }
 
 impl DirectorySyncer {
-    /// Syncs the root, which also shows whether that can be done there at all: a process that was killed may have left
-    /// directories whose names are not durable, and does not remember which.
+    /// Syncs the root directory, because a killed process may have left subdirectories whose creation is not
+    /// yet durable. The result also shows whether the file system supports directory syncs.
     pub(super) fn open(root: &Path) -> Result<DirectorySyncer, DiskError> {
         let is_supported = match sync_directory(root) {
             Ok(()) => true,
             Err(error) if is_directory_sync_unsupported(&error) => false,
             Err(error) => return Err(error),
         };
-        // The root's own name is nobody else's to make durable, but its parent may be one that refuses.
+        // No other code makes the root's own directory entry durable. Errors are ignored, because the parent
+        // may be inaccessible or may not support syncs.
         if let Some(parent) = root.parent() {
             let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
             let _ = sync_directory(parent);
@@ -41,8 +42,9 @@ impl DirectorySyncer {
         self.is_supported
     }
 
-    /// Does nothing where it is not possible. Without a descriptor for the directory the whole file system is synced:
-    /// that is slow, but a sync that fails stops its replica.
+    /// Syncs a directory, or does nothing if the file system does not support that. If no file descriptor is
+    /// available, syncs the whole file system instead: that is slow, but a failed sync would stop the
+    /// replica.
     pub(super) fn sync(&self, path: &Path) -> Result<(), DiskError> {
         if !self.is_supported {
             return Ok(());
@@ -56,13 +58,13 @@ impl DirectorySyncer {
         }
     }
 
-    /// Keeps nothing open from now on.
+    /// Closes the descriptor of the root directory.
     pub(super) fn close(&self) {
         *self.root.lock() = None;
     }
 }
 
-/// `None` where the system cannot.
+/// Syncs the file system that holds the given file. Returns `None` on platforms without `syncfs`.
 fn sync_file_system(any_of_its_files: &File) -> Option<io::Result<()>> {
     #[cfg(target_os = "linux")]
     return Some(rustix::fs::syncfs(any_of_its_files).map_err(io::Error::from));
@@ -85,7 +87,7 @@ mod tests {
 
     #[test]
     fn file_system_without_directory_sync_is_detected_by_its_error_code() {
-        // That of processes is one of them.
+        // procfs does not support directory syncs.
         let error = sync_directory(Path::new("/proc")).unwrap_err();
         assert!(is_directory_sync_unsupported(&error), "{error}");
         assert!(!DirectorySyncer::open(Path::new("/proc")).unwrap().is_supported());

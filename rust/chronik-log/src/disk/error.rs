@@ -1,7 +1,7 @@
-//! The errors of a disk.
+//! Disk errors.
 //!
-//! What an error of the operating system means for a disk, and what people can do about it: disks of file servers, of
-//! FUSE and with quotas fail in ways that their few words do not explain. Pure: codes in, texts out.
+//! This module classifies operating system errors and adds a remedy to their messages, because the system's
+//! own text rarely explains failures of network file systems, FUSE or quotas. It performs no I/O.
 
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -9,79 +9,68 @@ use std::path::Path;
 
 use rustix::io::Errno;
 
-/// A failed disk operation; names the file.
+/// A failed disk operation. Every variant names the affected file.
 #[derive(Debug, thiserror::Error)]
 pub enum DiskError {
-    /// No room left. Nothing was written.
+    /// There is no space for the write. Nothing was written.
     #[error("{}", .cause.message(.file))]
     Full {
-        /// The file that could not grow.
+        /// The path of the file that could not be written.
         file: String,
-        /// What there is too little of.
+        /// The limit that was reached.
         cause: DiskFullCause,
     },
-    /// No such file.
+    /// The file does not exist.
     #[error("file {file} does not exist")]
     NotFound {
-        /// The missing file.
+        /// The path of the missing file.
         file: String,
     },
-    /// A file of that name is there already.
+    /// A file with this name already exists.
     #[error("file {file} already exists; remove it first")]
     AlreadyExists {
-        /// The file in the way.
+        /// The path of the existing file.
         file: String,
     },
-    /// A read past the end of a file.
+    /// A read extends past the end of the file.
     #[error("cannot read {requested} bytes at position {position} of {file}: the file has {length} bytes")]
     PastEnd {
-        /// The file.
         file: String,
-        /// Its length, bytes.
+        /// The length of the file in bytes.
         length: u64,
-        /// Where the read begins.
+        /// The byte position at which the read starts.
         position: u64,
-        /// How many bytes it wants at least.
+        /// The minimum number of bytes requested.
         requested: usize,
     },
-    /// A sync of this file failed before. Never retried.
+    /// An earlier sync of this file failed. A failed sync is never retried.
     #[error("an earlier sync of {file} failed; stop the replica")]
-    SyncFailed {
-        /// The file.
-        file: String,
-    },
-    /// The bytes are not in memory, and the reader [does not wait](super::at_hand).
+    SyncFailed { file: String },
+    /// The bytes are not in the page cache, and the read is [non-blocking](super::read_non_blocking).
     #[error("the requested bytes of {file} are not cached; read them from disk and retry")]
-    NotCached {
-        /// The file.
-        file: String,
-    },
-    /// The handle belongs to a node that was killed or crashed since.
+    NotCached { file: String },
+    /// The handle was opened before a simulated kill or crash of the node, or the simulated power is cut.
     #[error("file {file} was opened before the node went down; reopen the log")]
-    Stale {
-        /// The file.
-        file: String,
-    },
-    /// Any other error of the operating system.
+    Stale { file: String },
+    /// Any other operating system error.
     #[error("cannot {action} {file}: {source}{}", Remedy(.source))]
     Io {
-        /// The file or directory.
+        /// The path of the file or directory.
         file: String,
-        /// What was tried.
+        /// The failed operation, as a verb for the message, such as "open" or "append to".
         action: &'static str,
-        /// The operating system's answer.
         source: io::Error,
     },
 }
 
-/// Why there was no room for a write.
+/// The reason why a write had no space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DiskFullCause {
-    /// The disk is full.
+    /// The file system is full (`ENOSPC`).
     Space,
-    /// The user, group or project may not have more of it.
+    /// The quota of the user, group or project is exhausted (`EDQUOT`).
     Quota,
-    /// The file may not grow further.
+    /// The file has reached the size limit (`EFBIG`).
     FileSize,
 }
 
@@ -106,7 +95,7 @@ const UNREACHABLE_REMEDY: &str =
     "the file server or FUSE process is not responding; remount the file system and restart the node";
 const DESCRIPTOR_LIMIT_REMEDY: &str = "raise the open file limit (ulimit -n)";
 
-/// What to do about an error. `NOTSUP` and `OPNOTSUPP` are the same on some systems.
+/// The remedy for each error code. `NOTSUP` and `OPNOTSUPP` are the same code on some systems.
 const REMEDIES: &[(Errno, &str)] = &[
     (Errno::ACCESS, PERMISSION_REMEDY),
     (Errno::PERM, PERMISSION_REMEDY),
@@ -130,7 +119,8 @@ const REMEDIES: &[(Errno, &str)] = &[
     (Errno::TIMEDOUT, UNREACHABLE_REMEDY),
     (Errno::NODEV, UNREACHABLE_REMEDY),
     (Errno::NXIO, UNREACHABLE_REMEDY),
-    // Of a sync: a write without room waits for it.
+    // These two apply to syncs. For a write they become `DiskError::Full`, and the write is retried when
+    // there is space.
     (Errno::NOSPC, "free space and restart the node"),
     (Errno::DQUOT, "raise the quota or free space, and restart the node"),
     (Errno::MFILE, DESCRIPTOR_LIMIT_REMEDY),
@@ -138,14 +128,14 @@ const REMEDIES: &[(Errno, &str)] = &[
     (Errno::NOTDIR, "a file exists where a directory is expected; move or remove the file"),
 ];
 
-/// What directories are answered with where a file system cannot sync them, as some of file servers and of FUSE cannot.
+/// The error codes of file systems that cannot sync directories, such as some network and FUSE file systems.
 const DIRECTORY_SYNC_UNSUPPORTED_CODES: &[Errno] = &[Errno::INVAL, Errno::NOTSUP, Errno::OPNOTSUPP];
 
 fn errno_of(error: &io::Error) -> Option<Errno> {
     error.raw_os_error().map(Errno::from_raw_os_error)
 }
 
-/// The remedy behind an error's own words, if there is one.
+/// Displays the remedy for an error as a suffix of its message, or nothing if no remedy is known.
 struct Remedy<'a>(&'a io::Error);
 
 impl fmt::Display for Remedy<'_> {
@@ -158,19 +148,19 @@ impl fmt::Display for Remedy<'_> {
     }
 }
 
-/// Whether the process or the system has no descriptor left.
+/// Whether the process or the system has run out of file descriptors.
 pub(crate) fn is_out_of_descriptors(error: &io::Error) -> bool {
     matches!(errno_of(error), Some(Errno::MFILE | Errno::NFILE))
 }
 
-/// Whether an error of a directory's sync says that its file system never syncs one.
+/// Whether the error from a directory sync means that the file system does not support the operation.
 pub(super) fn is_directory_sync_unsupported(error: &DiskError) -> bool {
     let DiskError::Io { source, .. } = error else { return false };
     errno_of(source).is_some_and(|code| DIRECTORY_SYNC_UNSUPPORTED_CODES.contains(&code))
 }
 
 impl DiskError {
-    /// What the operating system answered when `action` was tried on `path`.
+    /// Classifies the operating system error `source`, which `action` on `path` returned.
     pub fn from_io(action: &'static str, path: &Path, source: io::Error) -> DiskError {
         let file = path.display().to_string();
         let cause = match source.kind() {
@@ -184,8 +174,8 @@ impl DiskError {
         DiskError::Full { file, cause }
     }
 
-    /// As [`from_io`](Self::from_io), for a sync. One that finds no room is a fault as any other: what was written
-    /// before is lost, and there is nothing to try again.
+    /// Wraps the error of a sync as [`DiskError::Io`]. Unlike [`from_io`](Self::from_io), it treats a lack of
+    /// space like any other I/O error, because the written data is already lost and a retry cannot help.
     pub(super) fn from_sync_failure(action: &'static str, path: &Path, source: io::Error) -> DiskError {
         DiskError::Io { file: path.display().to_string(), action, source }
     }

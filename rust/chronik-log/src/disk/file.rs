@@ -1,7 +1,9 @@
-//! The operating system's files: positioned vectored writes, `fdatasync`, directory syncs.
+//! [`FileDisk`], the [`Disk`] on the operating system's files: positioned vectored writes, `fdatasync` and
+//! directory syncs.
 //!
-//! With the modules it uses the one place of the core rooms that touches `std::fs`. It decides nothing:
-//! when to sync, and what an error means for the replica, is the business of the log and the I/O layer.
+//! In the crates from `chronik-wire` up to `chronik-broker`, only this module and its sibling modules use
+//! `std::fs`. It has no policy: the log and the I/O layer decide when to sync and what an error means for the
+//! replica.
 
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -24,11 +26,11 @@ use super::reserve::DiskReserve;
 use super::{Disk, DiskError, DiskFile, LinkState, sharing};
 use crate::limits::{LINK_CHECK_INTERVAL_MS, VECTORED_CHUNKS_MAX};
 
-/// A directory of the file system that holds one directory per partition.
+/// A data directory on the file system, with one subdirectory per partition.
 #[derive(Debug)]
 pub struct FileDisk {
     root: PathBuf,
-    /// Directories whose own name in the root is not durable yet.
+    /// Newly created directories whose entry in the root directory is not yet durable.
     unsynced_dirs: Mutex<BTreeSet<String>>,
     remover: BackgroundRemover,
     reserve: DiskReserve,
@@ -36,7 +38,8 @@ pub struct FileDisk {
 }
 
 impl FileDisk {
-    /// Uses `root`, which is created if it does not exist.
+    /// Opens the data directory `root`, creating it if necessary, and resumes any interrupted directory
+    /// removals.
     pub fn open(root: &Path) -> Result<FileDisk, DiskError> {
         fs::create_dir_all(root).map_err(|source| DiskError::from_io("create directory", root, source))?;
         let disk = FileDisk {
@@ -52,8 +55,8 @@ impl FileDisk {
         Ok(disk)
     }
 
-    /// Whether the names of files can be made durable here. Where the file system never does it, syncs of directories
-    /// are left out, and a crash of the machine may take new files with it.
+    /// Whether the file system supports directory syncs. If it does not, they are skipped, and a machine
+    /// crash may lose new files.
     pub fn syncs_directories(&self) -> bool {
         self.directory_syncer.is_supported()
     }
@@ -130,7 +133,7 @@ impl Disk for FileDisk {
 
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError> {
         self.directory_syncer.sync(&self.root.join(dir))?;
-        // One sync of the root covers every directory that was created before it.
+        // One sync of the root covers every directory that was created before the sync.
         let covered = {
             let unsynced = self.unsynced_dirs.lock();
             unsynced.contains(dir).then(|| unsynced.clone())
@@ -174,14 +177,15 @@ impl Disk for FileDisk {
     }
 }
 
-/// An open file. Only the shard that owns the log writes; the disk thread syncs beside it.
+/// An open file. The shard that owns the log appends to it, while the disk thread may sync it or overwrite
+/// part of it.
 #[derive(Debug)]
 struct OsFile {
     descriptor: Descriptor,
     length: AtomicU64,
-    /// When the file was last found to have only its own name.
+    /// When the file was last found to have no other hard link.
     exclusive_at: Mutex<Option<Instant>>,
-    /// Held during a change in place, which another thread's copy of the file would otherwise miss.
+    /// Held during an in-place change, so that another thread that copies the file does not miss the change.
     in_place_change_lock: Mutex<()>,
 }
 
@@ -195,8 +199,8 @@ impl OsFile {
         }
     }
 
-    /// Prepares a change in place: continues on a private copy if the file has other hard links or, for a truncation,
-    /// other readers.
+    /// Locks the file for an in-place change. First switches to a private copy if the file has other hard
+    /// links or, for a truncation, other readers.
     fn begin_in_place_change(&self, truncates: bool) -> Result<MutexGuard<'_, ()>, DiskError> {
         self.check_writable()?;
         let guard = self.in_place_change_lock.lock();
@@ -207,7 +211,7 @@ impl OsFile {
         Ok(guard)
     }
 
-    /// Whether the file has another hard link right now. Fails if it was deleted.
+    /// Whether the file currently has another hard link. Fails if it was deleted.
     fn has_other_links(&self, file: &File) -> Result<bool, DiskError> {
         let path = self.descriptor.path();
         match sharing::link_state(file, path).map_err(|source| self.io_error("inspect", source))? {
@@ -233,7 +237,9 @@ impl OsFile {
         self.descriptor.write(change).map_err(|source| self.io_error("open", source))?
     }
 
-    /// The answer to a reader that does not wait for the disk. `None` for all others, and where the system cannot tell.
+    /// Serves a read from the page cache if this thread is in non-blocking mode. Returns `None` if the caller
+    /// should use a normal read: the thread may block, the read extends past the end, or the system does not
+    /// support non-blocking reads.
     fn try_read_non_blocking(
         &self,
         file: &File,
@@ -297,7 +303,8 @@ impl DiskFile for OsFile {
                     Ok(start)
                 }
                 Err(error) => {
-                    // A full disk takes the first part of a write: give it back, so that the append did not happen.
+                    // A failed write, for example on a full disk, may have stored some bytes. Remove them, so
+                    // that the append is all or nothing.
                     file.set_len(start).map_err(|source| self.io_error("truncate", source))?;
                     Err(error)
                 }
@@ -335,7 +342,7 @@ impl DiskFile for OsFile {
         if exclusive_at.is_some_and(|at| now - at < Duration::from_millis(LINK_CHECK_INTERVAL_MS)) {
             return LinkState::Exclusive;
         }
-        // A file that cannot be inspected is left to the write, which reports the error.
+        // Ignore errors here, because the write that follows reports them.
         let links =
             self.descriptor.file().and_then(|file| sharing::link_state(&file, self.descriptor.path()));
         *exclusive_at = matches!(links, Ok(LinkState::Exclusive)).then_some(now);
@@ -363,7 +370,8 @@ impl DiskFile for OsFile {
     }
 }
 
-/// Reads as much as is in memory. `None` where the system cannot tell.
+/// Reads only bytes that are in the page cache and returns their number, or `None` if the non-blocking read
+/// is unsupported or fails.
 #[cfg(target_os = "linux")]
 fn read_cached(file: &File, buffer: &mut [u8], position: u64) -> Option<usize> {
     let mut slices = [io::IoSliceMut::new(buffer)];
@@ -379,14 +387,14 @@ fn read_cached(_: &File, _: &mut [u8], _: u64) -> Option<usize> {
     None
 }
 
-/// Names of the directories in `root`, sorted, but for those that are being removed.
+/// Returns the sorted names of the directories in `root`, except those that are being removed.
 pub(super) fn list_directories(root: &Path) -> Result<Vec<String>, DiskError> {
     let mut names = list_names(root)?;
     names.retain(|name| !is_pending_removal(name) && root.join(name).is_dir());
     Ok(names)
 }
 
-/// Names of what is in a directory, sorted; none if it does not exist.
+/// Returns the sorted names of a directory's entries, or an empty list if the directory does not exist.
 pub(super) fn list_names(path: &Path) -> Result<Vec<String>, DiskError> {
     let entries = match with_descriptor(|| fs::read_dir(path)) {
         Ok(entries) => entries,
@@ -396,14 +404,15 @@ pub(super) fn list_names(path: &Path) -> Result<Vec<String>, DiskError> {
     let mut names = Vec::new();
     for entry in entries {
         let entry = entry.map_err(|source| DiskError::from_io("list", path, source))?;
-        // Names that are not UTF-8 are none of ours.
+        // Skip names that are not UTF-8, because chronik never creates them.
         names.extend(entry.file_name().into_string());
     }
     names.sort();
     Ok(names)
 }
 
-/// Reads as many bytes as `requested` says from a file of `length` bytes.
+/// Reads at `position` from a file of `length` bytes. `requested` gives the minimum and maximum number of
+/// bytes.
 pub(super) fn read_file(
     file: &File,
     path: &Path,
@@ -422,7 +431,7 @@ pub(super) fn read_file(
     let mut buffer = Vec::with_capacity(max_length);
     while buffer.len() < max_length {
         let from = position + buffer.len() as u64;
-        // Into memory as it is: to clear it first would cost more than the copy.
+        // Read into uninitialized memory, because zeroing it first would cost more than the copy.
         match rustix::io::pread(file, rustix::buffer::spare_capacity(&mut buffer), from) {
             Ok(0) => return Err(past_end()),
             Ok(_) | Err(rustix::io::Errno::INTR) => {}

@@ -1,13 +1,16 @@
-//! The disk as the log sees it: directories of files that grow at the end, a few of them written in place.
+//! The storage abstraction of the log: directories of files that are appended to or, in a few cases,
+//! overwritten in place.
 //!
-//! Two implementations: [`MemDisk`], which knows synced from unsynced bytes and takes faults, and
-//! [`FileDisk`] over the operating system's files. The log holds `Arc<dyn Disk>` and knows neither. [`ReadOnlyDisk`] is
-//! for programs that only look.
+//! The log holds an `Arc<dyn Disk>`. [`FileDisk`] uses the operating system's files. [`MemDisk`] is in
+//! memory, tracks which bytes are synced, and supports fault injection. [`ReadOnlyDisk`] is for inspection
+//! tools.
 //!
-//! What the log relies on, and both implementations give: an append is all or nothing when the disk is full;
-//! `sync` makes a file's bytes durable, `sync_dir` its name; the operations on one directory become durable in
-//! the order they were made (journaling file systems do so); a write inside one 512-byte sector is not torn, and
-//! bytes that never arrived read as zeros, never as those of another file.
+//! The log relies on these guarantees, which both writable implementations provide:
+//! - An append to a full disk is all or nothing.
+//! - `sync` makes a file's bytes durable, and `sync_dir` makes its name durable.
+//! - The operations on one directory become durable in order, as on journaling file systems.
+//! - A write within one 512-byte sector is never torn.
+//! - Bytes that never reached the disk read as zeros, never as the data of another file.
 
 mod directory_syncs;
 mod error;
@@ -39,81 +42,83 @@ pub use non_blocking::{ColdBytes, read_non_blocking};
 pub use open_files::limit_open_files;
 pub use read_only::ReadOnlyDisk;
 
-/// The names that an open file has.
+/// The hard link state of an open file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkState {
-    /// Only the name by which it was opened.
+    /// The file has only the name under which it was opened.
     Exclusive,
-    /// Other hard links too, such as those of a backup.
+    /// The file has other hard links too, for example in a backup.
     Shared,
-    /// It no longer has the name by which it was opened.
+    /// The file no longer has the name under which it was opened.
     Deleted,
 }
 
-/// An open file. Shared with the disk thread, which syncs it and records the last segment in the state file.
+/// An open file. It is shared with the disk thread, which syncs it and records the last segment in the state
+/// file.
 ///
-/// Overwriting and truncating never change what other hard links show. A caller that appends checks
-/// [`link_state`](DiskFile::link_state) first.
+/// Overwriting and truncating never change the content seen through other hard links. Appending does, so a
+/// caller that appends checks [`link_state`](DiskFile::link_state) first.
 pub trait DiskFile: Send + Sync + fmt::Debug {
-    /// Current length, bytes.
+    /// Returns the current length in bytes.
     fn len(&self) -> u64;
 
-    /// Whether the file holds nothing.
     fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Appends the pieces as one write and returns the position of the first. All or nothing: after
-    /// [`DiskError::Full`] the file is as it was.
+    /// Appends the buffers as one write and returns the position of its first byte. After
+    /// [`DiskError::Full`], the file is unchanged.
     fn append(&self, buffers: &[Bytes]) -> Result<u64, DiskError>;
 
-    /// Overwrites bytes in place, or extends the file; a gap reads as zeros.
+    /// Overwrites bytes in place, extending the file if necessary. A gap reads as zeros.
     fn write_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError>;
 
-    /// The same for bytes that nothing rests on: nobody needs to hear of it if the system fails to write them later.
-    /// Returns false without writing if the file has another hard link, because such bytes are not worth a copy.
+    /// Works like [`write_at`](DiskFile::write_at), for bytes that need not become durable: a later writeback
+    /// error may go unreported. Returns false without writing if the file has another hard link, because such
+    /// bytes are not worth copying the file.
     fn write_best_effort_at(&self, position: u64, bytes: &[u8]) -> Result<bool, DiskError> {
         self.write_at(position, bytes).map(|()| true)
     }
 
-    /// Reads at least `at_least` bytes, and up to `at_most` if they are at hand without a copy or a second
-    /// request. Fails when the file ends before `at_least`.
+    /// Reads at least `at_least` bytes, and up to `at_most` if that needs no extra copy or I/O request. Fails
+    /// if the file ends before `at_least` bytes.
     fn read_at(&self, position: u64, at_least: usize, at_most: usize) -> Result<Bytes, DiskError>;
 
-    /// Cuts the file to `length` bytes.
+    /// Truncates the file to `length` bytes.
     fn truncate(&self, length: u64) -> Result<(), DiskError>;
 
-    /// The names of the file. Cheap enough for every append, because a change may be noticed up to a second late.
+    /// Returns the file's hard link state. The result may be up to a second old, which makes the call cheap
+    /// enough for every append.
     fn link_state(&self) -> LinkState {
         LinkState::Exclusive
     }
 
-    /// Continues on a private copy if the file has other hard links or readers, so that a truncation that follows needs
-    /// no space.
+    /// Switches to a private copy if the file has other hard links or readers, so that a following truncation
+    /// needs no free space.
     fn unshare(&self) -> Result<(), DiskError> {
         Ok(())
     }
 
-    /// Makes the bytes durable. The first failure sticks: every later write and sync fails too, since the
-    /// operating system may have forgotten which bytes it could not write.
+    /// Makes the file's bytes durable. After one failure, all later writes and syncs fail too, because the
+    /// operating system may no longer know which bytes it failed to write.
     fn sync(&self) -> Result<(), DiskError>;
 }
 
-/// A place with directories, one per partition, of named files.
+/// A set of directories, one per partition, that contain named files.
 pub trait Disk: Send + Sync + fmt::Debug {
-    /// Names of all directories, sorted.
+    /// Returns the sorted names of all directories.
     fn list_dirs(&self) -> Result<Vec<String>, DiskError>;
 
-    /// Names of the files of a directory, sorted; none if it does not exist.
+    /// Returns the sorted names of the files in `dir`, or an empty list if `dir` does not exist.
     fn list(&self, dir: &str) -> Result<Vec<String>, DiskError>;
 
     /// Creates a directory unless it exists.
     fn create_dir(&self, dir: &str) -> Result<(), DiskError>;
 
-    /// Removes a directory and its files, durably. No error if there is none.
+    /// Durably removes a directory and its files. A missing directory is not an error.
     fn remove_dir(&self, dir: &str) -> Result<(), DiskError>;
 
-    /// The same with several, for the price of one sync.
+    /// Durably removes several directories with a single sync.
     fn remove_dirs(&self, dirs: &[String]) -> Result<(), DiskError> {
         dirs.iter().try_for_each(|dir| self.remove_dir(dir))
     }
@@ -121,7 +126,7 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// Creates an empty file. Fails if it exists.
     fn create(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError>;
 
-    /// Creates an empty file, in place of what an interrupted write may have left under that name.
+    /// Creates an empty file, replacing any file of that name that an interrupted write left.
     fn create_or_replace(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
         match self.create(dir, name) {
             Err(DiskError::AlreadyExists { .. }) => {
@@ -132,43 +137,45 @@ pub trait Disk: Send + Sync + fmt::Debug {
         }
     }
 
-    /// Opens a file that exists.
+    /// Opens an existing file.
     fn open(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError>;
 
     /// Removes a file.
     fn remove(&self, dir: &str, name: &str) -> Result<(), DiskError>;
 
-    /// Renames a file over another one, or to a new name.
+    /// Renames a file, replacing `to` if it exists.
     fn rename(&self, dir: &str, from: &str, to: &str) -> Result<(), DiskError>;
 
-    /// Makes the directory durable: itself, and the names created, renamed and removed in it.
+    /// Makes the directory itself durable, along with all file creations, renames and removals in it.
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError>;
 
-    /// Waits until the space of all that was removed is given back, which may take longer than the removal.
+    /// Waits until the space of all removed files is freed, which may happen in the background.
     fn finish_removals(&self) {}
 
-    /// Gives back the descriptors that the disk keeps for itself, when no log is on it any more.
+    /// Closes the descriptors that the disk holds for its own use. Call it when no log uses the disk any
+    /// more.
     fn close(&self) {}
 
-    /// Bytes that can still be written; `None` if there is no bound.
+    /// Returns the free space in bytes, or `None` if it is unlimited.
     fn available_bytes(&self) -> Result<Option<u64>, DiskError>;
 
-    /// Sets so many bytes aside in all, where other programs may take the rest.
+    /// Grows the disk reserve to the given total size. The reserve is space that other programs on the volume
+    /// cannot use up.
     fn reserve(&self, _bytes: u64) -> Result<(), DiskError> {
         Ok(())
     }
 
-    /// Bytes that are set aside; they are not among the available ones.
+    /// Returns the size of the disk reserve, which is not included in the available bytes.
     fn reserved_bytes(&self) -> u64 {
         0
     }
 
-    /// Makes so many of them available, or what is left. False if that is nothing.
+    /// Releases up to the given number of bytes from the reserve. Returns false if nothing was released.
     fn release_reserved(&self, _bytes: u64) -> bool {
         false
     }
 
-    /// Size of the volume; `None` if there is none.
+    /// Returns the total size of the volume, or `None` if the disk has no volume.
     fn volume_bytes(&self) -> Result<Option<u64>, DiskError> {
         Ok(None)
     }

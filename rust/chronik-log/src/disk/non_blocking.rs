@@ -1,5 +1,10 @@
-//! Reads by a thread that must not wait for the disk. What is not in memory is named, so that another thread can fetch
-//! it; then the same read succeeds.
+//! Non-blocking reads, for threads that must not wait for the disk.
+//!
+//! 1. The thread runs its read inside [`read_non_blocking`].
+//! 2. A file read that misses the page cache fails with [`DiskError::NotCached`], and the missing range is
+//!    returned as [`ColdBytes`].
+//! 3. Another thread loads that range with [`ColdBytes::prefetch`].
+//! 4. The first thread repeats its read, which now finds the range in the cache.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -7,7 +12,7 @@ use std::sync::Arc;
 
 use super::{DiskError, DiskFile};
 
-/// Bytes of a file that were not in memory.
+/// A byte range of a file that was not in the page cache.
 #[derive(Clone)]
 pub struct ColdBytes {
     pub(super) file: Arc<dyn DiskFile>,
@@ -16,8 +21,8 @@ pub struct ColdBytes {
 }
 
 impl ColdBytes {
-    /// Reads them, and as many as `at_least` if the file has more. Waits for the disk. A failure shows in the next read
-    /// that waits, too.
+    /// Loads the range into the page cache, extended to `at_least` bytes if the file is long enough. Blocks
+    /// on the disk. Errors are ignored, because the next blocking read reports them.
     pub fn prefetch(&self, at_least: usize) {
         let mut position = self.position;
         let end = position.saturating_add(self.length.max(at_least) as u64).min(self.file.len());
@@ -38,18 +43,18 @@ impl fmt::Debug for ColdBytes {
     }
 }
 
-/// What is read at once while fetching.
+/// The size of each read during a prefetch.
 const PREFETCH_CHUNK_BYTES: usize = 256 << 10;
 
-/// How this thread reads.
+/// The read mode of the current thread.
 #[derive(Default)]
 enum ReadMode {
-    /// It waits for the disk.
+    /// Reads wait for the disk.
     #[default]
     Blocking,
-    /// It does not.
+    /// Reads fail instead of waiting for the disk.
     NonBlocking {
-        /// The first bytes that were not there.
+        /// The first range that was not cached.
         missed: Option<ColdBytes>,
     },
 }
@@ -58,7 +63,7 @@ thread_local! {
     static READ_MODE: RefCell<ReadMode> = const { RefCell::new(ReadMode::Blocking) };
 }
 
-/// Ends the impatience of a thread, also after a panic.
+/// Drop guard that restores blocking reads on this thread, even after a panic.
 struct BlockingModeGuard;
 
 impl Drop for BlockingModeGuard {
@@ -67,8 +72,8 @@ impl Drop for BlockingModeGuard {
     }
 }
 
-/// Runs `read` without waiting for the disk. If something was not in memory, the result says so in some way of its own
-/// and is of no use: it comes with the bytes to fetch before the next try.
+/// Runs `read` with non-blocking file reads on this thread. If a range was not cached, that range is returned
+/// as well; the caller must then discard the result, prefetch the range and try again.
 pub fn read_non_blocking<R>(read: impl FnOnce() -> R) -> (R, Option<ColdBytes>) {
     READ_MODE.set(ReadMode::NonBlocking { missed: None });
     let guard = BlockingModeGuard;
@@ -81,12 +86,12 @@ pub fn read_non_blocking<R>(read: impl FnOnce() -> R) -> (R, Option<ColdBytes>) 
     (result, missed)
 }
 
-/// Whether this thread must not wait now.
+/// Whether the current thread is inside [`read_non_blocking`].
 pub(super) fn is_enabled() -> bool {
     READ_MODE.with_borrow(|mode| matches!(mode, ReadMode::NonBlocking { .. }))
 }
 
-/// Notes what was not there, and gives the error that the read ends with.
+/// Records a cache miss, unless one is already recorded, and returns the error for the failed read.
 pub(super) fn record_miss(name: &str, bytes: ColdBytes) -> DiskError {
     READ_MODE.with_borrow_mut(|mode| {
         if let ReadMode::NonBlocking { missed } = mode {

@@ -1,8 +1,9 @@
-//! Descriptors of log files, of which a process has a limited number: the file that was not used for longest gives its
-//! own to the next one, and is opened again when it is needed.
+//! A process-wide cache of file descriptors for log files. When the limit is reached, a file that was not
+//! used recently is closed (the clock algorithm), and it is reopened on its next use.
 //!
-//! A file that was written is synced before it is closed: the error of a write that the system tries later would be
-//! told to nobody. That holds up whoever wants its descriptor, which may be a shard, so other files go first.
+//! A file with unsynced writes is synced before it is closed, because a later writeback error would otherwise
+//! go unreported. That sync blocks the thread that needs the descriptor, which may be a shard, so files
+//! without unsynced writes are evicted first.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -14,18 +15,19 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use super::error::is_out_of_descriptors;
 
-/// Files that are looked at to find one that can be closed.
+/// The maximum number of files examined to find one to evict.
 const EVICTION_SCAN_MAX: usize = 1024;
-/// Files that are closed one after the other while the system has no descriptor left.
+/// The maximum number of files evicted for one operation that keeps failing for lack of descriptors.
 const EVICTIONS_PER_OPEN_MAX: usize = 16;
 
-/// The log files of this process, whoever's they are: descriptors are the process's.
+/// The open log files of all nodes in this process, because the descriptor limit applies per process.
 static OPEN_FILES: OpenFiles = OpenFiles {
     max: AtomicUsize::new(usize::MAX),
     open: Mutex::new(OpenFileTable { files: BTreeMap::new(), last_slot: 0, clock_hand: 0 }),
 };
 
-/// Bounds the log files that this process keeps open. Those in use at one instant may exceed it.
+/// Limits the number of log files that this process keeps open. The limit may be exceeded while files are in
+/// use.
 pub fn limit_open_files(max: usize) {
     OPEN_FILES.max.store(max, Ordering::Relaxed);
 }
@@ -36,19 +38,19 @@ struct OpenFiles {
 }
 
 struct OpenFileTable {
-    /// In the order in which they were opened.
+    /// Keyed by slot number, which increases in the order of opening.
     files: BTreeMap<u64, Weak<DescriptorState>>,
     last_slot: u64,
-    /// The last that was looked at.
+    /// The slot that the eviction scan examined last.
     clock_hand: u64,
 }
 
-/// Opens a directory to sync it.
+/// Opens a directory so that it can be synced.
 pub(super) fn open_directory(path: &Path) -> io::Result<File> {
     OPEN_FILES.open(OpenOptions::new().read(true), path)
 }
 
-/// Runs an operation that needs a descriptor, and closes idle log files while the process has none left.
+/// Runs an operation that needs a descriptor. If none is available, evicts an idle log file and retries.
 pub(super) fn with_descriptor<T>(mut operation: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     for _ in 0..EVICTIONS_PER_OPEN_MAX {
         match operation() {
@@ -59,30 +61,30 @@ pub(super) fn with_descriptor<T>(mut operation: impl FnMut() -> io::Result<T>) -
     operation()
 }
 
-/// A file that is open while it is used, and after that as long as there is room.
+/// A handle to a file whose descriptor may be evicted while it is idle, and is reopened on demand.
 #[derive(Clone, Debug)]
 pub(super) struct Descriptor(Arc<DescriptorState>);
 
 #[derive(Debug)]
 struct DescriptorState {
     path: PathBuf,
-    /// With its place among the open ones.
+    /// The slot in the open file table and the open file, or `None` while evicted.
     file: Mutex<Option<(u64, Arc<File>)>>,
-    /// Since it was last looked at.
+    /// Whether the file was used since the eviction scan last examined it.
     recently_used: AtomicBool,
-    /// Written since the last sync began.
+    /// Whether the file was written since the last sync began.
     unsynced: AtomicBool,
-    /// Else it may hold unsynced bytes of an earlier process, or unpromised ones.
+    /// If false, the file may hold unsynced bytes from an earlier process or from a best-effort write.
     was_synced: AtomicBool,
     sync_failed: AtomicBool,
-    /// How often the file was replaced by a copy.
+    /// The number of times that the file was replaced by a copy.
     replacements: AtomicUsize,
-    /// Of two syncs at a time the system tells only one that bytes were lost.
+    /// Serializes syncs, because the kernel reports a writeback error to only one of two concurrent syncs.
     syncing: Mutex<()>,
 }
 
 impl Descriptor {
-    /// Opens a file, or creates it.
+    /// Opens or creates a file, as `options` specifies.
     pub(super) fn open(path: PathBuf, options: &OpenOptions) -> io::Result<Descriptor> {
         let inner = Arc::new(DescriptorState {
             path,
@@ -102,21 +104,22 @@ impl Descriptor {
         &self.0.path
     }
 
-    /// The file, which stays open as long as the caller has it.
+    /// Returns the open file, reopening it if it was evicted. It is not evicted while the caller holds it.
     pub(super) fn file(&self) -> io::Result<Arc<File>> {
         self.0.open(OpenOptions::new().read(true).write(true))
     }
 
-    /// Lets `write` change the file.
+    /// Runs `write` on the file and marks the file as unsynced.
     pub(super) fn write<T>(&self, write: impl FnOnce(&File) -> T) -> io::Result<T> {
         let file = self.file()?;
         let written = write(&file);
-        // Noted behind the write, since a sync that began before covers nothing of it; a file in use is not closed.
+        // Set the flag after the write, because a sync that began earlier does not cover it. The file cannot
+        // be evicted in between, because it is in use.
         self.0.unsynced.store(true, Ordering::Release);
         Ok(written)
     }
 
-    /// The same for a change that need not be synced before the file is closed.
+    /// Runs `write` on the file, for a change that need not be synced before an eviction.
     pub(super) fn write_best_effort<T>(&self, write: impl FnOnce(&File) -> T) -> io::Result<T> {
         let file = self.file()?;
         let written = write(&file);
@@ -124,7 +127,8 @@ impl Descriptor {
         Ok(written)
     }
 
-    /// Continues with a synced copy that has taken the name of the file. The caller holds the [file](Self::file).
+    /// Switches to `copy`, which is synced and has taken over the file's name. The caller must hold the
+    /// [file](Self::file), so that it is not evicted.
     pub(super) fn replace(&self, copy: File) {
         if let Some((_, file)) = &mut *lock(&self.0.file) {
             *file = Arc::new(copy);
@@ -132,14 +136,15 @@ impl Descriptor {
         self.0.replacements.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Makes durable what the file holds. A failure sticks.
+    /// Makes the file's content durable. After one failure, all later syncs fail.
     pub(super) fn sync(&self) -> io::Result<()> {
         let replacements = self.0.replacements.load(Ordering::Acquire);
         self.sync_current()?;
         if self.0.replacements.load(Ordering::Acquire) == replacements {
             return Ok(());
         }
-        // The sync of the original may have cleared the flags of a write to the copy.
+        // The file was replaced during the sync, which may have cleared the flags set by a write to the copy.
+        // Sync the copy too.
         self.0.was_synced.store(false, Ordering::Release);
         self.sync()
     }
@@ -148,7 +153,7 @@ impl Descriptor {
         let file = lock(&self.0.file).as_ref().map(|(_, file)| Arc::clone(file));
         match file {
             Some(file) => self.0.sync(&file),
-            // Nobody has written since, or it would have been synced again before it was closed.
+            // The evicted file has no unsynced writes, because eviction syncs them.
             None if self.0.was_synced.load(Ordering::Acquire) => Ok(()),
             None => self.0.sync(&*self.file()?),
         }
@@ -159,13 +164,14 @@ impl Descriptor {
     }
 }
 
-/// Who had a file open when it lost its name. Nobody joins them.
+/// The handles in this process that had a file open when it was unlinked. No new handle can open it.
 pub(super) struct RemainingHandles(Vec<Weak<DescriptorState>>);
 
 impl RemainingHandles {
     pub(super) fn for_path(path: &Path) -> RemainingHandles {
         let files: Vec<Weak<DescriptorState>> = lock(&OPEN_FILES.open).files.values().cloned().collect();
-        // Outside the lock: the last to let go of a file takes it out of the list.
+        // Upgrade outside the lock: dropping the last reference to a file takes the lock to remove it from
+        // the table.
         RemainingHandles(
             files.into_iter().filter(|file| file.upgrade().is_some_and(|file| file.path == path)).collect(),
         )
@@ -194,14 +200,16 @@ impl DescriptorState {
         if self.sync_failed.load(Ordering::Acquire) {
             return Err(io::Error::other("an earlier sync of this file failed"));
         }
-        // What is written meanwhile is for the next sync.
+        // Update the flags first, so that a concurrent write is left for the next sync.
         self.unsynced.store(false, Ordering::Release);
         self.was_synced.store(true, Ordering::Release);
-        // The kernel may have dropped the dirty pages: a second fsync would succeed and lie.
+        // A failure is permanent: the kernel may have dropped the dirty pages, so a second fsync would
+        // falsely succeed.
         file.sync_data().inspect_err(|_| self.sync_failed.store(true, Ordering::Release))
     }
 
-    /// Closes the file unless it is in use, and syncs it before if need be. False if it stays open.
+    /// Closes the file, syncing it first if necessary. Returns false if it is in use, is already closed, or
+    /// has had a failed sync.
     fn try_close(&self) -> bool {
         let Ok(mut file) = self.file.try_lock() else { return false };
         let Some((slot, open)) = &*file else { return false };
@@ -245,8 +253,8 @@ impl OpenFiles {
         lock(&self.open).files.remove(&slot);
     }
 
-    /// Closes a file that was not used since it was last looked at, if possible one that needs no sync. False if there
-    /// is none.
+    /// Closes a file that was not used since the scan last examined it, preferring one that needs no sync.
+    /// Returns false if no file could be closed.
     fn evict_one(&self) -> bool {
         let next = || {
             let mut open = lock(&self.open);
@@ -258,7 +266,8 @@ impl OpenFiles {
             Some(file)
         };
         let mut unsynced = Vec::new();
-        // A file is let go of outside the lock: the last to do so takes it out of the list.
+        // References are dropped outside the lock: dropping the last one takes the lock to remove the file
+        // from the table.
         for file in std::iter::from_fn(next).take(EVICTION_SCAN_MAX).flatten() {
             if file.recently_used.swap(false, Ordering::Relaxed) {
                 continue;
@@ -273,8 +282,9 @@ impl OpenFiles {
     }
 }
 
-/// The child of a `fork` shares these locks' state. A `parking_lot` mutex could be handed to a waiting thread that
-/// exists only in the parent, so this module uses the standard library's.
+/// Locks `mutex`, ignoring poisoning. This module uses the standard library's mutex because the child of a
+/// `fork` inherits these locks, and `parking_lot` could hand one to a waiting thread that exists only in the
+/// parent.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -283,7 +293,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 mod tests {
     use super::*;
 
-    /// A file whose every sync fails, and so shows.
+    /// Returns a file on which every sync fails, which makes syncs observable.
     fn unsyncable_file() -> Descriptor {
         Descriptor::open("/dev/null".into(), OpenOptions::new().read(true).write(true))
             .expect("/dev/null exists")

@@ -1,5 +1,5 @@
-//! A directory that is only looked at, perhaps while a node runs on it: nothing is created, changed, locked or
-//! repaired.
+//! Read-only access to a data directory on which a node may be running. Nothing is created, changed, locked
+//! or repaired.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -11,14 +11,14 @@ use bytes::Bytes;
 use super::file::{list_directories, list_names, read_file};
 use super::{Disk, DiskError, DiskFile};
 
-/// The files below a directory. Whatever would change them fails.
+/// A [`Disk`] on the operating system's files on which every mutating operation fails.
 #[derive(Debug)]
 pub struct ReadOnlyDisk {
     root: PathBuf,
 }
 
 impl ReadOnlyDisk {
-    /// Looks at `root`, which need not exist.
+    /// Creates a read-only view of `root`, which need not exist.
     pub fn new(root: &Path) -> ReadOnlyDisk {
         ReadOnlyDisk { root: root.to_path_buf() }
     }
@@ -73,7 +73,7 @@ impl Disk for ReadOnlyDisk {
     }
 }
 
-/// A file as long as it was when it was opened: what is appended meanwhile is not seen.
+/// A file whose length is fixed when it is opened, so later appends are not visible.
 #[derive(Debug)]
 struct ReadOnlyFile {
     file: File,

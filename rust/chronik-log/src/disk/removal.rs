@@ -1,8 +1,9 @@
-//! Gives the space of large files, and of many, back on a thread of its own. Their names go at once; the file system
-//! takes seconds for gigabytes, in which a serving thread would serve nobody.
+//! Frees the space of large files, and of many directories, on a background thread. Their names disappear
+//! immediately. A file system can take seconds to free gigabytes, which would stall a thread that serves
+//! clients.
 //!
-//! A file is truncated in steps only if it has no name left and no process has it open. Otherwise it belongs to a
-//! backup, whose last link or descriptor frees the space.
+//! A file is truncated in steps only if it has no hard link left and no other open descriptor. Otherwise it
+//! may belong to a backup, and its space is freed when the last link or descriptor is gone.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -20,29 +21,32 @@ use super::DiskError;
 use super::open_files::{RemainingHandles, with_descriptor};
 use super::sharing::is_open_elsewhere;
 
-/// Bytes up to which removing does not take long.
+/// A file, or a set of directories, up to this size is removed on the calling thread.
 const INLINE_REMOVAL_BYTES_MAX: u64 = 16 << 20;
-/// The same for directories that go together.
+/// The maximum number of directories that one call removes on the calling thread.
 const INLINE_REMOVAL_DIRS_MAX: usize = 16;
-/// What is taken from a file at a time, and the pause after it.
+/// The number of bytes truncated in one step, and the pause after each step.
 const TRUNCATE_STEP_BYTES: u64 = 2 << 20;
 const TRUNCATE_STEP_PAUSE: Duration = Duration::from_millis(2);
-/// Files up to this size go without either.
+/// In a removed directory, files up to this size are deleted without steps or pauses.
 const UNTHROTTLED_BYTES_MAX: u64 = 256 << 10;
-/// How long a file waits for those who still read it, before it is given back in one piece behind them.
+/// How long to wait for the remaining handles of a removed file. After that, its space is freed in one step
+/// when the last handle closes.
 const HANDLE_WAIT_MAX: Duration = Duration::from_secs(10);
-/// Files that wait for the thread, each with a descriptor. The next one is closed where it is removed, in one piece.
+/// The maximum number of queued files, each of which holds a descriptor. Further files are closed on the
+/// calling thread, which frees their space in one step.
 const QUEUED_FILES_MAX: usize = 64;
-/// What the name of a directory ends with whose files go.
+/// The suffix of a directory that was renamed for background removal.
 const REMOVED_SUFFIX: &str = ".removed";
 
 enum PendingRemoval {
-    /// Has no name any more. Closing it gives its space back.
+    /// An unlinked file, whose space is freed when it is closed.
     File(File, RemainingHandles),
     Directory(PathBuf),
 }
 
-/// The thread, from the first large removal on. Without its owner it ends when it is done.
+/// Owns the removal thread, which starts at the first large removal. If this is dropped, the thread finishes
+/// its queue and exits.
 #[derive(Debug, Default)]
 pub(super) struct BackgroundRemover {
     thread: Mutex<Option<(Sender<PendingRemoval>, JoinHandle<()>)>>,
@@ -50,10 +54,10 @@ pub(super) struct BackgroundRemover {
 }
 
 impl BackgroundRemover {
-    /// Removes a file.
+    /// Unlinks a file. The space of a large file is freed in the background.
     pub(super) fn remove_file(&self, path: &Path) -> io::Result<()> {
         let large = fs::metadata(path)?.len() > INLINE_REMOVAL_BYTES_MAX;
-        // One that cannot be opened is removed all the same.
+        // If the file cannot be opened, it is still removed, on this thread.
         let open = if large { OpenOptions::new().write(true).open(path).ok() } else { None };
         fs::remove_file(path)?;
         if let Some(file) = open {
@@ -62,8 +66,9 @@ impl BackgroundRemover {
         Ok(())
     }
 
-    /// Takes the names of directories away, and small ones with their files. Once that is durable the others, which are
-    /// returned, go to [`enqueue_dir`](Self::enqueue_dir). One that fails keeps no other; its error comes with them.
+    /// Removes directories directly if they are few and small, and otherwise renames them for background
+    /// removal. Returns the new paths and the first error; one failure does not stop the other removals. The
+    /// caller makes the renames durable and then passes each path to [`enqueue_dir`](Self::enqueue_dir).
     pub(super) fn remove_dirs(&self, paths: &[PathBuf]) -> (Vec<PathBuf>, Option<DiskError>) {
         let is_small = paths.len() <= INLINE_REMOVAL_DIRS_MAX
             && paths.iter().map(|path| size_of_dir(path)).sum::<u64>() <= INLINE_REMOVAL_BYTES_MAX;
@@ -71,7 +76,8 @@ impl BackgroundRemover {
         for path in paths {
             let mut removed_path = path.as_os_str().to_owned();
             removed_path.push(REMOVED_SUFFIX);
-            // A full disk may have no room for the new name, and an earlier directory of that name may still have it.
+            // Fall back to direct removal if the rename fails: the disk may be full, or an earlier directory
+            // may still have the new name.
             if !is_small && fs::rename(path, &removed_path).is_ok() {
                 renamed.push(removed_path.into());
             } else if let Err(source) = with_descriptor(|| fs::remove_dir_all(path))
@@ -83,17 +89,17 @@ impl BackgroundRemover {
         (renamed, failure)
     }
 
-    /// Goes on with a directory that has lost its name, here or in an earlier process.
+    /// Queues a directory that this or an earlier process has renamed for removal.
     pub(super) fn enqueue_dir(&self, path: PathBuf) {
         self.enqueue(PendingRemoval::Directory(path));
     }
 
-    /// Waits until all space is given back.
+    /// Waits until all queued removals are complete.
     pub(super) fn finish(&self) {
         let thread = self.thread.lock().take();
         if let Some((sender, thread)) = thread {
             drop(sender);
-            // It does nothing that panics.
+            // The thread does not panic, so the result can be ignored.
             let _ = thread.join();
         }
     }
@@ -113,7 +119,7 @@ impl BackgroundRemover {
             let spawned = thread::Builder::new().name("chronik-remove".to_owned()).spawn(work);
             *thread = spawned.ok().map(|spawned| (sender, spawned));
         }
-        // Without a thread, what is left of a directory is removed at the next start.
+        // If the thread could not be spawned, a renamed directory is removed at the next start.
         if let Some((sender, _)) = &*thread {
             let _ = sender.send(removed);
         }
@@ -129,12 +135,12 @@ impl PendingRemoval {
                     thread::sleep(TRUNCATE_STEP_PAUSE);
                 }
                 if handles.are_closed() {
-                    // What is left goes when the file is closed.
+                    // Any remaining space is freed when the file is closed.
                     let _ = truncate_in_steps(&file);
                 }
             }
             PendingRemoval::Directory(path) => {
-                // What cannot be removed now is removed at the next start.
+                // Anything that cannot be removed now is removed at the next start.
                 let _ = truncate_large_files(&path).and_then(|()| fs::remove_dir_all(&path));
             }
         }
@@ -146,7 +152,7 @@ fn size_of_dir(path: &Path) -> u64 {
     entries.map(|entry| entry.metadata().map_or(0, |file| file.len())).sum()
 }
 
-/// Those that are worth a pause.
+/// Unlinks each large file in `dir` and truncates it in steps.
 fn truncate_large_files(dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
@@ -159,8 +165,9 @@ fn truncate_large_files(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Takes the space of a file a piece at a time. Each is synced, since others who sync wait for all that a file system
-/// has to give back at that moment.
+/// Frees the space of an unlinked file in steps, as long as no other descriptor has it open. Each step is
+/// synced, because otherwise the syncs of other files would wait for all the space that the file system has
+/// yet to free.
 fn truncate_in_steps(file: &File) -> io::Result<()> {
     let metadata = file.metadata()?;
     let mut length = metadata.len();
@@ -173,7 +180,7 @@ fn truncate_in_steps(file: &File) -> io::Result<()> {
     Ok(())
 }
 
-/// Whether a directory is one whose files go.
+/// Whether `name` is a directory that was renamed for background removal.
 pub(super) fn is_pending_removal(name: &str) -> bool {
     name.ends_with(REMOVED_SUFFIX)
 }

@@ -1,5 +1,5 @@
-//! A file that holds space for the time when other programs have taken the rest. It is given up a little at a time and
-//! only for a write that follows at once, since they would take that too.
+//! The disk reserve: a file that holds space in case other programs fill the volume. The space is released in
+//! small amounts, and only just before a write, because those programs would otherwise use it up too.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -10,7 +10,7 @@ use super::DiskError;
 
 const FILE_NAME: &str = "space.reserved";
 
-/// The space set aside in a data directory; none until it is asked for.
+/// The reserve file of a data directory. It is created by the first [`fill`](Self::fill).
 #[derive(Debug)]
 pub(super) struct DiskReserve {
     path: PathBuf,
@@ -21,12 +21,13 @@ impl DiskReserve {
         DiskReserve { path: root.join(FILE_NAME) }
     }
 
-    /// A file with other hard links counts as empty, because it must not be truncated.
+    /// Returns the size of the reserve. A file with other hard links counts as empty, because it must not be
+    /// truncated.
     pub(super) fn bytes(&self) -> u64 {
         fs::metadata(&self.path).map_or(0, |file| if file.nlink() > 1 { 0 } else { file.len() })
     }
 
-    /// Lets it grow to so many bytes.
+    /// Grows the reserve to `bytes`.
     pub(super) fn fill(&self, bytes: u64) -> Result<(), DiskError> {
         if fs::metadata(&self.path).is_ok_and(|file| file.nlink() > 1) {
             fs::remove_file(&self.path).map_err(|source| DiskError::from_io("remove", &self.path, source))?;
@@ -36,7 +37,7 @@ impl DiskReserve {
         filled.map_err(|source| DiskError::from_io("reserve space in", &self.path, source))
     }
 
-    /// Gives up so many bytes, or what is left. False if that is nothing.
+    /// Shrinks the reserve by up to `bytes`. Returns false if nothing was released.
     pub(super) fn release(&self, bytes: u64) -> bool {
         let length = self.bytes();
         let shorten = |file: File| file.set_len(length.saturating_sub(bytes));
@@ -54,7 +55,8 @@ fn allocate(_: &File, _: u64) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// Where space cannot be allocated without writing it, as on some file servers.
+/// Grows the file to `bytes` by writing to it. This is the fallback where `fallocate` is unavailable, as on
+/// some network file systems.
 fn write_up_to(mut file: &File, bytes: u64) -> io::Result<()> {
     let length = file.seek(SeekFrom::End(0))?;
     io::copy(&mut io::repeat(1).take(bytes.saturating_sub(length)), &mut file).map(drop)

@@ -1,5 +1,5 @@
-//! Files that a backup also uses, through a hard link or an open descriptor. Changing such a file would change the
-//! backup, so the node first gives the name to a private copy.
+//! Handles files that a backup also uses, through a hard link or an open descriptor. Changing such a file
+//! would change the backup, so the node first replaces it with a private copy under the same name.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Seek};
@@ -11,13 +11,13 @@ use super::open_files::{Descriptor, open_directory, with_descriptor};
 use super::{DiskError, LinkState};
 use crate::snapshot::TEMPORARY_SUFFIX;
 
-/// The names of `file`, which was opened as `path`.
+/// Returns the hard link state of `file`, which was opened as `path`.
 pub(super) fn link_state(file: &File, path: &Path) -> io::Result<LinkState> {
     let open = file.metadata()?;
     if open.nlink() == 1 {
         return Ok(LinkState::Exclusive);
     }
-    // Some file systems do not count links, so a count of zero is no proof of a deletion.
+    // Some file systems do not count links, so a count of zero does not prove a deletion.
     match fs::metadata(path) {
         Ok(named) if named.ino() != open.ino() => Ok(LinkState::Deleted),
         Ok(named) => Ok(if named.nlink() > 1 { LinkState::Shared } else { LinkState::Exclusive }),
@@ -26,7 +26,8 @@ pub(super) fn link_state(file: &File, path: &Path) -> io::Result<LinkState> {
     }
 }
 
-/// Whether any process has opened the file other than through `file`; `None` if the system cannot tell.
+/// Whether any process has the file open other than through `file`. Returns `None` if that cannot be
+/// determined.
 ///
 /// Linux grants a write lease only to the sole user of a file; see fcntl(2).
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
@@ -48,7 +49,8 @@ pub(super) fn is_open_elsewhere(file: &File) -> Option<bool> {
         let result = unsafe { fcntl(file.as_raw_fd(), command, argument) };
         if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
     };
-    // Opening a leased file signals the holder. The default, SIGIO, would end this process; SIGURG is ignored.
+    // Opening a leased file signals the lease holder. The default signal, SIGIO, would terminate this
+    // process, whereas SIGURG is ignored.
     match control(F_SETSIG, SIGURG).and_then(|()| control(F_SETLEASE, F_WRLCK)) {
         Ok(()) => control(F_SETLEASE, F_UNLCK).ok().map(|()| false),
         Err(error) => (error.kind() == ErrorKind::WouldBlock).then_some(true),
@@ -60,14 +62,15 @@ pub(super) fn is_open_elsewhere(_: &File) -> Option<bool> {
     None
 }
 
-/// Replaces the file of `descriptor`, which is `shared`, by a copy, durably. Other links and readers keep the original.
+/// Durably replaces `shared`, the open file of `descriptor`, with a copy. Other links and readers keep the
+/// original.
 pub(super) fn replace_by_copy(descriptor: &Descriptor, shared: &File) -> Result<(), DiskError> {
     let path = descriptor.path();
     let to_disk_error = |source| DiskError::from_io("copy the shared file", path, source);
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(format!(".copy{TEMPORARY_SUFFIX}"));
     let temporary = PathBuf::from(temporary);
-    // Opened first, so that a lack of descriptors changes nothing.
+    // Open the directory first, so that running out of descriptors fails before anything is changed.
     let parent = path.parent().unwrap_or(path);
     let directory = open_directory(parent).map_err(to_disk_error)?;
     let copy = write_copy(shared, &temporary).and_then(|copy| fs::rename(&temporary, path).map(|()| copy));
@@ -82,7 +85,7 @@ pub(super) fn replace_by_copy(descriptor: &Descriptor, shared: &File) -> Result<
 }
 
 fn write_copy(mut original: &File, path: &Path) -> io::Result<File> {
-    // The leftover of an interrupted copy may have other links itself.
+    // A file left by an interrupted copy may itself have other links, so do not overwrite it.
     let _ = fs::remove_file(path);
     let mut copy = with_descriptor(|| {
         OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(path)

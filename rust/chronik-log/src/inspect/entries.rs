@@ -1,4 +1,4 @@
-//! The entries of one file, each checked, with damaged bytes passed over.
+//! Iterates over the entries of one file, verifying each and skipping corrupt bytes.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -18,16 +18,16 @@ use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentId};
 use crate::sparse_index::SparseIndex;
 use crate::{Entry, search};
 
-/// An entry, and where it lies.
+/// An entry and its location in a file.
 #[derive(Debug)]
 pub struct StoredEntry {
-    /// Where in its file it begins.
+    /// The byte position at which the entry starts.
     pub position: u64,
-    /// The entry.
     pub entry: Entry,
 }
 
-/// Reads a file from end to end. What is damaged comes as an error, and after it the next entry that is whole.
+/// An iterator over the entries of a file. A corrupt range yields an error, and iteration continues at the
+/// next intact entry header.
 #[derive(Debug)]
 pub struct StoredEntries {
     file: Arc<dyn DiskFile>,
@@ -68,7 +68,7 @@ impl StoredEntries {
         })
     }
 
-    /// Whether an entry holds nothing from the first wanted offset on.
+    /// Whether the entry is entirely below the requested start offset.
     fn is_before_start(&self, header: &EntryHeader) -> bool {
         match header.kind {
             EntryKind::Batch => header.next_offset() <= self.from,
@@ -96,15 +96,15 @@ impl StoredEntries {
         Ok(None)
     }
 
-    /// Goes on at the next entry from byte `from` on. What a write that was cut short leaves at the end of the log is
-    /// no damage.
+    /// Reports the fault at `position` and moves to the next entry at or after byte `from`. A torn write at
+    /// the end of the log is not corruption; it ends the iteration without an error.
     fn skip_corruption(
         &mut self,
         position: u64,
         from: u64,
         fault: ReadFault,
     ) -> Result<Option<StoredEntry>, LogError> {
-        // Whatever fails from here on ends the file.
+        // If anything below fails, the iteration ends.
         self.position = self.file.len();
         let reason = match fault {
             ReadFault::Disk(error) => return Err(error.into()),

@@ -1,10 +1,12 @@
-//! A partition's files as they lie there, for programs that only look: nothing is repaired, cut or removed, and damage
-//! is named and passed over.
+//! Read-only inspection of a partition's files, for tools such as `chronik-server dump`. Nothing is repaired,
+//! truncated or removed. Corruption is reported and skipped.
 //!
-//! [`LogFiles::open`] reads the state and the end of the newest segment, whatever the size of the log;
-//! [`LogFiles::segment`] describes one segment by its index file or its end; [`LogFiles::entries`] reads one from
-//! end to end. A node may be writing meanwhile: what it has half written is the end of the log, and what it removes
-//! is gone.
+//! [`LogFiles::open`] reads the state file and the end of the newest segment, regardless of the log's size.
+//! [`LogFiles::segment`] describes one segment from its index file or from its first and last entries.
+//! [`LogFiles::entries`] reads a whole segment.
+//!
+//! A node may be writing at the same time. A partly written entry then counts as the end of the log, and a
+//! file that the node has removed yields `None`.
 
 mod entries;
 mod segment;
@@ -30,13 +32,13 @@ use crate::{HardState, Index, Term, index_file};
 pub use entries::{StoredEntries, StoredEntry};
 pub use segment::{IndexCheck, StoredSegment};
 
-/// The files of one partition.
+/// A read-only view of one partition's files.
 #[derive(Debug)]
 pub struct LogFiles {
     disk: Arc<dyn Disk>,
     dir: String,
     state: Option<LogState>,
-    /// The compacted prefix, then the segments.
+    /// The files of the compacted prefix, then the segments.
     files: Vec<EntryFile>,
     first_offset: Offset,
     newest: Option<StoredSegment>,
@@ -45,7 +47,7 @@ pub struct LogFiles {
     corruptions: Vec<LogError>,
 }
 
-/// A file of entries.
+/// A segment or a file of the compacted prefix.
 #[derive(Clone, Debug)]
 struct EntryFile {
     name: String,
@@ -61,12 +63,13 @@ impl EntryFile {
 }
 
 impl LogFiles {
-    /// Looks at the directory of a partition, or a copy of one.
+    /// Inspects the directory of a partition, or a copy of one.
     ///
     /// # Errors
-    /// The disk fails. Damage is no error, see [`corruptions`](Self::corruptions).
+    /// If the disk fails. Corruption is not an error; see [`corruptions`](Self::corruptions).
     pub fn open(disk: &Arc<dyn Disk>, dir: &str) -> Result<LogFiles, LogError> {
-        // A node that writes, rolls or drops a segment between two reads is no damage: then another look finds none.
+        // A node that writes, rolls or drops a segment between two reads can make the files appear corrupt,
+        // so retry before reporting corruption.
         for _ in 1..INSPECTION_ATTEMPTS_MAX {
             if let Ok(files) = inspect_dir(disk, dir)
                 && files.corruptions.is_empty()
@@ -77,10 +80,10 @@ impl LogFiles {
         inspect_dir(disk, dir)
     }
 
-    /// Looks at a single segment, or file of a compacted prefix; `None` if its name is that of another file.
+    /// Inspects a single segment or file of a compacted prefix. Returns `None` if `name` is neither.
     ///
     /// # Errors
-    /// The disk fails.
+    /// If the disk fails.
     pub fn open_file(disk: &Arc<dyn Disk>, dir: &str, name: &str) -> Result<Option<LogFiles>, LogError> {
         let id = parse_file_name(name).map(|(generation, first_index)| SegmentId { generation, first_index });
         let compacted = compaction::parse_segment_id(name);
@@ -110,65 +113,66 @@ impl LogFiles {
         }
     }
 
-    /// Term, vote and commit index; `None` without a state file.
+    /// Returns the term, vote and commit index, or `None` if there is no valid state file.
     pub fn hard_state(&self) -> Option<HardState> {
         self.state.map(|state| state.hard)
     }
 
-    /// The first readable offset.
+    /// Returns the first readable offset.
     pub fn log_start(&self) -> Offset {
         let written = self.state.map_or(Offset::ZERO, |state| state.log_start);
         written.max(self.first_offset).min(self.log_end())
     }
 
-    /// The offset after the last whole batch.
+    /// Returns the offset after the last complete batch.
     pub fn log_end(&self) -> Offset {
         self.newest.as_ref().map_or(self.first_offset, |segment| segment.end_offset)
     }
 
-    /// Term of the last entry, which is the leader epoch; `None` without an entry.
+    /// Returns the term of the last entry, which is the leader epoch, or `None` if the newest segment has no
+    /// entry.
     pub fn last_term(&self) -> Option<Term> {
         self.newest.as_ref()?.last_entry.map(|(_, term)| term)
     }
 
-    /// Segments and files of the compacted prefix.
+    /// Returns the number of segments, including the files of the compacted prefix.
     pub fn segment_count(&self) -> usize {
         self.files.len()
     }
 
-    /// Indexes of the entries that there are snapshots of, ascending.
+    /// Returns the Raft indexes of the stored snapshots, in ascending order.
     pub fn snapshots(&self) -> &[Index] {
         &self.snapshots
     }
 
-    /// Reads a snapshot.
+    /// Reads the snapshot at `index`.
     ///
     /// # Errors
-    /// It is damaged, or the disk fails.
+    /// If the snapshot is corrupt or the disk fails.
     pub fn snapshot(&self, index: Index) -> Result<Snapshot, LogError> {
         snapshot::load(&*self.disk, &self.dir, index)
     }
 
-    /// Size of all files of the directory, bytes.
+    /// Returns the total size of all files in the directory.
     pub fn size_bytes(&self) -> u64 {
         self.size_bytes
     }
 
-    /// What is damaged, as far as it was read.
+    /// Returns the corruption found while opening, which reads only a small part of the log.
     pub fn corruptions(&self) -> &[LogError] {
         &self.corruptions
     }
 
-    /// The damage, without the files.
+    /// Consumes the view and returns the corruption found while opening.
     pub fn into_corruptions(self) -> Vec<LogError> {
         self.corruptions
     }
 
-    /// Describes segment `file_index`, which is less than [`segment_count`](Self::segment_count); `None` if it was removed
-    /// since.
+    /// Describes the segment at `file_index`, which must be less than [`segment_count`](Self::segment_count).
+    /// Returns `None` if the file has since been removed.
     ///
     /// # Errors
-    /// The disk fails.
+    /// If the disk fails.
     pub fn segment(&self, file_index: usize) -> Result<Option<StoredSegment>, LogError> {
         none_if_not_found(segment::describe(
             &self.disk,
@@ -178,10 +182,11 @@ impl LogFiles {
         ))
     }
 
-    /// The entries of segment `file_index` that reach beyond `from`; `None` if it was removed since.
+    /// Returns the entries of the segment at `file_index`, skipping those that are entirely below offset
+    /// `from`. Returns `None` if the file has since been removed.
     ///
     /// # Errors
-    /// The disk fails.
+    /// If the disk fails.
     pub fn entries(&self, file_index: usize, from: Offset) -> Result<Option<StoredEntries>, LogError> {
         none_if_not_found(StoredEntries::open(
             &self.disk,
@@ -196,7 +201,7 @@ impl LogFiles {
         file_index + 1 == self.files.len()
     }
 
-    /// Reads where the log begins and where it ends.
+    /// Reads the first and last offsets of the log, and checks that no synced entry is missing at its end.
     fn read_bounds(&mut self) -> Result<(), LogError> {
         let Some(last) = self.files.len().checked_sub(1) else { return self.read_bounds_from_snapshot() };
         let mut newest = segment::describe(&self.disk, &self.dir, &self.files[last], true)?;
@@ -216,7 +221,7 @@ impl LogFiles {
         Ok(())
     }
 
-    /// A log of which retention has left nothing stands where the snapshot before its first entry does.
+    /// Handles a log without segments, which starts and ends at the snapshot before its first index.
     fn read_bounds_from_snapshot(&mut self) -> Result<(), LogError> {
         let before = self.state.map_or(Index::ZERO, |state| state.first_index.prev());
         if self.snapshots.contains(&before) {
@@ -228,7 +233,7 @@ impl LogFiles {
         Ok(())
     }
 
-    /// Lists the files that count, as opening the log would.
+    /// Lists the files that belong to the log, by the same rules as recovery.
     fn find_files(&mut self, names: &DirListing) -> Result<(), LogError> {
         if names.has_manifest {
             match Manifest::read(&*self.disk, &self.dir) {
@@ -241,7 +246,7 @@ impl LogFiles {
                 Err(error) => self.record_corruption(error)?,
             }
         }
-        // Without a state, the files of the newest generation are the most likely ones.
+        // Without a state file, assume the newest generation.
         let newest = names.segments.iter().map(|(generation, _)| *generation).max().unwrap_or(0);
         let (generation, first) =
             self.state.map_or((newest, Index::ZERO), |state| (state.generation, state.first_index));
@@ -255,7 +260,7 @@ impl LogFiles {
         Ok(())
     }
 
-    /// Keeps damage for the caller; any other error ends the look.
+    /// Records `error` if it is corruption, and returns any other error.
     fn record_corruption(&mut self, error: LogError) -> Result<(), LogError> {
         if !matches!(error, LogError::Corrupt { .. }) {
             return Err(error);
@@ -267,7 +272,8 @@ impl LogFiles {
 
 fn inspect_dir(disk: &Arc<dyn Disk>, dir: &str) -> Result<LogFiles, LogError> {
     let mut files = LogFiles::empty(disk, dir);
-    // The state comes first: whatever it says was synced is in the files that are listed after it.
+    // Read the state first, so that every entry that it marks as synced is in the files that are listed
+    // afterwards.
     match state::read(&**disk, dir) {
         Ok(state) => files.state = state,
         Err(error) => files.record_corruption(error)?,

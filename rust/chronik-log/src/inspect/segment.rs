@@ -1,4 +1,4 @@
-//! What one segment holds, learned from its index file or from its two ends.
+//! Describes one segment, from its index file or from its first and last entries.
 
 use std::sync::Arc;
 
@@ -16,49 +16,50 @@ use crate::search;
 use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
 use crate::{Index, Term};
 
-/// One segment, or one file of a compacted prefix.
+/// The description of a segment or of a file of a compacted prefix.
 #[derive(Debug)]
 pub struct StoredSegment {
-    /// Name of the file.
+    /// The file name, without the directory.
     pub name: String,
-    /// Its size, bytes.
+    /// The size of the file.
     pub size_bytes: u64,
-    /// Whether it belongs to the compacted prefix.
+    /// Whether the file belongs to the compacted prefix.
     pub is_compacted: bool,
-    /// Index of its first entry.
+    /// The Raft index of the first entry. Not meaningful for a file of the compacted prefix.
     pub first_index: Index,
-    /// Index and term of its last whole entry.
+    /// The Raft index and term of the last complete entry.
     pub last_entry: Option<(Index, Term)>,
-    /// Log end before its first entry.
+    /// The log end offset before the first entry.
     pub base_offset: Offset,
-    /// Log end after its last whole entry.
+    /// The log end offset after the last complete entry.
     pub end_offset: Offset,
-    /// Timestamp of its first batch, wall-clock milliseconds.
+    /// The largest timestamp of the first batch, in Unix milliseconds.
     pub first_timestamp_ms: Option<i64>,
-    /// Its largest timestamp. Without an index file only the two ends were looked at.
+    /// The largest timestamp. Without a matching index file, only the first and last batches are considered.
     pub max_timestamp_ms: Option<i64>,
-    /// Its index file.
+    /// The result of comparing the index file with the segment.
     pub index: IndexCheck,
-    /// Bytes behind the last whole entry that were not written to the end.
+    /// The size of the torn write after the last complete entry.
     pub torn_bytes: u64,
-    /// What is damaged, as far as it was read.
+    /// The corruption found in the parts of the file that were read.
     pub corruptions: Vec<LogError>,
 }
 
-/// Whether the index file of a segment describes it.
+/// How a segment's index file compares with the segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IndexCheck {
-    /// There is none.
+    /// There is no index file.
     None,
-    /// It does.
+    /// The index file describes the whole segment.
     Agrees,
-    /// It describes the beginning, as for the newest segment. A start of the node reads the rest.
+    /// The index file describes the first part of the segment, which is normal for the active segment.
+    /// Recovery scans the rest.
     Begins,
-    /// It is damaged or describes something else. A start of the node reads the segment instead.
+    /// The index file is corrupt or does not match the segment. Recovery scans the segment instead.
     Differs,
 }
 
-/// Describes a segment. `is_last` says that the log ends in it, where bytes may be missing.
+/// Describes a segment. `is_last` marks the last segment of the log, which may end in a torn write.
 pub(super) fn describe(
     disk: &Arc<dyn Disk>,
     dir: &str,
@@ -99,14 +100,14 @@ pub(super) fn describe(
     Ok(segment)
 }
 
-/// Log end before the first entry of a file; `None` if its header is damaged.
+/// Returns the base offset from a file's header, or `None` if the header is corrupt.
 pub(super) fn base_offset(disk: &dyn Disk, dir: &str, file: &EntryFile) -> Result<Option<Offset>, LogError> {
     let opened = disk.open(dir, &file.name)?;
     let mut reader = SegmentReader::new(Arc::clone(&opened), file.id, opened.len(), SEGMENT_HEADER_BYTES);
     Ok(read_segment_header(&mut reader)?.ok().map(|header| header.base_offset))
 }
 
-/// What the index file of a segment says, if the segment is that or begins with it.
+/// Returns the summary from the segment's index file, if it matches the segment or its first part.
 fn load_matching_summary(
     disk: &Arc<dyn Disk>,
     dir: &str,
@@ -161,7 +162,7 @@ impl StoredSegment {
             let Some((at, last)) = search::find_last_entry(&**opened, file.id, end)? else { break None };
             match reader.data(at, &last) {
                 Err(ReadFault::Disk(error)) => return Err(error.into()),
-                // A power cut may leave a header without all that belongs to it.
+                // A power cut may leave an entry header without all of its payload.
                 Err(ReadFault::Corrupt(_)) if is_last && is_torn(&**opened, file.id, at)? => end = at,
                 Err(ReadFault::Corrupt(reason)) => {
                     self.corruptions.push(corrupt(at, reason));
@@ -189,7 +190,7 @@ impl StoredSegment {
     }
 }
 
-/// Timestamp of the first batch, before which there may be entries of other kinds.
+/// Returns the timestamp of the first batch, skipping a bounded number of entries without a timestamp.
 fn first_timestamp(reader: &mut SegmentReader) -> Option<i64> {
     let mut position = SEGMENT_HEADER_BYTES as u64;
     for _ in 0..ENTRIES_WITHOUT_BATCH_MAX {
@@ -202,7 +203,8 @@ fn first_timestamp(reader: &mut SegmentReader) -> Option<i64> {
     None
 }
 
-/// Timestamp of the last batch, behind which there may be entries of other kinds.
+/// Returns the timestamp of the last batch before byte `end`, skipping a bounded number of entries without a
+/// timestamp.
 fn last_timestamp(file: &dyn DiskFile, id: SegmentId, end: u64) -> Result<Option<i64>, DiskError> {
     let mut end = end;
     for _ in 0..ENTRIES_WITHOUT_BATCH_MAX {
@@ -214,7 +216,7 @@ fn last_timestamp(file: &dyn DiskFile, id: SegmentId, end: u64) -> Result<Option
     Ok(None)
 }
 
-/// Whether the entry at `position` was not written to its end, as far as anybody can tell.
+/// Whether the invalid entry at `position` is consistent with a torn write.
 pub(super) fn is_torn(file: &dyn DiskFile, id: SegmentId, position: u64) -> Result<bool, DiskError> {
     let header = match file.read_at(position, ENTRY_HEADER_BYTES, ENTRY_HEADER_BYTES) {
         Err(DiskError::PastEnd { .. }) => return Ok(true),

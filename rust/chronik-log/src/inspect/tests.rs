@@ -1,4 +1,4 @@
-//! Logs of some segments, looked at whole, damaged and torn.
+//! Tests of the inspection of intact, corrupt and torn logs with several segments.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::{Entry, HardState, Index, LogConfig, LogError, PartitionLog, Term};
 const DIR: &str = "p";
 const RECORDS: i64 = 2;
 
-/// A log of `count` batches of two records behind a no-op, in segments of some entries.
+/// Writes a log of one no-op and `count` batches of two records, in small segments with index files.
 fn write_log(disk: &MemDisk, count: u64) -> PartitionLog {
     let config = LogConfig { segment_bytes: 1000, index_interval_bytes: 100, ..LogConfig::default() };
     let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::new(config)).unwrap();
@@ -39,7 +39,7 @@ fn inspect(disk: &MemDisk) -> LogFiles {
     LogFiles::open(&disk, DIR).unwrap()
 }
 
-/// What reading everything from an offset on gives.
+/// Returns all entries from offset `from` on, and the errors encountered.
 fn read_entries(files: &LogFiles, from: i64) -> (Vec<Entry>, Vec<LogError>) {
     let (mut entries, mut errors) = (Vec::new(), Vec::new());
     for at in 0..files.segment_count() {
@@ -125,7 +125,7 @@ fn corrupt_entry_is_reported_and_the_other_entries_are_read() {
     let all = read_entries(&files, 0).0;
     let stored = files.entries(1, Offset::ZERO).unwrap().unwrap().nth(1).unwrap().unwrap();
     drop(log);
-    // In the magic, in a field and in the payload of its header.
+    // Flip a bit in the entry's magic, in a header field and in the payload.
     for byte in [0, 20, 100] {
         assert!(disk.flip_bit(DIR, &name, stored.position + byte, 1));
         let (entries, errors) = read_entries(&inspect(&disk), 0);

@@ -1,21 +1,26 @@
-//! Appending: check, describe, write with one vectored append per segment, then note.
+//! The append path: validates the entries, builds their headers, writes them with one vectored write per
+//! segment, and then updates the in-memory state.
 //!
-//! Nothing of the log in memory changes before the bytes are in the file, so a failed append leaves it as it
-//! was.
+//! Entries are added to the in-memory state only after their bytes are in the file, so a failed write never
+//! exposes them.
 
 use super::PartitionLog;
 use crate::entry::{Entry, EntryHeader};
 use crate::error::LogError;
 
 impl PartitionLog {
-    /// Appends contiguous entries. A suffix of the log that they replace is cut first, as Raft demands.
+    /// Appends contiguous entries. If they overlap the end of the log, the conflicting suffix is truncated
+    /// first, as Raft requires.
     ///
-    /// Every batch must be one record batch whose base offset is the log end at its place. On
-    /// [`LogError::InvalidEntry`] and what [passes](LogError::is_transient), such as a full disk, nothing was appended;
-    /// any other error poisons the log.
+    /// The payload of each batch entry must be one record batch whose base offset equals the log end offset
+    /// before that entry.
+    ///
+    /// # Errors
+    /// After [`LogError::InvalidEntry`] or a [transient](LogError::is_transient) error, such as a full disk,
+    /// nothing was appended. Any other write error poisons the log.
     ///
     /// # Panics
-    /// If the entries leave a gap, are not contiguous, go back in term, or replace committed entries.
+    /// If the entries leave a gap, are not contiguous, have decreasing terms, or replace committed entries.
     pub fn append(&mut self, entries: &[Entry]) -> Result<(), LogError> {
         let Some(first) = entries.first() else { return Ok(()) };
         self.dir.check_writable()?;
@@ -48,7 +53,8 @@ impl PartitionLog {
         written
     }
 
-    /// Headers for entries that will follow the one before the first.
+    /// Validates `entries` and builds their headers. Offsets continue from the entry before the first one,
+    /// which need not be the log's last entry.
     fn build_headers(&self, entries: &[Entry]) -> Result<Vec<EntryHeader>, LogError> {
         let Some(first) = entries.first() else { return Ok(Vec::new()) };
         let mut end = self.offset_after_index(first.index.prev())?;
@@ -64,7 +70,8 @@ impl PartitionLog {
                 self.dir()
             );
             assert!(entry.term >= term, "entry {index} of term {} follows term {term}", entry.term);
-            // Without fsync, written counts as persisted: so damage before a later entry is never a torn tail.
+            // Without fsync, every earlier entry counts as persisted. Recovery then reports invalid bytes
+            // that are followed by a valid entry as corruption, never as a torn write.
             let persisted_through = if self.config.fsync { synced_through } else { index.prev() };
             let mut header = EntryHeader::for_entry(entry, end, persisted_through)
                 .map_err(|reason| LogError::InvalidEntry { index, term: entry.term, reason })?;

@@ -1,4 +1,5 @@
-//! A compaction's way through the log: what its job starts from, and where its result goes.
+//! The log's side of compaction: chooses when to compact, creates the job, and installs its result. The
+//! algorithm is described in [`crate::compaction`].
 
 use std::sync::Arc;
 
@@ -15,8 +16,9 @@ use crate::limits::MANIFEST_TERMS_MAX;
 use crate::segment::Segment;
 
 impl PartitionLog {
-    /// Up to where the log should be compacted now, if it should: the end of a closed segment, not beyond `limit`,
-    /// behind which a replica can start.
+    /// Returns the offset up to which the log should be compacted now, if compaction is due. The offset is at
+    /// most `limit`, and it is the end of a closed segment that has a snapshot, so that a replica can start
+    /// after it.
     pub fn compaction_candidate(
         &self,
         now_ms: i64,
@@ -35,8 +37,8 @@ impl PartitionLog {
         compaction::select_compaction_end(now_ms, rules, clean_bytes, dirty, has_snapshot_at_end)
     }
 
-    /// Closes the active segment if it holds batches and the first of them is older than `age_ms`, so that it can be
-    /// compacted although nothing more is appended.
+    /// Closes the active segment if its first batch is at least `age_ms` old, so that an idle partition can
+    /// be compacted too.
     pub fn roll_older_than(&mut self, now_ms: i64, age_ms: u64) {
         let is_aged = self
             .segments
@@ -57,11 +59,13 @@ impl PartitionLog {
         self.segments.close_active();
     }
 
-    /// The job that carries out `plan`; `None` if that is done already. `aborted` are the transactions with records
-    /// below the plan's end that were aborted. The log goes on meanwhile.
+    /// Returns a background job that carries out `plan`, or `None` if there is nothing left to compact.
+    /// `aborted` lists the aborted transactions that have records below the plan's `up_to`. The log stays
+    /// usable while the job runs.
     ///
     /// # Panics
-    /// If no batch of this log ends at the plan's `up_to`, or it is not committed.
+    /// If the plan's `up_to` is beyond the log end offset or below the end of the current compacted prefix.
+    /// The caller must also ensure that it is the end of a committed batch.
     pub fn begin_compaction(
         &self,
         plan: CompactionPlan,
@@ -83,7 +87,8 @@ impl PartitionLog {
             self.compacted.prefix().into_iter().flat_map(|prefix| compaction_sources(prefix, true, |_| true));
         let needed =
             |segment: &Segment| segment.end_offset > compacted_to && segment.base_offset < plan.up_to;
-        // A manifest holds a bounded number of terms. Without the oldest, only their leader epochs become unknown.
+        // A manifest holds a limited number of terms. Dropping the oldest only makes their leader epochs
+        // unknown.
         let mut terms = self.terms.starts_below(plan.up_to);
         terms.drain(..terms.len().saturating_sub(MANIFEST_TERMS_MAX));
         Ok(Some(CompactionJob::new(CompactionInput {
@@ -100,8 +105,11 @@ impl PartitionLog {
         })))
     }
 
-    /// Puts the result of a job in its place; false if the log went another way meanwhile and the result was thrown
-    /// away. [Another job](Self::begin_snapshot_job) makes that durable and removes what it replaces.
+    /// Installs the result of a compaction job as the compacted prefix. Returns false and discards the result
+    /// if a snapshot or a newer prefix was installed while the job ran.
+    ///
+    /// The next [snapshot job](Self::begin_snapshot_job) makes the change durable and removes the replaced
+    /// files.
     pub fn finish_compaction(&mut self, done: CompactionDone) -> Result<bool, LogError> {
         self.dir.check_writable()?;
         let CompactionDone { generation, manifest, files } = done;
@@ -132,7 +140,7 @@ fn compaction_sources(
     })
 }
 
-/// Whether the present prefix is the new one, or is compacted farther in any way.
+/// Whether the current prefix equals `new`, or is ahead of it in either `up_to` or `tombstones_below`.
 fn is_outdated(new: &Prefix, current: Option<&Prefix>) -> bool {
     let (up_to, tombstones_below) = new.manifest.id();
     current.is_some_and(|current| {

@@ -1,7 +1,9 @@
-//! The compacted prefix of a log: its replacement, and its way to another member.
+//! Manages the compacted prefix of a log: replaces it, applies retention to it, and transfers it between
+//! replicas.
 //!
-//! A prefix is replaced by one rename. The files of the old one go when that is durable, and so do the segments that
-//! the new one stands for; whatever of it a crash prevents, opening the log repeats.
+//! A prefix is replaced atomically by renaming its manifest. The files of the old prefix, and the segments
+//! that the new one covers, are removed only after that rename is durable. If a crash interrupts the removal,
+//! it is repeated when the log is reopened.
 
 use bytes::Bytes;
 use chronik_mutants::{Mutant, is_injected};
@@ -19,17 +21,19 @@ use crate::segment::Segment;
 use crate::segment_header::SegmentId;
 use crate::snapshot::TEMPORARY_SUFFIX;
 
-/// What comes before the segments, if the log was compacted, and what another member sends of such a prefix.
+/// The log's compacted prefix, if it has one, and the prefix that is being received from another replica.
 #[derive(Debug)]
 pub(super) struct CompactedState {
     prefix: Option<Box<Prefix>>,
     incoming: Option<Box<IncomingPrefix>>,
-    /// The prefix whose manifest may lose its name to a power cut, until a job has synced the directory.
+    /// Set while the rename of this prefix's manifest may not be durable, until a job has synced the
+    /// directory.
     unsynced: Option<PrefixId>,
 }
 
 impl CompactedState {
-    /// What opening the log found. A segment that the prefix stands for would have gone after the sync.
+    /// Creates the state after recovery. If the prefix covers the `oldest` segment, its manifest counts as
+    /// unsynced, because that segment would normally have been dropped after the directory sync.
     pub(super) fn new(prefix: Option<Box<Prefix>>, oldest: Option<&Segment>) -> CompactedState {
         let covers_oldest =
             |manifest: &&Manifest| oldest.is_some_and(|oldest| oldest.end_offset <= manifest.up_to);
@@ -41,45 +45,44 @@ impl CompactedState {
         self.unsynced
     }
 
-    /// The directory was synced since this prefix took its place.
+    /// Records that the directory was synced after the prefix `id` was installed.
     pub(super) fn mark_synced(&mut self, id: Option<PrefixId>) {
         self.unsynced = self.unsynced.filter(|unsynced| Some(*unsynced) != id);
     }
 
-    /// The compacted prefix, if there is one.
     pub(super) fn prefix(&self) -> Option<&Prefix> {
         self.prefix.as_deref()
     }
 
-    /// Where the compacted prefix ends; zero without one.
+    /// Returns the end offset of the compacted prefix, or zero if there is none.
     pub(super) fn end(&self) -> Offset {
         self.prefix.as_ref().map_or(Offset::ZERO, |prefix| prefix.manifest.up_to)
     }
 
-    /// Whether the prefix holds what the manifest names, or is that compacted farther.
+    /// Whether the current prefix is compacted at least as far as both bounds.
     pub(super) fn covers(&self, up_to: Offset, tombstones_below: Offset) -> bool {
         self.prefix.as_ref().is_some_and(|prefix| {
             prefix.manifest.up_to >= up_to && prefix.manifest.tombstones_below >= tombstones_below
         })
     }
 
-    /// Notes whether a file has yet to be checked; false if it is none of the prefix.
+    /// Sets whether a job must verify the file `id`. Returns false if that file is not part of the prefix.
     pub(super) fn set_unverified(&mut self, id: SegmentId, unverified: bool) -> bool {
         self.prefix.as_mut().is_some_and(|prefix| prefix.set_unverified(id, unverified))
     }
 
-    /// Removes all index files.
+    /// Removes the index files of the prefix.
     pub(super) fn remove_index_files(&self, dir: &mut LogDir) -> Result<(), LogError> {
         self.names().iter().try_for_each(|name| dir.remove_if_exists(&index_file_name(name)))
     }
 
-    /// Names of the files that count.
+    /// Returns the names of the current prefix's data files.
     fn names(&self) -> Vec<String> {
         self.prefix.as_deref().map(Prefix::file_names).unwrap_or_default()
     }
 
-    /// Puts the prefix that a job has written in the place of the present one. The files that may go once the directory
-    /// is synced.
+    /// Replaces the current prefix with the one that a compaction job wrote. Returns the files that can be
+    /// removed once the directory is synced.
     pub(super) fn replace(&mut self, prefix: Prefix, dir: &mut LogDir) -> Result<Vec<String>, LogError> {
         let old = self.names_not_in(&prefix);
         if is_injected(Mutant::OldFilesDeletedEarly) {
@@ -91,31 +94,31 @@ impl CompactedState {
         Ok(old.into_iter().flat_map(|name| [index_file_name(&name), name]).collect())
     }
 
-    /// Removes what a job has written of a prefix that does not count, but no file of the one that does.
+    /// Removes the files of a job's unused result, except those that it shares with the current prefix.
     pub(super) fn discard(&self, prefix: &Prefix, dir: &LogDir) {
         let current = self.names();
         let own = prefix.file_names().into_iter().filter(|name| !current.contains(name));
         for name in
             own.flat_map(|name| [index_file_name(&name), name]).chain([job_manifest_name(&prefix.manifest)])
         {
-            // What cannot be removed now is removed when the log is opened.
+            // If the removal fails, recovery removes the file when the log is next opened.
             let _ = dir.disk().remove(dir.name(), &name);
         }
     }
 
-    /// Names of the files that count and are none of `next`.
+    /// Returns the names of the current prefix's files that `next` does not use.
     fn names_not_in(&self, next: &Prefix) -> Vec<String> {
         let kept = next.file_names();
         self.names().into_iter().filter(|name| !kept.contains(name)).collect()
     }
 
-    /// Whether a file lies wholly below the log start.
+    /// Whether a file of the prefix is entirely below `log_start`.
     pub(super) fn has_files_below(&self, log_start: Offset) -> bool {
         let first = self.prefix.as_ref().and_then(|prefix| prefix.files.first());
         first.is_some_and(|file| file.segment.end_offset <= log_start)
     }
 
-    /// Lets go of the files that lie wholly below the log start, which must be durable.
+    /// Removes the files that are entirely below `log_start`. That log start offset must already be durable.
     pub(super) fn remove_files_below(&mut self, log_start: Offset, dir: &mut LogDir) -> Result<(), LogError> {
         let Some(prefix) = &mut self.prefix else { return Ok(()) };
         let below = prefix.files.partition_point(|file| file.segment.end_offset <= log_start);
@@ -123,11 +126,11 @@ impl CompactedState {
             return Ok(());
         }
         if below == prefix.files.len() {
-            // Without its manifest it is gone; the files go when they can.
+            // The whole prefix has expired. Removing the manifest first removes it atomically.
             let names = prefix.file_names();
             dir.remove(MANIFEST_FILE)?;
             self.prefix = None;
-            // A manifest that a power failure brings back must find its files.
+            // Sync before removing the files, or a power failure could restore the manifest without them.
             dir.sync()?;
             return remove_files(&names, dir);
         }
@@ -142,8 +145,8 @@ impl CompactedState {
         remove_files(&removed, dir)
     }
 
-    /// Bytes of the prefix from `position` on, at most as many as one piece has; `None` if that prefix is not
-    /// the present one any more.
+    /// Reads one chunk of the prefix at `position`, for another replica. Returns `None` if the prefix has
+    /// been replaced or has no such position.
     pub(super) fn read_chunk(
         &self,
         position: PrefixPosition,
@@ -164,22 +167,23 @@ impl CompactedState {
         Ok(Some(dir.open(&prefix.file_name_at(ordinal))?.read_at(position.position, bytes, bytes)?))
     }
 
-    /// Whether the prefix that this manifest names is being received, or has come whole.
+    /// Whether the prefix with this manifest is being received, or is completely received but not yet
+    /// installed.
     pub(super) fn is_receiving(&self, manifest: &Manifest) -> bool {
         self.incoming.as_ref().is_some_and(|incoming| incoming.manifest == *manifest)
     }
 
-    /// Begins to receive a prefix.
     pub(super) fn begin_receiving(&mut self, manifest: Manifest) {
         self.incoming = Some(Box::new(IncomingPrefix::new(manifest)));
     }
 
-    /// What is needed next of the prefix that is being received.
+    /// Returns the position of the next chunk to request, or `None` if no chunk is missing.
     pub(super) fn next_chunk_position(&self) -> Option<PrefixPosition> {
         self.incoming.as_ref().and_then(|incoming| incoming.next_position())
     }
 
-    /// Takes bytes of the prefix that is being received; those of any other place are ignored.
+    /// Writes a received chunk, or ignores it if `position` is not the expected one. An error aborts the
+    /// transfer.
     pub(super) fn receive_chunk(
         &mut self,
         position: PrefixPosition,
@@ -199,23 +203,23 @@ impl CompactedState {
         dir.poison_unless_transient(taken).map(drop)
     }
 
-    /// Stops receiving.
+    /// Aborts the transfer in progress, if any, and removes its temporary files.
     pub(super) fn abort_incoming(&mut self, dir: &LogDir) {
         if let Some(incoming) = self.incoming.take() {
             incoming.discard(&**dir.disk(), dir.name());
         }
     }
 
-    /// Puts the prefix that was received in the place of the present one.
+    /// Durably replaces the current prefix with the received one.
     ///
     /// # Panics
-    /// If it is not whole.
+    /// If that prefix has not been received completely.
     pub(super) fn install_incoming(&mut self, manifest: &Manifest, dir: &mut LogDir) -> Result<(), LogError> {
         assert!(
             self.is_receiving(manifest) && self.next_chunk_position().is_none(),
             "a snapshot's compacted prefix must be received before the snapshot is installed"
         );
-        // A full disk is met here, and what has come stays for another attempt.
+        // Write the manifest first. If the disk is full, the received files are kept for a retry.
         write_temporary_manifest(manifest, dir)?;
         let Some(prefix) = self.incoming.take().and_then(|incoming| incoming.into_prefix()) else {
             return Ok(());
@@ -248,7 +252,7 @@ impl EntryFiles for Prefix {
     }
 }
 
-/// Reads a manifest that another member sent.
+/// Decodes a manifest that another replica sent.
 pub(super) fn decode_manifest(manifest: &Bytes, dir: &LogDir) -> Result<Manifest, LogError> {
     Manifest::decode(manifest).map_err(|reason| LogError::corrupt(dir.path_of(MANIFEST_FILE), 0, reason))
 }
@@ -257,13 +261,13 @@ fn temporary_manifest() -> String {
     format!("{MANIFEST_FILE}{TEMPORARY_SUFFIX}")
 }
 
-/// Writes the manifest of a prefix under a name that does not count yet.
+/// Writes a manifest under its temporary name. It takes effect with [`publish_manifest`].
 fn write_temporary_manifest(manifest: &Manifest, dir: &mut LogDir) -> Result<(), LogError> {
     let written = write_manifest(&**dir.disk(), dir.name(), &temporary_manifest(), manifest);
     dir.poison_unless_transient(written)
 }
 
-/// From this rename on, the manifest that was written counts.
+/// Durably renames the temporary manifest, which makes it the current one.
 fn publish_manifest(dir: &mut LogDir) -> Result<(), LogError> {
     dir.rename(&temporary_manifest(), MANIFEST_FILE)?;
     dir.sync()?;

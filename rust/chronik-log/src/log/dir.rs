@@ -1,4 +1,5 @@
-//! The log's directory on the disk, and whether anything may be written there still.
+//! File operations in a log's directory, and the poisoned flag, which blocks all writes after a storage
+//! error.
 
 use std::sync::Arc;
 
@@ -8,12 +9,12 @@ use crate::disk::{Disk, DiskError, DiskFile};
 use crate::error::LogError;
 use crate::sync::{SyncBatch, SyncDone};
 
-/// The directory of one log. After a failed write or sync, a full disk apart, it is poisoned.
+/// The directory of one log. A failed write or sync poisons it, unless the operation can safely be retried.
 #[derive(Debug)]
 pub(super) struct LogDir {
     disk: Arc<dyn Disk>,
     name: Box<str>,
-    /// Names were made or removed since the directory was handed to a sync.
+    /// Whether the next sync must include the directory, because files were created in it.
     dirty: bool,
     poisoned: bool,
 }
@@ -31,7 +32,7 @@ impl LogDir {
         &self.name
     }
 
-    /// How errors name a file of the directory.
+    /// Returns the path of `file` as it appears in error messages.
     pub(super) fn path_of(&self, file: &str) -> String {
         format!("{}/{file}", self.name)
     }
@@ -51,7 +52,7 @@ impl LogDir {
         Ok(())
     }
 
-    /// Passes a result on; any error but a full disk poisons the log.
+    /// Returns `result`, and poisons the log if it is any error other than a full disk.
     pub(super) fn poison_on_error<T>(
         &mut self,
         result: Result<T, impl Into<LogError>>,
@@ -63,8 +64,9 @@ impl LogDir {
         })
     }
 
-    /// As [`poison_on_error`](Self::poison_on_error), for a write before which nothing was changed: it may be tried again when the
-    /// process has descriptors, too.
+    /// Like [`poison_on_error`](Self::poison_on_error), but tolerates every transient error, including a lack
+    /// of file descriptors. Use it only where nothing has been changed yet, so that the operation can be
+    /// retried.
     pub(super) fn poison_unless_transient<T>(
         &mut self,
         result: Result<T, impl Into<LogError>>,
@@ -76,22 +78,22 @@ impl LogDir {
         })
     }
 
-    /// Whether the directory must be synced for the names in it.
+    /// Whether the next sync must include the directory.
     pub(super) fn is_dirty(&self) -> bool {
         self.dirty
     }
 
-    /// The next sync includes the directory.
+    /// Includes the directory in the next sync.
     pub(super) fn mark_dirty(&mut self) {
         self.dirty = true;
     }
 
-    /// The directory was synced, and all names in it.
+    /// Records that the directory has just been synced.
     pub(super) fn mark_synced(&mut self) {
         self.dirty = false;
     }
 
-    /// What a sync needs: these files, and the directory if that is dirty.
+    /// Builds a sync batch from `files` and, if it is dirty, the directory. Clears the dirty flag.
     pub(super) fn take_sync(&mut self, files: Vec<Arc<dyn DiskFile>>, done: SyncDone) -> SyncBatch {
         SyncBatch {
             disk: Arc::clone(&self.disk),
@@ -104,7 +106,7 @@ impl LogDir {
         }
     }
 
-    /// Syncs the directory at once.
+    /// Syncs the directory, blocking until it is durable.
     pub(super) fn sync(&mut self) -> Result<(), LogError> {
         let synced = self.disk.sync_dir(&self.name);
         self.poison_on_error(synced)
@@ -136,13 +138,13 @@ impl LogDir {
         }
     }
 
-    /// Removes the directory with all that is in it, durably.
+    /// Durably removes the directory and its contents.
     pub(super) fn destroy(self) -> Result<(), LogError> {
         Ok(self.disk.remove_dir(&self.name)?)
     }
 }
 
-/// Whether a write that failed before it changed anything may be tried again.
+/// Whether a write that failed before it changed anything may be retried.
 fn is_retriable(error: &LogError) -> bool {
     let stops = is_injected(Mutant::TransientErrorStops) && !matches!(error, LogError::DiskFull { .. });
     error.is_transient() && !stops

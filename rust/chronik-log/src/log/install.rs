@@ -1,4 +1,6 @@
-//! A snapshot from the leader takes the place of the whole log.
+//! Installs a snapshot from the leader, which replaces the whole log.
+//!
+//! If the snapshot refers to a compacted prefix, the follower first receives that prefix in chunks.
 
 use bytes::Bytes;
 use chronik_wire::types::Offset;
@@ -13,10 +15,12 @@ use crate::snapshot::{Snapshot, SnapshotMetadata};
 use crate::state::LogState;
 
 impl PartitionLog {
-    /// Begins to receive the prefix that a manifest names, or goes on with it; says what is needed next, `None` if the
-    /// log has everything: then a snapshot with this manifest may be installed.
+    /// Starts or resumes receiving the compacted prefix that `manifest` describes. Returns the position of
+    /// the next chunk to request, or `None` if nothing is missing and a snapshot with this manifest can be
+    /// installed.
     ///
-    /// [`LogError::Corrupt`] if the bytes are no manifest.
+    /// # Errors
+    /// [`LogError::Corrupt`] if the manifest is invalid.
     pub fn receive_prefix(&mut self, manifest: &Bytes) -> Result<Option<PrefixPosition>, LogError> {
         self.dir.check_writable()?;
         let manifest = compacted::decode_manifest(manifest, &self.dir)?;
@@ -31,8 +35,11 @@ impl PartitionLog {
         Ok(self.compacted.next_chunk_position())
     }
 
-    /// Takes bytes of the prefix that is being received; says what is needed next, `None` if that is everything. Bytes
-    /// of any other place are ignored. On [`LogError::DiskFull`] the piece may be asked for again.
+    /// Writes a chunk of the prefix that is being received, or ignores it if `position` is not the expected
+    /// one. Returns the position of the next chunk to request, or `None` if no chunk is missing.
+    ///
+    /// An error aborts the transfer. After [`LogError::DiskFull`], it can be restarted with
+    /// [`receive_prefix`](Self::receive_prefix).
     pub fn receive_prefix_chunk(
         &mut self,
         position: PrefixPosition,
@@ -43,11 +50,11 @@ impl PartitionLog {
         Ok(self.compacted.next_chunk_position())
     }
 
-    /// Replaces the whole log by a state: it has no entry after the snapshot's index, and everything at or below
-    /// it is committed. Durable when the call returns.
+    /// Replaces the whole log with `snapshot`. Afterwards the log has no entries, and its commit index is the
+    /// snapshot's index. The change is durable when the call returns.
     ///
     /// # Panics
-    /// If the snapshot lies below the commit index, or its compacted prefix was not
+    /// If the snapshot is below the commit index, or its compacted prefix has not been
     /// [received](Self::receive_prefix).
     pub fn install_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), LogError> {
         self.dir.check_writable()?;
@@ -64,7 +71,8 @@ impl PartitionLog {
         if !self.snapshots.is_stored(index) {
             snapshots::store(snapshot, &mut self.dir)?;
         }
-        // From this write on the old segments are leftovers: their names carry another generation.
+        // This state write is the commit point. It increments the generation, which makes all old segments
+        // obsolete.
         let old = self.state.get();
         let mut state = LogState {
             log_start: log_start_after_install(snapshot, self.log_start(), self.compacted.prefix()),
@@ -87,8 +95,9 @@ impl PartitionLog {
     }
 }
 
-/// The prefix that the snapshot rests on becomes this log's. First that, then the log begins behind the
-/// snapshot: a crash between the two leaves a log whose beginning is compacted, and nothing else.
+/// Durably installs the compacted prefix that a snapshot refers to, unless the log already has it. This
+/// precedes the installation of the snapshot, so a crash in between leaves the old log with a newer compacted
+/// prefix.
 fn install_prefix(
     compacted: &mut CompactedState,
     dir: &mut LogDir,
@@ -104,7 +113,8 @@ fn install_prefix(
     compacted.install_incoming(&manifest, dir)
 }
 
-/// What is readable once `snapshot` is installed: nothing below its end but what is compacted.
+/// Returns the log start offset after installing `snapshot`. Records below the snapshot's `next_offset` stay
+/// readable only if the compacted prefix reaches that offset.
 fn log_start_after_install(snapshot: &Snapshot, log_start: Offset, prefix: Option<&Prefix>) -> Offset {
     let oldest = match prefix {
         Some(prefix) if prefix.manifest.up_to >= snapshot.next_offset => {

@@ -1,4 +1,4 @@
-//! What Kafka reads from files: batches by offset, and lookups by time.
+//! Kafka reads from segment files and compacted files: batches by offset, and lookups by timestamp.
 
 use std::ops::ControlFlow;
 
@@ -14,31 +14,30 @@ use crate::limits::{LOOKUP_WINDOW_BYTES, SCAN_WINDOW_BYTES};
 use crate::reader::ReadFault;
 use crate::segment::Segment;
 
-/// Batches that were read, in order.
+/// The record batches that a read returned, in offset order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadResult {
-    /// Whole record batches. The first may begin before the offset asked for.
+    /// Complete record batches. The first one may begin before the requested offset.
     pub batches: Vec<Bytes>,
-    /// Their total size.
+    /// Total size of the batches.
     pub bytes: usize,
-    /// Where to go on reading.
+    /// The offset at which the next read continues.
     pub next_offset: Offset,
 }
 
-/// A batch that a lookup found. The record within it is the caller's to find.
+/// The batch that a timestamp lookup found. The caller searches it for the matching record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundBatch {
     /// Offset of the batch's first record.
     pub base_offset: Offset,
     /// Largest timestamp in the batch, wall-clock milliseconds.
     pub max_timestamp: i64,
-    /// Term of its entry.
+    /// The Raft term of the batch's entry.
     pub term: Term,
-    /// The batch.
     pub batch: Bytes,
 }
 
-/// Collects batches up to a size; answers whether there is room for more.
+/// Collects record batches up to a size limit.
 pub(super) struct BatchCollector {
     pub(super) found: ReadResult,
     max_bytes: usize,
@@ -63,8 +62,10 @@ impl BatchCollector {
     }
 }
 
-/// Reads batches from the one that holds `from`, up to `end`, from where on the caller finds them elsewhere;
-/// false if nothing more may follow.
+/// Collects the batches from the one that contains `from`, as long as they end at or below `up_to`. Stops at
+/// `end`, where the caller's next source (segments or tail cache) takes over.
+///
+/// Returns false if the read is finished because it reached `up_to` or the size limit.
 pub(super) fn read_batches(
     files: &impl EntryFiles,
     from: Offset,
@@ -95,8 +96,8 @@ pub(super) fn read_batches(
     Ok(more.unwrap_or(true))
 }
 
-/// The first batch, in the files from `ordinal` on, that reaches beyond `from`, ends at or below `up_to`, and has
-/// a timestamp of `timestamp_ms` or later.
+/// Finds the first batch that ends after `from`, ends at or below `up_to`, and has a timestamp of
+/// `timestamp_ms` or later. The search starts in the file at `ordinal`.
 pub(super) fn find_batch_by_timestamp(
     files: &impl EntryFiles,
     ordinal: usize,
@@ -117,8 +118,8 @@ pub(super) fn find_batch_by_timestamp(
     Ok(None)
 }
 
-/// The largest timestamp of all batches that reach beyond `from` and end at or below `up_to`, else
-/// [`NO_TIMESTAMP`].
+/// Returns the largest timestamp of the batches that end after `from` and at or below `up_to`, or
+/// [`NO_TIMESTAMP`] if there is none.
 pub(super) fn max_timestamp(
     files: &impl EntryFiles,
     from: Offset,
@@ -143,14 +144,15 @@ pub(super) fn max_timestamp(
     Ok(largest)
 }
 
-/// Whether an entry is a batch with a timestamp that readers may still see.
+/// Whether an entry is a batch that has a timestamp and ends after `log_start`.
 fn is_readable_timestamped_batch(header: &EntryHeader, log_start: Offset) -> bool {
     header.kind == EntryKind::Batch
         && header.max_timestamp != NO_TIMESTAMP
         && header.next_offset() > log_start
 }
 
-/// A position in a segment at or before the first batch of that time; `None` if its largest timestamp rules it out.
+/// Returns the byte position from which to search a segment for `timestamp_ms`, or `None` if the segment
+/// cannot contain a match.
 fn timestamp_search_start(segment: &Segment, timestamp_ms: i64, from: Offset) -> Option<u64> {
     let may_match = segment.end_offset > from
         && segment.max_timestamp != NO_TIMESTAMP
@@ -161,8 +163,8 @@ fn timestamp_search_start(segment: &Segment, timestamp_ms: i64, from: Offset) ->
     })
 }
 
-/// Finds the first batch behind `from` with a timestamp of `timestamp_ms` or later; breaks without one at `up_to` and
-/// at `end`, where its segment ends.
+/// Returns a visitor that stops at the first batch that ends after `from` and has a timestamp of
+/// `timestamp_ms` or later. It stops with `None` at `up_to` or at `end`, the segment's end offset.
 fn timestamp_visitor(
     timestamp_ms: i64,
     end: Offset,
@@ -186,7 +188,8 @@ fn timestamp_visitor(
     }
 }
 
-/// Largest timestamp in the part of a segment that the index answers for, and where the rest begins.
+/// Returns the largest timestamp in `from..up_to` that the sparse index can supply, and the byte position
+/// from which the rest of the segment must be scanned.
 fn indexed_max_timestamp(segment: &Segment, from: Offset, up_to: Offset) -> (i64, u64) {
     if segment.base_offset >= from {
         segment.max_timestamp_before(segment.position_before_offset(up_to))
@@ -195,7 +198,8 @@ fn indexed_max_timestamp(segment: &Segment, from: Offset, up_to: Offset) -> (i64
     }
 }
 
-/// Takes one entry of a segment that ends at `end` into account.
+/// Raises `largest` to the entry's timestamp if the entry is in range. Breaks at `up_to` or at `end`, the
+/// segment's end offset.
 fn update_max_timestamp(
     header: &EntryHeader,
     largest: &mut i64,

@@ -1,15 +1,17 @@
-//! Files that are no part of the log any more, until a job has removed them.
+//! The queue of leftover files: files that are no longer part of the log and wait for a snapshot job to
+//! remove them.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
 
-/// Names of such files, in the order in which they are to go: never more than the directory has.
+/// The names of leftover files, in the order of their removal. The queue is bounded by the number of files in
+/// the directory.
 #[derive(Debug)]
 pub(super) struct Leftovers {
     names: VecDeque<String>,
-    /// A job reads it while it removes a file.
+    /// A job holds the read lock while it removes a file, and removes nothing after the flag is cleared.
     log_is_open: Arc<RwLock<bool>>,
 }
 
@@ -26,14 +28,14 @@ impl Leftovers {
         self.names.extend(names);
     }
 
-    /// All of them, and what tells whether they may still be removed.
+    /// Takes all queued names, together with the flag that a job must check before each removal.
     pub(super) fn take(&mut self) -> (VecDeque<String>, Arc<RwLock<bool>>) {
         (std::mem::take(&mut self.names), Arc::clone(&self.log_is_open))
     }
 }
 
 impl Drop for Leftovers {
-    /// Waits for the one removal that may be under way; none follows it.
+    /// Waits for a removal in progress and prevents further ones.
     fn drop(&mut self) {
         *self.log_is_open.write() = false;
     }

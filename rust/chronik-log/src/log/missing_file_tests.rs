@@ -1,4 +1,4 @@
-//! Logs that lack a file: they do not open, delete no data, and can be salvaged.
+//! Tests that a log with a missing file fails to open, deletes no data, and can be salvaged.
 
 use std::sync::Arc;
 
@@ -36,7 +36,8 @@ fn append(log: &mut PartitionLog, index: u64, term: u64) -> Result<(), LogError>
     log.sync_now()
 }
 
-/// A log whose oldest segments are compacted, with a snapshot at the end of each closed segment.
+/// Returns a disk with a log whose oldest segments are compacted, and a snapshot at the end of each closed
+/// segment.
 fn disk_with_compacted_log() -> MemDisk {
     let disk = MemDisk::new();
     let mut log = create(&disk);
@@ -74,7 +75,8 @@ fn data_files(disk: &MemDisk) -> Vec<String> {
     disk.list(DIR).unwrap().into_iter().filter(|name| !name.ends_with(".index")).collect()
 }
 
-/// The files without which the log is incomplete. Of the snapshots, that is only the one before the first entry.
+/// Returns the files without which the log is incomplete. The only required snapshot is the one before the
+/// first entry.
 fn required_files(disk: &MemDisk) -> Vec<String> {
     let (snapshots, mut files): (Vec<_>, Vec<_>) =
         data_files(disk).into_iter().partition(|name| name.starts_with("snapshot"));
@@ -173,7 +175,7 @@ fn a_salvaged_log_opens_with_the_newest_run_of_entries() {
     }
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that each scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

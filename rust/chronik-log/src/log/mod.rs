@@ -1,14 +1,15 @@
-//! One partition's log, which is its Raft log and its Kafka log at once.
+//! [`PartitionLog`], the Raft log and Kafka log of one partition.
 //!
-//! [`PartitionLog`] puts parts together, each of which owns its state: [`dir`] is the directory on the disk,
-//! [`state_store`] what the state file holds, [`segments`] the entries, [`compacted`] what comes before them
-//! in a compacted log, [`snapshots`] the replica's saved states, and [`leftovers`] the files that are to go. This file
-//! has the methods for the small state and for syncing, and [`read`] has the queries.
+//! It is composed of parts that each own their state: [`dir`] (the directory), [`state_store`] (the state
+//! file), [`segments`] (the entries), [`compacted`] (the compacted prefix that precedes them), [`snapshots`]
+//! (the replica's saved states) and [`leftovers`] (files that await removal). This file has the methods for
+//! the hard state and for syncing, and [`read`] has the queries.
 //!
-//! Each operation that changes several parts has its methods in a file of its own: [`recovery`] and [`sync_recovered`] for
+//! Each operation that changes several parts has its own file: [`recovery`] and [`sync_recovered`] for
 //! opening, [`append`] and [`truncate`] for entries, [`retention`] for old segments, [`install`] for a
-//! snapshot that replaces the log, [`compact`], [`segment_jobs`] and [`snapshot_jobs`] for jobs.
-//! Must not: look into records, decide what is committed, or know the time.
+//! snapshot from the leader, and [`compact`], [`segment_jobs`] and [`snapshot_jobs`] for background jobs.
+//!
+//! The log does not parse records, decide what is committed, or read a clock.
 
 mod append;
 mod compact;
@@ -50,7 +51,7 @@ pub use kafka_read::{FoundBatch, ReadResult};
 pub use recovery_report::RecoveryReport;
 pub use salvage::Salvage;
 
-/// The log of one partition, which is its Raft log and its Kafka log at once.
+/// The log of one partition, which serves as both its Raft log and its Kafka log.
 #[derive(Debug)]
 pub struct PartitionLog {
     config: Arc<LogConfig>,
@@ -62,24 +63,24 @@ pub struct PartitionLog {
     compacted: compacted::CompactedState,
     snapshots: snapshots::Snapshots,
     leftovers: leftovers::Leftovers,
-    /// Segments that were closed behind this entry get no index file yet.
+    /// The last entry that was written long enough ago to be indexed; see
+    /// [`set_settled_through`](Self::set_settled_through).
     settled_through: Index,
     recovery: RecoveryReport,
 }
 
 impl PartitionLog {
-    /// Removes the log and its directory, durably.
+    /// Durably removes the log and its directory.
     pub fn destroy(self) -> Result<(), LogError> {
         drop(self.leftovers);
         self.dir.destroy()
     }
 
-    /// The options in force.
     pub fn config(&self) -> &LogConfig {
         &self.config
     }
 
-    /// Replaces the options. Turning `fsync` on syncs what was written without it.
+    /// Replaces the settings. Turning `fsync` on syncs everything that was written without it.
     pub fn set_config(&mut self, config: Arc<LogConfig>) -> Result<(), LogError> {
         let enables_fsync = config.fsync && !self.config.fsync;
         self.config = config;
@@ -93,21 +94,22 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Raft's hard state. After [`open`](Self::open) the commit index lies within the log.
+    /// Returns Raft's hard state. After [`open`](Self::open), its commit index is within the log.
     pub fn hard_state(&self) -> HardState {
         self.state.get().hard
     }
 
-    /// A commit index that is durable, or will be with the next sync. That of the hard state may be larger.
+    /// Returns the last commit index that was marked for syncing since the log was opened. It is durable, or
+    /// will be after the next sync. The hard state's commit index may be higher.
     pub fn commit_marked_for_sync(&self) -> Index {
         self.state.commit_marked_for_sync()
     }
 
-    /// Writes the hard state. With `must_sync` the log is dirty afterwards; a mere advance of the commit
-    /// index needs no sync.
+    /// Writes the hard state. With `must_sync`, the next sync includes it. Otherwise the write is best
+    /// effort, which is sufficient if only the commit index has advanced.
     ///
     /// # Panics
-    /// If the commit index lies outside the log.
+    /// If the commit index is beyond the last index.
     pub fn set_hard_state(&mut self, hard: HardState, must_sync: bool) -> Result<(), LogError> {
         let last = self.last_index();
         assert!(
@@ -128,13 +130,13 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Whether something must be synced before this turn's promises may leave.
+    /// Whether the log must be synced before the replica sends this turn's votes and acknowledgements.
     pub fn is_dirty(&self) -> bool {
         self.config.fsync && (self.state.is_dirty() || self.dir.is_dirty() || self.segments.is_dirty())
     }
 
-    /// Hands out everything that must be synced; `None` if nothing must. What is written from now on belongs
-    /// to the next batch. Several may be under way.
+    /// Returns everything that must be synced, or `None` if the log is not dirty. Later writes belong to the
+    /// next batch. Several batches may be in flight.
     pub fn take_sync(&mut self) -> Option<SyncBatch> {
         if !self.is_dirty() {
             return None;
@@ -148,19 +150,20 @@ impl PartitionLog {
         Some(SyncBatch { last_segment, ..self.dir.take_sync(files, done) })
     }
 
-    /// A batch of this log was synced. Later writes record it, so that recovery knows what was promised.
+    /// Records a completed sync, unless the log was truncated after the batch was taken. Later writes store
+    /// the synced index on disk, where recovery relies on it.
     pub fn on_synced(&mut self, done: SyncDone) {
         if done.truncations == self.segments.truncations() {
             self.state.advance_synced_through(done.through);
         }
     }
 
-    /// A sync failed: every later write is refused. Only opening the log anew clears this.
+    /// Makes the log reject all writes until it is reopened. Call it when a sync has failed.
     pub fn poison(&mut self) {
         self.dir.poison();
     }
 
-    /// Syncs at once. An error poisons the log.
+    /// Syncs on the calling thread. An error poisons the log.
     pub fn sync_now(&mut self) -> Result<(), LogError> {
         if let Some(batch) = self.take_sync() {
             let done = batch.sync().inspect_err(|_| self.dir.poison())?;
@@ -169,68 +172,69 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// First index of the log. An empty log ends before it.
+    /// Returns the index of the first entry, or of the next entry if the log is empty.
     pub fn first_index(&self) -> Index {
         self.state.get().first_index
     }
 
-    /// Last index of the log; `first_index - 1` if it is empty.
+    /// Returns the index of the last entry, or `first_index - 1` if the log is empty.
     pub fn last_index(&self) -> Index {
         self.segments.last_index()
     }
 
-    /// First readable offset.
+    /// Returns the log start offset, the first offset that can be read.
     pub fn log_start(&self) -> Offset {
         self.state.get().log_start
     }
 
-    /// Offset that follows the last entry, committed or not.
+    /// Returns the log end offset, which follows the last entry whether or not that is committed.
     pub fn log_end(&self) -> Offset {
         self.segments.end_offset()
     }
 
-    /// Size of all segments and of the compacted prefix, bytes.
+    /// Returns the total size of the segments and the compacted prefix.
     pub fn size_bytes(&self) -> u64 {
         let compacted = self.compacted().map_or(0, |compacted| compacted.size_bytes);
         compacted + self.segments.all().iter().map(|segment| segment.size_bytes).sum::<u64>()
     }
 
-    /// The segments, oldest first; the compacted prefix is not among them.
+    /// Returns the segments, oldest first. The files of the compacted prefix are not included.
     pub fn segments(&self) -> Vec<SegmentInfo> {
         self.segments.all().iter().map(Segment::info).collect()
     }
 
-    /// Bytes of recent entries held in memory.
+    /// Returns the size of the in-memory cache of recent entries.
     pub fn tail_bytes(&self) -> usize {
         self.tail.bytes()
     }
 
-    /// Lets go of the recent entries: reads go to the segments until others are appended.
+    /// Empties the cache of recent entries, which are then read from the segments.
     pub fn clear_tail(&mut self) {
         self.tail.clear();
     }
 
-    /// What opening the log had to repair.
+    /// Returns what recovery found and repaired when the log was opened.
     pub fn recovery(&self) -> RecoveryReport {
         self.recovery
     }
 
-    /// Name of the partition's directory.
+    /// Returns the name of the partition's directory.
     pub fn dir(&self) -> &str {
         self.dir.name()
     }
 
-    /// Writes the small state without syncing it, creating directory and file on the first write.
+    /// Writes the state file without syncing it. The first write creates the directory and the file.
     fn write_state(&mut self, state: LogState) -> Result<(), LogError> {
         self.state.write(state, &mut self.dir, self.config.fsync)
     }
 
-    /// Writes the small state and waits until it is durable.
+    /// Writes the state file and blocks until it is durable.
     fn write_state_durably(&mut self, state: LogState) -> Result<(), LogError> {
         self.state.write_durably(state, &mut self.dir, self.config.fsync)
     }
 
-    /// Creates directory and state file before anything else is written.
+    /// Creates the directory and the state file if necessary. It must be called before any other file is
+    /// written.
     fn ensure_created(&mut self) -> Result<(), LogError> {
         self.state.ensure_created(&mut self.dir, self.config.fsync)
     }

@@ -1,4 +1,4 @@
-//! What Raft reads from the segments: entries, as many as fit into an answer.
+//! Raft reads from the segments: a range of entries, up to a size limit.
 
 use std::ops::ControlFlow;
 
@@ -10,7 +10,7 @@ use crate::entry::Entry;
 use crate::error::LogError;
 use crate::limits::{LOOKUP_WINDOW_BYTES, SCAN_WINDOW_BYTES};
 
-/// Bytes that an answer may still take. The first item always fits.
+/// The number of bytes that a read may still return. The first entry is accepted regardless of its size.
 pub(super) struct ByteBudget {
     remaining_bytes: u64,
     is_first: bool,
@@ -30,7 +30,7 @@ impl ByteBudget {
     }
 }
 
-/// Reads the entries `low..high` from the segments; false if the budget ended the read.
+/// Appends the entries `low..high` from the segments to `found`. Returns false if the budget ran out first.
 pub(super) fn read_entries(
     segments: &Segments,
     low: Index,

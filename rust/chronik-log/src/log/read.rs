@@ -1,6 +1,8 @@
-//! What Raft and Kafka read of a log: entries by index, batches by offset, and the way between the two.
+//! The queries of a log: entries by index for Raft, batches by offset for Kafka, and conversions between
+//! indexes and offsets.
 //!
-//! Where the log has a compacted prefix, it answers for the offsets below its end, and the segments for the rest.
+//! Offsets below the end of the compacted prefix are read from that prefix. Later ones are read from the
+//! segments, or from the tail cache if they are recent.
 
 use std::ops::ControlFlow;
 
@@ -20,13 +22,14 @@ use crate::terms::EpochEnd;
 use crate::{Index, Term};
 
 impl PartitionLog {
-    /// Term of the entry at `index`. Answers for the entry before the log too.
+    /// Returns the term of the entry at `index`, which may also be the index directly before the first entry.
     pub fn term(&self, index: Index) -> Result<Term, LogError> {
         self.check_index(index, self.first_index().prev())?;
         Ok(self.terms.term_at(index))
     }
 
-    /// The entries `low..high`, as many as fit into `max_bytes` of payload, at least one.
+    /// Returns the entries `low..high`, limited to `max_bytes` of payload. The first entry is returned
+    /// regardless of its size.
     pub fn entries(&self, low: Index, high: Index, max_bytes: u64) -> Result<Vec<Entry>, LogError> {
         if low >= high {
             return Ok(Vec::new());
@@ -52,14 +55,16 @@ impl PartitionLog {
         Ok(found)
     }
 
-    /// Whether the entries from `index` on can be read without the disk.
+    /// Whether the entries from `index` on can be read without disk I/O.
     pub fn is_cached_from(&self, index: Index) -> bool {
         index >= self.first_cached_index()
     }
 
-    /// Reads whole batches from the one that holds `from`, as far as they end at or below `up_to` and fit into
-    /// `max_bytes`; with `at_least_one` the first is returned whatever its size. Nothing is no error.
+    /// Reads complete batches, starting with the one that contains `from`, as long as they end at or below
+    /// `up_to` and fit into `max_bytes`. With `at_least_one`, the first batch is returned regardless of its
+    /// size. The result may be empty.
     ///
+    /// # Errors
     /// [`LogError::OutOfRange`] if `from` is outside `log_start..=log_end`.
     pub fn read(
         &self,
@@ -98,7 +103,8 @@ impl PartitionLog {
         Ok(collector.found)
     }
 
-    /// The log end after the entry at `index`: with the applied index, the high watermark.
+    /// Returns the log end offset after the entry at `index`. For the applied index, this is the high
+    /// watermark.
     pub fn offset_after_index(&self, index: Index) -> Result<Offset, LogError> {
         self.check_index(index, self.first_index().prev())?;
         if index == self.last_index() {
@@ -117,8 +123,11 @@ impl PartitionLog {
         Ok(header.map_or(self.log_end(), |header| header.next_offset()))
     }
 
-    /// Index of the entry that holds the record at `offset`. [`LogError::OutOfRange`] for the log end, and for what is
-    /// compacted and no entry any more.
+    /// Returns the index of the entry that contains the record at `offset`.
+    ///
+    /// # Errors
+    /// [`LogError::OutOfRange`] if `offset` is outside `log_start..log_end` or exists only in the compacted
+    /// prefix.
     pub fn index_of_offset(&self, offset: Offset) -> Result<Index, LogError> {
         self.check_offset(offset)?;
         if offset < self.segments.first_offset() {
@@ -136,8 +145,8 @@ impl PartitionLog {
         header.map(|header| header.index).ok_or_else(|| self.out_of_range(offset))
     }
 
-    /// The first batch that reaches beyond `from` and the log start, ends at or below `up_to`, and has a timestamp of
-    /// `timestamp_ms` or later.
+    /// Returns the first batch that ends after both `from` and the log start offset, ends at or below
+    /// `up_to`, and has a timestamp of `timestamp_ms` or later.
     pub fn offset_for_timestamp(
         &self,
         timestamp_ms: i64,
@@ -157,8 +166,8 @@ impl PartitionLog {
         kafka_read::find_batch_by_timestamp(&self.segments, ordinal, timestamp_ms, from, up_to, &self.dir)
     }
 
-    /// The first batch that has the largest timestamp of all at or above the log start and ending at or below
-    /// `up_to`.
+    /// Returns the first batch with the largest timestamp among those that end after the log start offset and
+    /// at or below `up_to`.
     pub fn max_timestamp(&self, up_to: Offset) -> Result<Option<FoundBatch>, LogError> {
         let log_start = self.log_start();
         let in_prefix = match self.compacted.prefix() {
@@ -170,15 +179,16 @@ impl PartitionLog {
         if largest == NO_TIMESTAMP { Ok(None) } else { self.offset_for_timestamp(largest, log_start, up_to) }
     }
 
-    /// End offset of the largest epoch not above `epoch`, among applied entries; `None` if nothing is applied.
-    /// A function of the entries up to `applied` and the log start, hence the same at every replica.
+    /// Returns the end offset of the largest leader epoch that is at most `epoch`, or `None` if nothing is
+    /// applied. The result depends only on the entries up to `applied` and on the log start offset, so it is
+    /// the same on every replica.
     pub fn epoch_end_offset(&self, epoch: Term, applied: Index) -> Result<Option<EpochEnd>, LogError> {
         let applied_end = self.offset_after_index(applied)?;
         Ok(self.terms.epoch_end(epoch, applied, applied_end, self.log_start()))
     }
 
-    /// What a follower that is too far behind must install: the state just before the first entry. `None`
-    /// only if the log begins at index 1, and then nobody is too far behind.
+    /// Returns the snapshot directly before the first entry, which is sent to followers that need earlier
+    /// entries. Returns `None` only if the log begins at index 1, in which case no follower needs one.
     pub fn snapshot(&self) -> Result<Option<Snapshot>, LogError> {
         let before = self.first_index().prev();
         if before == Index::ZERO {
@@ -188,33 +198,36 @@ impl PartitionLog {
         Ok(Some(Snapshot { prefix: self.prefix_manifest(), ..stored }))
     }
 
-    /// What a restarted replica begins with, before it applies the entries that follow.
+    /// Returns the newest stored snapshot. A restarted replica loads it and then applies the entries after
+    /// it.
     pub fn newest_snapshot(&self) -> Result<Option<Snapshot>, LogError> {
         self.snapshots.newest().map(|index| snapshots::load(index, &self.dir)).transpose()
     }
 
-    /// The compacted prefix, if there is one.
+    /// Returns a description of the compacted prefix, if there is one.
     pub fn compacted(&self) -> Option<CompactedInfo> {
         self.compacted.prefix().map(Prefix::info)
     }
 
-    /// The manifest of the compacted prefix, for a member that has to fetch it; empty without one.
+    /// Returns the encoded manifest of the compacted prefix, for a replica that must fetch it. The result is
+    /// empty if there is no prefix.
     pub fn prefix_manifest(&self) -> Bytes {
         self.compacted.prefix().map_or_else(Bytes::new, |prefix| prefix.manifest.encode())
     }
 
-    /// Bytes of the compacted prefix from `position` on, at most as many as one piece has; `None` if that prefix is not
-    /// the present one any more.
+    /// Reads one chunk of the compacted prefix at `position`, for another replica. Returns `None` if the
+    /// prefix has been replaced or has no such position.
     pub fn read_prefix_chunk(&self, position: PrefixPosition) -> Result<Option<Bytes>, LogError> {
         self.compacted.read_chunk(position, &self.dir)
     }
 
-    /// Index of the first entry that is in memory, or else will be.
+    /// Returns the first index in the tail cache, or the next index to be appended if the cache is empty.
     fn first_cached_index(&self) -> Index {
         self.tail.first_index().unwrap_or(self.last_index().next())
     }
 
-    /// Header of the first entry from `position` of segment `ordinal` that fits.
+    /// Returns the first entry header that satisfies `predicate`, searching from `position` in the segment at
+    /// `ordinal`.
     fn find_header(
         &self,
         ordinal: usize,
@@ -230,7 +243,7 @@ impl PartitionLog {
         })
     }
 
-    /// Whether an index lies in `lowest..=last_index`.
+    /// Checks that `index` is within `lowest..=last_index`.
     fn check_index(&self, index: Index, lowest: Index) -> Result<(), LogError> {
         if index < lowest {
             return Err(LogError::Compacted { index, first_index: self.first_index() });

@@ -1,19 +1,53 @@
-//! Opening a log: segments are taken as their index files describe them, and what those lack is read.
+//! Crash recovery: opens a log, rebuilds its in-memory state, and truncates an incomplete last write.
 //!
-//! An index file vouches that what it describes was durable to the last byte; a job reads that later, beside the log.
-//! Without one, indexes and term table are rebuilt from the entries. The one question that
-//! matters then is what to do with bytes that are no valid entry. If anything proves that the entry that belongs
-//! there was synced once, it was promised: [`LogError::Corrupt`]. The proof is a number that the state file and
-//! every later entry carry: the index up to which the log was known to be synced when they were written.
+//! A synced entry may have been acknowledged, and a Raft quorum may depend on this copy. Recovery must
+//! therefore never drop one silently. When it finds invalid bytes, it has to distinguish two causes:
 //!
-//! Nothing says so of the entries of the last sync, and they may be all that was acknowledged. But a power cut
-//! leaves traces of its own: a file that ends too early, or a sector that reads as zeros. Only such bytes are a
-//! torn tail, and the log is cut before them; any other damage is [`LogError::Corrupt`], too. What remains is
-//! damage to the last sync that looks like a lost sector.
+//! - A *torn write* is left by a power failure before the sync completed. This replica never acknowledged the
+//!   entry, so the log is truncated before it.
+//! - Anything else is *corruption*. Opening fails with [`LogError::Corrupt`], and the replica must be
+//!   restored from its peers.
 //!
-//! A missing file is corruption too. The state file names the first entry and the [last segment](crate::last_segment),
-//! and only a compacted prefix explains a log start offset below the first entry. Leftovers are removed only after the
-//! log has proved complete, because the files of a corrupt log may be the last copy of its records.
+//! # Steps
+//! 1. Read the state file, the snapshot before the first entry, and the compacted prefix.
+//! 2. Scan the segments in order, verifying CRCs and rebuilding the sparse indexes and the term table. Bytes
+//!    that a valid index file describes are skipped, and a background job verifies them later.
+//! 3. At the first invalid entry, truncate the log or fail, by the rule below.
+//! 4. Check that the log reaches the highest index that is known to have been synced.
+//! 5. Remove leftover files. This happens only now, because the files of a corrupt log may be the last copy
+//!    of its records.
+//! 6. Sync the recovered entries, if fsync is enabled; see [`sync_recovered`](super::sync_recovered).
+//!
+//! # Torn write or corruption
+//! The log is truncated only if both of these conditions hold.
+//!
+//! First, nothing on disk shows that the entry was synced. The state file and every entry header store
+//! `synced_through`, the last index that was known to be synced when they were written. Recovery also
+//! searches the bytes after the invalid entry for such headers. Index files and the [last-segment
+//! record](crate::last_segment) are further evidence, because they are written only after the entries that
+//! they refer to are durable.
+//!
+//! Second, a power failure can explain the bytes: the file ends early, a sector reads as zeros, or a segment
+//! is empty or missing; see [`torn_write`]. This condition protects the entries of the most recent sync,
+//! which may be acknowledged although no later write has recorded that sync yet.
+//!
+//! # Example
+//! A replica syncs entries 1 to 5. It then appends entries 6 to 8, whose headers have `synced_through = 5`,
+//! and loses power before the next sync.
+//!
+//! | found at restart | result | reason |
+//! |---|---|---|
+//! | the file ends inside entry 7 | truncated after entry 6 | both conditions hold |
+//! | entry 3 has a zeroed sector | `Corrupt` | the header of entry 6 shows that entry 3 was synced |
+//! | entry 7 has a flipped bit | `Corrupt` | a torn write does not flip bits |
+//!
+//! One case cannot be detected. If entries 6 to 8 were synced, nothing recorded that sync, and the disk later
+//! zeroes one of their sectors or shortens the file, recovery mistakes that for a torn write.
+//!
+//! # Missing files
+//! A missing file with synced data is corruption too. The state file identifies the first entry and the last
+//! segment, and the segments between them must be contiguous. Offsets between the log start offset and the
+//! first entry must be in the compacted prefix, whose manifest lists its files.
 
 use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};
@@ -51,19 +85,21 @@ use crate::terms::TermTable;
 use crate::{Index, Term};
 
 impl PartitionLog {
-    /// Opens the log in directory `dir`, recovering what is there. Nothing is created before the first write.
+    /// Opens and recovers the log in `dir`. If there is none, returns an empty log, which creates its files
+    /// at the first write. A torn write at the end of the log is truncated.
     ///
-    /// The log may be [dirty](Self::dirty) then: what it says was read, and a power cut may still take the vote in it
-    /// back.
+    /// The log may be [dirty](Self::is_dirty) afterwards, because the recovered vote may not be durable yet.
+    /// The caller must sync before it acts on that vote.
     ///
-    /// A torn tail that was never synced is cut. [`LogError::Corrupt`] if bytes that were synced are damaged
-    /// or missing: then the log must be fetched from the peers.
+    /// # Errors
+    /// [`LogError::Corrupt`] if synced data is corrupt or missing. The replica must then be restored from its
+    /// peers.
     pub fn open(disk: Arc<dyn Disk>, dir: &str, config: Arc<LogConfig>) -> Result<PartitionLog, LogError> {
         recover(disk, dir, config, false)
     }
 
-    /// Opens a log that is [registered](crate::ReplicaRegistry::add). As [`open`](Self::open), but a missing directory
-    /// or state file is [`LogError::Corrupt`].
+    /// Opens a log that is [registered](crate::ReplicaRegistry::add). Unlike [`open`](Self::open), it reports
+    /// a missing directory or state file as [`LogError::Corrupt`].
     pub fn open_existing(
         disk: Arc<dyn Disk>,
         dir: &str,
@@ -73,12 +109,12 @@ impl PartitionLog {
     }
 }
 
-/// Where the entries end that can be used, and why.
+/// The location of the first invalid data that the scan found, and why it is invalid.
 struct InvalidData {
     ordinal: usize,
     position: u64,
     reason: &'static str,
-    /// Whether a power cut before the sync may have left this.
+    /// Whether a power failure before the sync could have caused it.
     may_be_torn: bool,
 }
 
@@ -119,7 +155,8 @@ fn recover(
     }
     recovery.check_complete()?;
     if names.segments.iter().any(|(generation, first_index)| !state.has_segment(*generation, *first_index)) {
-        // The state that does without them may be in the page cache alone.
+        // Sync the state before removing the segments that it excludes, because it may exist only in the page
+        // cache.
         state_file.write(&state)?;
         state_file.prepare_sync().map_or(Ok(()), |file| file.sync())?;
     }
@@ -135,8 +172,8 @@ pub(super) struct IntactRun {
     pub(super) offsets: Range<Offset>,
 }
 
-/// Reads the log that `state` describes up to its first missing or invalid entry. With `cut`, removes all that follows,
-/// whether it was synced or not.
+/// Scans the log that `state` describes, up to its first missing or invalid entry. With `truncate`, also
+/// removes everything from there on, even if it was synced.
 pub(super) fn scan_intact_run(
     disk: &Arc<dyn Disk>,
     dir: &str,
@@ -160,9 +197,9 @@ struct Recovery {
     config: Arc<LogConfig>,
     state: LogState,
     first_offset: Offset,
-    /// Segment files to scan, by first index; shrinks when damage is cut.
+    /// The first index of each segment file to scan, ascending. Truncation removes elements.
     files: Vec<Index>,
-    /// Those of them that have an index file.
+    /// The first indexes of the segments that have an index file.
     indexed: BTreeSet<Index>,
     segments: Vec<Segment>,
     prefix: Option<Box<Prefix>>,
@@ -170,15 +207,15 @@ struct Recovery {
     next_index: Index,
     end_offset: Offset,
     last_term: Term,
-    /// Largest index that anything on disk says was synced.
+    /// The highest index that anything on disk shows to have been synced.
     known_synced: Index,
-    /// First entry that a sync which failed may have left in the page cache and not on the disk.
+    /// The first entry that a failed fsync may have left in the page cache only.
     rewrite_from: Index,
     report: RecoveryReport,
 }
 
 impl Recovery {
-    /// Sets out from the entry before the log.
+    /// Initializes the scan from the snapshot before the first entry, if the log does not begin at index 1.
     fn new(
         disk: Arc<dyn Disk>,
         dir: &str,
@@ -218,8 +255,8 @@ impl Recovery {
         })
     }
 
-    /// Reads the compacted prefix back. Its manifest got its name when all of it was durable, so anything that is wrong
-    /// with it is damage.
+    /// Loads the compacted prefix. Its manifest was published only after all its files were durable, so any
+    /// defect is corruption and never a torn write.
     fn load_prefix(&mut self, names: &DirListing) -> Result<(), LogError> {
         if !names.has_manifest {
             return Ok(());
@@ -238,8 +275,8 @@ impl Recovery {
         Ok(())
     }
 
-    /// The log start offset and the first index are written together, so the records between them must be in the
-    /// compacted prefix.
+    /// Checks that the compacted prefix covers any offsets between the log start offset and the first entry.
+    /// The state file stores both positions atomically, so a crash cannot explain a gap.
     fn check_start(&self) -> Result<(), LogError> {
         let (log_start, first_offset) = (self.state.log_start, self.first_offset);
         let compacted_to = self.prefix.as_ref().map_or(Offset::ZERO, |prefix| prefix.manifest.up_to);
@@ -252,7 +289,7 @@ impl Recovery {
         Err(LogError::corrupt(format!("{}/{MANIFEST_FILE}", self.dir), 0, reason))
     }
 
-    /// Lists the segments that count, and their index files.
+    /// Selects the segments and index files that belong to the log according to the state file.
     fn list_segments(&mut self, names: &DirListing) {
         let state = self.state;
         let first_index_if_current = |(generation, first_index): &(u64, Index)| {
@@ -260,12 +297,13 @@ impl Recovery {
         };
         self.files = names.segments.iter().filter_map(first_index_if_current).collect();
         self.indexed = names.index_files.iter().filter_map(first_index_if_current).collect();
-        // An index file is created after its segment is synced, and is removed before it.
+        // An index file is created after its segment is synced and is removed before it. An index file
+        // without its segment therefore shows that synced entries are missing.
         let without_segment = self.indexed.iter().rfind(|index| self.files.binary_search(index).is_err());
         self.known_synced = self.known_synced.max(without_segment.copied().unwrap_or(Index::ZERO));
     }
 
-    /// Repeats removals that a crash may have undone.
+    /// Removes temporary files, and obsolete files whose removal a crash prevented or undid.
     fn remove_leftovers(&mut self, names: &DirListing) -> Result<(), LogError> {
         for (generation, first_index) in &names.segments {
             if !self.state.has_segment(*generation, *first_index) {
@@ -284,12 +322,14 @@ impl Recovery {
         current.extend(current.iter().map(|name| compaction::index_file_name(name)).collect::<Vec<_>>());
         let obsolete: Vec<&String> = names.compacted.iter().filter(|name| !current.contains(name)).collect();
         if !obsolete.is_empty() {
-            // They may be those of the manifest that a power cut would bring back.
+            // Make the current manifest durable first. A power failure could otherwise restore an older
+            // manifest that needs these files.
             self.disk.sync_dir(&self.dir)?;
         }
         for name in obsolete.into_iter().chain(&names.temporary) {
             match self.disk.remove(&self.dir, name) {
-                // The last job of a log that was closed has given it its name.
+                // A job that outlived the previous instance of this log has renamed the file since the
+                // listing.
                 Err(DiskError::NotFound { .. }) => {}
                 removed => removed?,
             }
@@ -298,8 +338,9 @@ impl Recovery {
         Ok(())
     }
 
-    /// Takes a segment as its index file describes it: all of it, or its beginning. `None` if there is no index file,
-    /// or it is not this segment's: then the segment has to be read.
+    /// Loads a segment's metadata from its index file, which may describe only the beginning of the segment.
+    /// Returns `None` if the whole segment must be scanned, because the index file is missing or invalid. An
+    /// invalid one is removed.
     fn load_indexed_segment(
         &mut self,
         first_index: Index,
@@ -351,7 +392,7 @@ impl Recovery {
         }
     }
 
-    /// Reads all segments up to the first damage.
+    /// Scans the segments in order and stops at the first invalid data.
     fn scan(&mut self) -> Result<Option<InvalidData>, LogError> {
         for ordinal in 0..self.files.len() {
             if let Some(invalid) = self.scan_segment(ordinal)? {
@@ -361,7 +402,7 @@ impl Recovery {
         Ok(None)
     }
 
-    /// Reads one segment, up to the first damage.
+    /// Scans one segment and stops at the first invalid data.
     fn scan_segment(&mut self, ordinal: usize) -> Result<Option<InvalidData>, LogError> {
         let first_index = self.files[ordinal];
         let invalid_at =
@@ -406,7 +447,8 @@ impl Recovery {
                     self.end_offset = segment.end_offset;
                     self.last_term = header.term;
                     self.known_synced = self.known_synced.max(header.synced_through);
-                    // What was written without fsync was never taken for clean by a failed one.
+                    // An entry that was written without fsync was not part of a failed fsync, so it needs no
+                    // rewrite.
                     let skip_through =
                         if header.written_with_fsync { header.synced_through } else { header.index };
                     self.rewrite_from = self.rewrite_from.max(skip_through.next());
@@ -433,7 +475,8 @@ impl Recovery {
         Ok(invalid)
     }
 
-    /// The next entry, if it is whole and follows the one before.
+    /// Reads the entry at `position`, verifies its CRCs and checks that it continues the log. Returns `None`
+    /// at the end of the file.
     fn scan_entry(
         &self,
         reader: &mut SegmentReader,
@@ -458,7 +501,8 @@ impl Recovery {
         }
     }
 
-    /// Cuts the log before the damage, unless the entry that belongs there may have been synced once.
+    /// Truncates the log before the invalid data if that is a torn write, and returns [`LogError::Corrupt`]
+    /// otherwise. The module documentation describes the rule.
     fn truncate_if_torn(&mut self, invalid: InvalidData) -> Result<(), LogError> {
         let InvalidData { ordinal, position, reason, may_be_torn } = invalid;
         for at in ordinal..self.files.len() {
@@ -484,7 +528,8 @@ impl Recovery {
         Err(LogError::corrupt(self.path(self.files[ordinal]), position, reason))
     }
 
-    /// The largest synced index that any entry header says, in the rest of a file that may hold anything.
+    /// Returns the highest `synced_through` in the valid entry headers from byte `from` of a segment file,
+    /// whose other bytes may be arbitrary.
     fn find_synced_index(&self, first_index: Index, from: u64) -> Result<Index, LogError> {
         let file = self.open_file(first_index)?;
         let mut synced_through = Index::ZERO;
@@ -497,7 +542,8 @@ impl Recovery {
         Ok(synced_through)
     }
 
-    /// Removes the segments behind the damage, newest first, then cuts the damaged one.
+    /// Truncates the log at `position` of the segment at `ordinal`. Later segments are removed first, newest
+    /// first, and so is this segment if it keeps no entry.
     fn truncate_at(&mut self, ordinal: usize, position: u64) -> Result<(), LogError> {
         let keeps_entries = self.segments.get(ordinal).is_some_and(|s| s.next_index > s.first_index);
         let kept = ordinal + usize::from(keeps_entries);
@@ -520,7 +566,8 @@ impl Recovery {
         Ok(())
     }
 
-    /// A log that ends cleanly may still have lost its end.
+    /// Checks that the log reaches the highest synced index. A log without invalid bytes may still have lost
+    /// whole entries or segments at its end.
     fn check_complete(&self) -> Result<(), LogError> {
         let last = self.next_index.prev();
         if self.known_synced > last {
@@ -531,7 +578,7 @@ impl Recovery {
         Ok(())
     }
 
-    /// The snapshots that agree with the log; the others are removed.
+    /// Returns the snapshots that are valid and match the log's entries, and removes the others.
     fn load_snapshots(&mut self, indexes: &[Index]) -> Result<Vec<SnapshotMetadata>, LogError> {
         let mut valid_snapshots = Vec::new();
         let before = self.state.first_index.prev();
@@ -552,7 +599,8 @@ impl Recovery {
         Ok(valid_snapshots)
     }
 
-    /// Makes durable what was read, since Raft counts everything in the log as persisted from now on.
+    /// Builds the log from the recovered state. With fsync it also syncs the entries, because Raft treats all
+    /// of them as persisted from now on.
     fn finish(
         mut self,
         state_file: StateFile,
@@ -568,7 +616,8 @@ impl Recovery {
             hard.commit = last;
         }
         if self.last_term > hard.term {
-            // Entries of that term survived and the term itself did not, so neither was synced, nor was a vote.
+            // Entries of this term survived, but the hard state with this term did not. Its sync therefore
+            // never completed, and no vote in this term was sent.
             hard.term = self.last_term;
             hard.vote = 0;
         }
@@ -603,8 +652,9 @@ impl Recovery {
             recovery: self.report,
         };
         if log.log_start() < stored_log_start {
-            // The records up to there were lost without fsync. New ones will take their offsets, and the next opening
-            // must not take those for deleted.
+            // Without fsync, a crash can lose records below the stored log start offset. New records will
+            // reuse their offsets, so the lower value is stored to keep the next recovery from treating them
+            // as deleted.
             log.write_state(log.state.get())?;
         }
         if log.config.fsync && !is_new {

@@ -1,20 +1,20 @@
 //! What recovery reports about a log that it has opened.
 
-/// What opening a log had to repair.
+/// What recovery skipped and repaired when it opened a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RecoveryReport {
-    /// Bytes of a torn tail, never synced, that were cut.
+    /// Number of bytes that were truncated because of a torn write.
     pub truncated_bytes: u64,
-    /// Files of earlier states, removals that a crash had prevented, that were removed.
+    /// Number of obsolete or temporary files that were removed.
     pub leftover_files: u32,
-    /// Closed segments that were not read, since an index file describes them.
+    /// Number of segments that were not scanned, or only in part, because an index file describes them.
     pub skipped_segments: u32,
-    /// Index files that were damaged or described something else: their segments were read.
+    /// Number of index files that were corrupt or did not match their segment, which was scanned instead.
     pub rejected_index_files: u32,
 }
 
 impl RecoveryReport {
-    /// Whether files were changed.
+    /// Whether recovery truncated the log or removed leftover files.
     pub(super) fn has_repaired(&self) -> bool {
         self.truncated_bytes > 0 || self.leftover_files > 0
     }

@@ -1,7 +1,7 @@
-//! Log start and the dropping of old segments.
+//! Retention: advances the log start offset and drops the segments below it.
 //!
-//! The log proposes a new log start, Raft replicates it, and only then segments below it are dropped, each
-//! replica at its own pace: what is readable is the same everywhere.
+//! The leader proposes a new log start offset, and Raft replicates it. Each replica then drops its segments
+//! at its own pace, so the readable range is the same on all replicas even if their files differ.
 
 use chronik_wire::types::Offset;
 
@@ -13,20 +13,23 @@ use crate::segment::Segment;
 use crate::state::LogState;
 
 impl PartitionLog {
-    /// Moves the log start, which never goes back. Call it when the replicated entry that says so is applied.
+    /// Advances the log start offset, at most to the log end offset. A lower value is ignored. Call it when
+    /// the Raft entry with the new offset is applied.
     pub fn set_log_start(&mut self, offset: Offset) -> Result<(), LogError> {
         let offset = offset.min(self.log_end());
         if offset <= self.log_start() {
             return Ok(());
         }
-        // Not synced: a replay after a crash applies the entry again.
+        // No sync is needed, because the entry is applied again after a crash.
         self.write_state(LogState { log_start: offset, ..self.state.get() })
     }
 
-    /// A new log start to propose: the end of the newest segment, up to `up_to`, whose batches are all older
-    /// than `retention_ms`, or without which the log still holds `retention_bytes`. `None` for "keep all".
+    /// Returns a new log start offset to propose, or `None` if nothing can be deleted. It is the end of the
+    /// longest run of oldest segments that end at or below `up_to` and can be deleted. A segment can be
+    /// deleted if all its batches are older than `retention_ms`, or if the log still has `retention_bytes`
+    /// without it.
     ///
-    /// The active segment counts by age, too, so that an idle partition empties in time.
+    /// The active segment can expire too, so an idle partition eventually becomes empty.
     pub fn retention_candidate(
         &self,
         now_ms: i64,
@@ -54,7 +57,8 @@ impl PartitionLog {
         (candidate > log_start).then_some(candidate)
     }
 
-    /// What holds the records behind the log start, oldest first: files of the compacted prefix, then segments.
+    /// Returns the files that hold records at or above the log start offset, oldest first: those of the
+    /// compacted prefix, then the segments.
     fn readable_segments(&self) -> impl Iterator<Item = &Segment> {
         let (log_start, compacted_end) = (self.log_start(), self.compacted.end());
         let files = self.compacted.prefix().into_iter().flat_map(|prefix| prefix.segments_from(0));
@@ -63,12 +67,14 @@ impl PartitionLog {
         files.chain(segments).filter(move |segment| segment.end_offset > log_start)
     }
 
-    /// Drops the segments whose offsets all lie below the log start or are compacted, as far as the snapshot at their
-    /// end is there; returns how many went. [A job](Self::begin_snapshot_job) removes their files. Files of the
-    /// compacted prefix below the log start go at once.
+    /// Drops the oldest segments that are entirely below the log start offset or covered by the compacted
+    /// prefix, up to the last one that has a stored snapshot at its end. Returns the number of dropped
+    /// segments, whose files [a job](Self::begin_snapshot_job) removes later. Compacted files below the log
+    /// start offset are removed immediately.
     ///
-    /// If the active segment is such a one it is closed, so that
-    /// [`next_snapshot_boundary`](Self::next_snapshot_boundary) asks for the snapshot that lets it go.
+    /// If the active segment is no longer needed either, it is closed, so that
+    /// [`next_snapshot_boundary`](Self::next_snapshot_boundary) requests the snapshot that allows dropping
+    /// it.
     pub fn drop_segments_below_log_start(&mut self) -> Result<usize, LogError> {
         self.dir.check_writable()?;
         let not_needed_below = self.log_start().max(self.compacted.end());
@@ -80,7 +86,7 @@ impl PartitionLog {
             self.segments.close_active();
         }
         let closed = self.segments.closed();
-        // A power cut may still take back a prefix that is not synced.
+        // A power failure can still revert an unsynced prefix, so the segments that it covers must stay.
         let compacted_end =
             if self.compacted.unsynced_prefix().is_some() { Offset::ZERO } else { self.compacted.end() };
         let below =
@@ -93,18 +99,19 @@ impl PartitionLog {
         };
 
         let (count, last_dropped) = (ordinal + 1, closed[ordinal].last_index());
-        // A job makes this durable before it removes a file; whatever removal a crash prevents, recovery repeats.
+        // The job syncs this state before it removes a file. Recovery completes any removal that a crash
+        // interrupts.
         self.write_state(LogState { first_index: last_dropped.next(), ..self.state.get() })?;
         self.terms.drop_before(last_dropped, self.log_start());
         self.leftovers.add(self.segments.drop_oldest(count));
         self.leftovers.add(self.snapshots.remove_before(last_dropped));
-        // Entries of dropped segments must not be answered from memory.
+        // Entries of dropped segments must not be served from the cache.
         self.tail.drop_before(last_dropped.next());
         self.drop_compacted_files()?;
         Ok(count)
     }
 
-    /// The log start is made durable before what lies below it goes.
+    /// Removes the compacted files below the log start offset, after making that offset durable.
     fn drop_compacted_files(&mut self) -> Result<(), LogError> {
         let log_start = self.log_start();
         if self.compacted.has_files_below(log_start) {

@@ -1,9 +1,9 @@
-//! Makes a corrupt log usable again by discarding what cannot be read. This loses records, and possibly a vote, so it
-//! runs only at the operator's request.
+//! Makes a corrupt log usable again by discarding what cannot be read. This loses records, and possibly a
+//! vote, so it runs only at the operator's request.
 //!
-//! The log keeps one run of consecutive entries. A run begins at index 1 or after a snapshot. The newest run is kept,
-//! because its snapshot has the most recent state and because no offset is assigned twice if it reaches the end.
-//! Every step can be repeated after a crash.
+//! The log keeps one run of consecutive entries. A run begins at index 1 or after a snapshot. The newest run
+//! is kept, because its snapshot has the most recent state, and because no offset is assigned twice if that
+//! run reaches the old log end. Every step can be repeated after a crash.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ impl Salvage {
     /// The disk fails.
     pub fn plan(disk: &Arc<dyn Disk>, dir: &str) -> Result<Salvage, LogError> {
         let names = DirListing::read(&**disk, dir)?;
-        // An index file would let the scan pass over corrupt entries.
+        // An index file would make the scan skip corrupt entries.
         let segment_index_files =
             names.index_files.iter().map(|(generation, at)| index_file::file_name(*generation, *at));
         let prefix_index_files = names.compacted.iter().filter(|name| name.ends_with(".index")).cloned();
@@ -71,12 +71,12 @@ impl Salvage {
         Ok(Salvage { disk: Arc::clone(disk), dir: dir.to_owned(), state, run, drops_prefix })
     }
 
-    /// The offsets that the log keeps.
+    /// Returns the offsets that the log will keep.
     pub fn offsets(&self) -> Range<Offset> {
         self.state.log_start..self.run.offsets.end
     }
 
-    /// Discards the rest, durably.
+    /// Durably discards everything outside the kept range.
     ///
     /// # Errors
     /// The disk fails or is full.
@@ -90,7 +90,7 @@ impl Salvage {
     }
 }
 
-/// The offset at which the compacted prefix ends; `None` if one of its files is missing or corrupt.
+/// Returns the end offset of the compacted prefix, or `None` if one of its files is missing or corrupt.
 fn prefix_end(disk: &Arc<dyn Disk>, dir: &str) -> Result<Option<Offset>, LogError> {
     let interval = LogConfig::default().index_interval_bytes;
     let prefix =

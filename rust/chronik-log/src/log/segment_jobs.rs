@@ -1,5 +1,9 @@
-//! Segments get index files, also the active one, and what opening the log passed over is checked; both by jobs that
-//! run elsewhere.
+//! Schedules the background jobs that write index files and that verify the data that recovery skipped.
+//!
+//! An index file may describe only durable bytes. With fsync, a closed segment is indexed as soon as it is
+//! synced. Without fsync, the job must sync the segment itself, so it waits until the segment has *settled*;
+//! see [`PartitionLog::set_settled_through`]. The active segment is also indexed from time to time, which
+//! limits how much recovery must scan.
 
 use std::sync::Arc;
 
@@ -18,8 +22,10 @@ use crate::segment_header::{SegmentHeader, SegmentId};
 use crate::segment_job::{SegmentJob, SegmentJobReport, SegmentOutcome, SegmentWork, temporary_name};
 
 impl PartitionLog {
-    /// What is to be done about a closed segment, the oldest first, or about the compacted prefix; `None` if there is
-    /// nothing. The log goes on meanwhile.
+    /// Returns the next segment job, or `None` if there is no work. The log stays usable while the job runs.
+    ///
+    /// The priorities are: index the oldest unindexed closed segment, index the active segment, verify a
+    /// segment, and verify a file of the compacted prefix.
     pub fn begin_segment_job(&self) -> Option<SegmentJob> {
         if self.dir.is_poisoned() {
             return None;
@@ -52,7 +58,8 @@ impl PartitionLog {
         })
     }
 
-    /// Whether the active segment shall have an index file, or a newer one.
+    /// Whether the active segment has grown enough to need a first or a newer index file, and can be indexed
+    /// now.
     fn should_index_active_segment(&self) -> bool {
         let Some(segment) = self.segments.active() else { return false };
         let is_settled = segment.last_index() <= self.settled_through;
@@ -65,7 +72,7 @@ impl PartitionLog {
             && (is_settled || grown > segment.indexed_bytes / ACTIVE_GROWTH_DIVISOR)
     }
 
-    /// How many closed segments may get an index file.
+    /// Returns how many of the oldest closed segments are ready for an index file.
     fn count_indexable_segments(&self) -> usize {
         let closed = self.segments.closed();
         if self.config.fsync {
@@ -103,7 +110,8 @@ impl PartitionLog {
         }
     }
 
-    /// Whether [`begin_segment_job`](Self::begin_segment_job) may bring one.
+    /// Whether [`begin_segment_job`](Self::begin_segment_job) might return a job. This is a cheap check with
+    /// false positives.
     pub fn may_need_segment_job(&self) -> bool {
         !self.segments.closed().is_empty()
             || self.compacted.prefix().is_some()
@@ -111,10 +119,10 @@ impl PartitionLog {
             || self.should_index_active_segment()
     }
 
-    /// A read met damage in `file`: if that is a segment or of the compacted prefix, a job shall read it. Whether it is
-    /// one.
+    /// Marks `file` for verification by a segment job, after a read found corruption in it. Returns false if
+    /// the file is neither a segment nor part of the compacted prefix.
     pub fn schedule_verification(&mut self, file: &str) -> bool {
-        // The disk names a missing file by its whole path.
+        // Errors contain the path, not only the file name.
         let name = file.rsplit('/').next();
         if let Some(id) = name.and_then(compaction::parse_segment_id) {
             return self.compacted.set_unverified(id, true);
@@ -124,7 +132,10 @@ impl PartitionLog {
         ordinal.map(|ordinal| segments.set_unverified(ordinal, true)).is_some()
     }
 
-    /// Takes note of what a job did. [`LogError::Corrupt`] if it found damage.
+    /// Applies the result of a segment job.
+    ///
+    /// # Errors
+    /// The job's error, which is [`LogError::Corrupt`] if it found corruption.
     pub fn finish_segment_job(&mut self, report: SegmentJobReport) -> Result<(), LogError> {
         self.dir.check_writable()?;
         if self.compacted.set_unverified(report.id, report.result.is_err()) {
@@ -139,7 +150,7 @@ impl PartitionLog {
         let is_current =
             (generation, report.truncations) == (self.segments.generation(), self.segments.truncations());
         let Some(ordinal) = found.ok().filter(|_| is_current) else {
-            // The log went another way meanwhile.
+            // The segment was dropped, or the log was truncated or replaced, while the job ran.
             return self.dir.remove_if_exists(&temporary);
         };
         match report.result? {
@@ -152,14 +163,17 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Says that what lies behind `index` was written a moment ago; the caller moves it on as time passes. In a log
-    /// that does not sync, segments rest until then: an index file needs a segment that is on the disk, and to sync one
-    /// that was just written holds up whoever writes to the same file system.
+    /// Marks the entries up to `index` as settled: written so long ago that the operating system has probably
+    /// flushed them. The caller advances `index` as time passes.
+    ///
+    /// Without fsync, indexing a segment is postponed until it has settled, because the job must sync it, and
+    /// syncing fresh data stalls other writers on the same file system. With fsync, settling only lets the
+    /// active segment be re-indexed after less growth.
     pub fn set_settled_through(&mut self, index: Index) {
         self.settled_through = index;
     }
 
-    /// Removes all index files: the next opening reads everything.
+    /// Removes all index files, so that the next recovery scans and verifies every entry.
     pub fn remove_index_files(&mut self) -> Result<(), LogError> {
         self.compacted.remove_index_files(&mut self.dir)?;
         self.segments.remove_index_files(&mut self.dir)
@@ -174,7 +188,7 @@ mod tests {
 
     const LAST: u64 = 60;
 
-    /// Does all that is to be done; the first error.
+    /// Runs segment jobs until none is left or one fails.
     fn run_segment_jobs(log: &mut PartitionLog) -> Result<(), LogError> {
         while let Some(mut job) = log.begin_segment_job() {
             let report = std::iter::from_fn(|| Some(job.step(100))).flatten().next().unwrap();
@@ -260,7 +274,7 @@ mod tests {
         assert!(log.segments.all()[0].indexed_bytes > indexed_bytes && !log.segments.all()[0].unverified);
         assert_log_contents(&open(), 300, 1);
 
-        // What replaces entries that an index file describes is read.
+        // Replacing indexed entries invalidates the index file, so the segment is scanned.
         let mut log = open();
         log.append(&entries(150..=310, 2)).unwrap();
         log.sync_now().unwrap();
@@ -367,7 +381,7 @@ mod tests {
             (name, file.read_at(0, file.len() as usize, file.len() as usize).unwrap())
         });
         let stale: Vec<_> = stale.collect();
-        // A new leader replaces the entries by others that take the same room.
+        // A new leader replaces the entries with others of the same size.
         log.append(&entries(2..=LAST, 4)).unwrap();
         log.sync_now().unwrap();
         drop(log);
@@ -392,7 +406,7 @@ mod tests {
         assert_log_contents(&log, LAST, 4);
     }
 
-    /// With its bug planted the scenario fails.
+    /// Checks that the scenario fails when its mutant (injected bug) is enabled.
     #[cfg(feature = "mutants")]
     #[test]
     fn the_scenarios_above_kill_their_bugs() {

@@ -1,4 +1,4 @@
-//! Snapshots are stored, and the files of dropped segments removed, by a job that runs elsewhere.
+//! Schedules the background job that writes snapshots and removes the files of dropped segments.
 
 use std::sync::Arc;
 
@@ -10,10 +10,12 @@ use crate::snapshot::{Snapshot, SnapshotMetadata};
 use crate::snapshot_job::{SnapshotJob, SnapshotJobReport, SyncBeforeRemoval};
 
 impl PartitionLog {
-    /// The last index of the first closed segment, at or above `applied`, that has no snapshot yet.
+    /// Returns the first segment boundary at or above `applied` that has no snapshot yet. A boundary is the
+    /// last index of a closed segment.
     ///
-    /// Ask after every append and stop applying there: the state as of that index exists only until the next
-    /// entry is applied. Missing one costs disk space, since its segment is dropped only with a later one.
+    /// Call it after every append, and pause applying at the returned index to take the snapshot, because
+    /// that state exists only until the next entry is applied. A missed boundary only costs disk space: its
+    /// segment is dropped together with a later one.
     pub fn next_snapshot_boundary(&self, applied: Index) -> Option<Index> {
         let closed = self.segments.closed();
         let from = closed.partition_point(|segment| segment.last_index() < applied);
@@ -23,11 +25,11 @@ impl PartitionLog {
             .find(|index| !self.snapshots.is_stored_or_pending(*index))
     }
 
-    /// Has [a job](Self::begin_snapshot_job) store the replica's state as of an index of this log. Older snapshots that
-    /// are neither at a boundary nor needed go then.
+    /// Queues a snapshot for [a job](Self::begin_snapshot_job) to write. Once it is stored, older snapshots
+    /// are removed, unless they are at a segment boundary or directly precede the first entry.
     ///
     /// # Panics
-    /// If the snapshot contradicts the log.
+    /// If the snapshot's term or offset does not match the log, or the snapshot is too large.
     pub fn save_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), LogError> {
         self.dir.check_writable()?;
         if self.snapshots.is_stored_or_pending(snapshot.index) {
@@ -39,7 +41,7 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Whether [`begin_snapshot_job`](Self::begin_snapshot_job) brings one.
+    /// Whether [`begin_snapshot_job`](Self::begin_snapshot_job) would return a job.
     pub fn needs_snapshot_job(&self) -> bool {
         let is_done = self.leftovers.is_empty()
             && self.snapshots.pending().is_empty()
@@ -47,8 +49,8 @@ impl PartitionLog {
         !is_done && !self.dir.is_poisoned()
     }
 
-    /// The job that removes the files of dropped segments and of a replaced prefix, and stores the snapshots that were
-    /// saved; `None` if there is nothing to do. One at a time; the log goes on meanwhile.
+    /// Returns a job that removes leftover files and writes the pending snapshots, or `None` if there is no
+    /// work. Only one such job may run at a time. The log stays usable while it runs.
     pub fn begin_snapshot_job(&mut self) -> Option<SnapshotJob> {
         if !self.needs_snapshot_job() {
             return None;
@@ -68,8 +70,9 @@ impl PartitionLog {
         })
     }
 
-    /// Takes note of what a job did, and drops the segments that waited for its snapshots. After an error that
-    /// [passes](LogError::is_passing) the next job goes on; any other poisons the log.
+    /// Applies the result of a snapshot job, and drops the segments that were waiting for its snapshots.
+    /// After a [transient](LogError::is_transient) error, the next job resumes the work. Any other error
+    /// poisons the log.
     pub fn finish_snapshot_job(&mut self, report: SnapshotJobReport) -> Result<(), LogError> {
         let SnapshotJobReport { synced_prefix, leftovers, stored, result } = report;
         self.dir.check_writable()?;
@@ -78,7 +81,7 @@ impl PartitionLog {
         stored.into_iter().for_each(|metadata| self.on_snapshot_stored(metadata));
         match self.dir.poison_unless_transient(result) {
             Ok(()) => self.drop_segments_below_log_start().map(drop),
-            // What the next job removes may give a full disk the room that it lacked.
+            // Segments were dropped, so the next job may free the disk space that this one lacked.
             Err(error)
                 if error.is_transient()
                     && !self.dir.is_poisoned()
@@ -90,7 +93,7 @@ impl PartitionLog {
         }
     }
 
-    /// Runs these jobs at once, until none is wanted.
+    /// Runs snapshot jobs on the calling thread until there is no more work.
     pub fn run_snapshot_jobs(&mut self) -> Result<(), LogError> {
         while let Some(mut job) = self.begin_snapshot_job() {
             let report = loop {
@@ -103,11 +106,12 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Takes note of a snapshot that a job has stored.
+    /// Records a snapshot that a job has stored, and drops the snapshot that it supersedes.
     pub(super) fn on_snapshot_stored(&mut self, stored: SnapshotMetadata) {
         let newest = self.snapshots.newest();
         if self.snapshots.mark_stored(stored) {
-            // Any other was looked at when it ceased to be the newest.
+            // Only these two can have become superseded. Each older one was checked when it stopped being the
+            // newest.
             newest
                 .into_iter()
                 .chain([stored.index])
@@ -115,7 +119,8 @@ impl PartitionLog {
         }
     }
 
-    /// Keeps the newest snapshot, the one before the first entry, and those at boundaries.
+    /// Queues a snapshot for removal, unless it is the newest, directly precedes the first entry, or is at a
+    /// segment boundary.
     fn drop_snapshot_if_superseded(&mut self, index: Index) {
         let before = self.first_index().prev();
         if Some(index) != self.snapshots.newest() && index != before && !self.segments.is_boundary(index) {
@@ -149,7 +154,7 @@ mod tests {
         disk.list(DIR).unwrap()
     }
 
-    /// Three segments are dropped, and their files wait for a job.
+    /// Returns a log with three dropped segments whose files have not been removed yet.
     fn log_with_dropped_segments(disk: &MemDisk) -> PartitionLog {
         let mut log = filled_log(disk, LAST);
         let third = log.segments()[2];
@@ -247,7 +252,7 @@ mod tests {
         assert_eq!((log.first_index(), files(&disk).len()), (Index(401), 2), "state file and one snapshot");
     }
 
-    /// With its bug planted the scenario fails.
+    /// Checks that the scenario fails when its mutant (injected bug) is enabled.
     #[cfg(feature = "mutants")]
     #[test]
     fn the_scenarios_above_kill_their_bugs() {

@@ -1,4 +1,5 @@
-//! Snapshots of the replica's state, of which the log keeps those at segment boundaries.
+//! Tracks the snapshots of a log. The log keeps the newest one, the one before its first entry, and those at
+//! segment boundaries.
 
 use super::dir::LogDir;
 use crate::Index;
@@ -6,12 +7,12 @@ use crate::error::LogError;
 use crate::limits::PENDING_SNAPSHOTS_MAX;
 use crate::snapshot::{self, Snapshot, SnapshotMetadata, SnapshotWriter};
 
-/// Which snapshots are on the disk, and which wait for a job to store them.
+/// The snapshots that are stored on disk, and those that wait for a job to write them.
 #[derive(Debug)]
 pub(super) struct Snapshots {
-    /// Ascending.
+    /// The stored snapshots, by ascending index.
     stored: Vec<SnapshotMetadata>,
-    /// In the order in which they were taken.
+    /// The snapshots that are not written yet, in the order in which they were taken.
     pending: Vec<Snapshot>,
 }
 
@@ -20,12 +21,10 @@ impl Snapshots {
         Snapshots { stored, pending: Vec::new() }
     }
 
-    /// Whether that one is on the disk.
     pub(super) fn is_stored(&self, index: Index) -> bool {
         self.stored.binary_search_by_key(&index, |metadata| metadata.index).is_ok()
     }
 
-    /// Whether it is on the disk, or on its way there.
     pub(super) fn is_stored_or_pending(&self, index: Index) -> bool {
         self.is_stored(index) || self.pending.iter().any(|snapshot| snapshot.index == index)
     }
@@ -38,14 +37,14 @@ impl Snapshots {
         &self.pending
     }
 
-    /// Where the disk cannot keep up, the newest takes the place of the one before, whose segment then goes with the
-    /// next.
+    /// Queues a snapshot for writing. If the queue is full, the snapshot replaces the last queued one, whose
+    /// segment is then dropped together with a later segment.
     pub(super) fn add_pending(&mut self, snapshot: Snapshot) {
         self.pending.truncate(PENDING_SNAPSHOTS_MAX - 1);
         self.pending.push(snapshot);
     }
 
-    /// Records that a job has stored this snapshot. Returns false if it was on the disk already.
+    /// Records that a job has stored this snapshot. Returns false if it was already recorded.
     pub(super) fn mark_stored(&mut self, metadata: SnapshotMetadata) -> bool {
         self.pending.retain(|snapshot| snapshot.index != metadata.index);
         if self.is_stored(metadata.index) {
@@ -56,20 +55,20 @@ impl Snapshots {
         true
     }
 
-    /// Forgets the snapshot at `index` and returns the name of its file.
+    /// Removes the snapshot at `index` from the list, and returns its file name for later deletion.
     pub(super) fn remove(&mut self, index: Index) -> String {
         self.stored.retain(|metadata| metadata.index != index);
         snapshot::file_name(index)
     }
 
-    /// Forgets those before the one at `index`; the names of their files.
+    /// Removes the snapshots before `index` from the list, and returns their file names for later deletion.
     pub(super) fn remove_before(&mut self, index: Index) -> Vec<String> {
         self.pending.retain(|snapshot| snapshot.index > index);
         let count = self.stored.partition_point(|metadata| metadata.index < index);
         self.stored.drain(..count).map(|metadata| snapshot::file_name(metadata.index)).collect()
     }
 
-    /// Removes all but this one, which is on the disk.
+    /// Deletes all snapshots except `kept`, which must already be stored.
     pub(super) fn replace_all(&mut self, kept: SnapshotMetadata, dir: &mut LogDir) -> Result<(), LogError> {
         self.pending.clear();
         let old = std::mem::replace(&mut self.stored, vec![kept]);
@@ -82,7 +81,7 @@ pub(super) fn load(index: Index, dir: &LogDir) -> Result<Snapshot, LogError> {
     snapshot::load(&**dir.disk(), dir.name(), index)
 }
 
-/// Writes a snapshot, durably.
+/// Writes a snapshot durably on the calling thread.
 pub(super) fn store(snapshot: &Snapshot, dir: &mut LogDir) -> Result<(), LogError> {
     let stored = snapshot::store(&**dir.disk(), dir.name(), snapshot, SnapshotWriter::Log);
     dir.poison_unless_transient(stored)?;

@@ -1,4 +1,5 @@
-//! The log's small state, as the state file holds it: Raft's hard state, log start, first index.
+//! Keeps the contents of a log's state file in memory, writes them, and tracks whether they must be synced.
+//! The file format is in `state.rs`.
 
 use std::sync::Arc;
 
@@ -11,15 +12,15 @@ use crate::error::LogError;
 use crate::last_segment::{LastSegment, LastSegmentUpdate};
 use crate::state::{LogState, StateFile};
 
-/// The small state and its file, which the first write creates.
+/// The current [`LogState`] and the state file, which the first write creates.
 #[derive(Debug)]
 pub(super) struct StateStore {
     state: LogState,
     file: StateFile,
     last_segment: LastSegment,
-    /// The file holds promises that were not handed to a sync.
+    /// Whether the next sync must include the file, for example because it holds a new vote.
     dirty: bool,
-    /// The commit index of the last promise since the log was opened.
+    /// The commit index at the last [`mark_dirty`](Self::mark_dirty) since the log was opened.
     commit_marked_for_sync: Index,
 }
 
@@ -32,17 +33,17 @@ impl StateStore {
         self.state
     }
 
-    /// Whether there is a file on disk.
+    /// Whether the state file exists.
     pub(super) fn exists(&self) -> bool {
         self.file.exists()
     }
 
-    /// Whether the file must be synced for what it promises.
+    /// Whether the next sync must include the file.
     pub(super) fn is_dirty(&self) -> bool {
         self.dirty
     }
 
-    /// The next sync includes the file.
+    /// Includes the file in the next sync.
     pub(super) fn mark_dirty(&mut self) {
         self.dirty = true;
         self.commit_marked_for_sync = self.state.hard.commit;
@@ -52,34 +53,37 @@ impl StateStore {
         self.commit_marked_for_sync
     }
 
-    /// The file, if it must be synced.
+    /// Returns the file for syncing if it is dirty, and marks it clean.
     pub(super) fn take_sync(&mut self) -> Option<Arc<dyn DiskFile>> {
         if std::mem::take(&mut self.dirty) { self.file.prepare_sync() } else { None }
     }
 
-    /// The file, for a sync that no promise waits for.
+    /// Returns the file for a sync outside the Raft write path. The dirty flag is unchanged.
     pub(super) fn prepare_sync(&mut self) -> Option<Arc<dyn DiskFile>> {
         self.file.prepare_sync()
     }
 
-    /// The step by which a sync records that the last segment begins at `index`; `None` if that is recorded.
+    /// Returns the update that records the last segment as beginning at `index`, or `None` if that is already
+    /// recorded.
     pub(super) fn prepare_last_segment_update(&self, index: Index) -> Option<LastSegmentUpdate> {
         let file = self.file.file().filter(|_| !is_injected(Mutant::LastSegmentUnrecorded))?;
         self.last_segment.prepare_update(file, self.state.generation, index)
     }
 
-    /// Stops requiring a segment after the entry at `last`. Returns true if the file was written and must be synced.
+    /// Lowers the last-segment record to `last` before a truncation. Returns true if the file was written and
+    /// must be synced.
     pub(super) fn lower_last_segment(&self, last: Index, dir: &mut LogDir) -> Result<bool, LogError> {
         let Some(file) = self.file.file() else { return Ok(false) };
         dir.poison_unless_transient(self.last_segment.lower(&**file, self.state.generation, last))
     }
 
-    /// The log is synced up to `index`. The next write records it.
+    /// Records in memory that the log is synced through `index`. The next write stores it.
     pub(super) fn advance_synced_through(&mut self, index: Index) {
         self.state.synced_through = self.state.synced_through.max(index);
     }
 
-    /// The state file comes first: a segment without one would mean that votes were lost.
+    /// Creates the directory and the state file if necessary. This must precede all other files, because
+    /// recovery treats data without a state file as corruption: a vote may have been lost.
     pub(super) fn ensure_created(&mut self, dir: &mut LogDir, fsync: bool) -> Result<(), LogError> {
         if !self.file.exists() {
             let created = dir.disk().create_dir(dir.name());
@@ -93,7 +97,7 @@ impl StateStore {
         Ok(())
     }
 
-    /// Writes a state without syncing it, creating directory and file on the first write.
+    /// Writes `state` without syncing it. The first write creates the directory and the file.
     pub(super) fn write(&mut self, state: LogState, dir: &mut LogDir, fsync: bool) -> Result<(), LogError> {
         dir.check_writable()?;
         self.ensure_created(dir, fsync)?;
@@ -102,7 +106,8 @@ impl StateStore {
         Ok(())
     }
 
-    /// The same for a state that promises no more than the one before.
+    /// Like [`write`](Self::write), for a change that is safe to lose, such as an advance of the commit
+    /// index.
     pub(super) fn write_best_effort(
         &mut self,
         state: LogState,
@@ -116,7 +121,7 @@ impl StateStore {
         Ok(())
     }
 
-    /// Writes a state and waits until it is durable.
+    /// Writes `state` and blocks until it is durable.
     pub(super) fn write_durably(
         &mut self,
         state: LogState,

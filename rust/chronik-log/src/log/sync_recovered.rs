@@ -1,9 +1,11 @@
-//! Makes durable what opening a log has found, since Raft counts all of it as persisted from then on.
+//! The last step of recovery: makes all recovered entries durable, because Raft treats them as persisted from
+//! now on.
 //!
-//! A killed process leaves bytes in the page cache that were never synced: they are synced here. If a sync had failed
-//! before, that is not enough: the system then takes the bytes it could not write for clean, so a sync would succeed
-//! and write nothing. They are written again first, entry by entry, each checked: what a read gets wrong must not
-//! replace what is right on the disk.
+//! A killed process can leave unsynced bytes in the page cache, where recovery reads them like any others, so
+//! they are synced here. That is not enough if an fsync failed in the previous process: the kernel may have
+//! marked the unwritten pages as clean, and another fsync would succeed without writing them. Entries that
+//! may be affected are therefore rewritten in place first. Each entry is verified before it is rewritten, so
+//! that a faulty read cannot overwrite good data on disk.
 
 use std::ops::ControlFlow;
 
@@ -22,22 +24,24 @@ use crate::state::LogState;
 use crate::terms::TermTable;
 
 impl PartitionLog {
-    /// Syncs what was found, and writes down that it is synced. The entries from `rewrite_from` on may belong to a
-    /// sync that failed.
+    /// Syncs the recovered entries and records that in the state file. Entries from `rewrite_from` on are
+    /// rewritten first, because their last sync may have failed.
     ///
-    /// What the state file says is believed here, but not what entries say: without fsync they call persisted
-    /// what was only written.
+    /// Segments are synced from the state's `synced_through` on. The value in entry headers is not used for
+    /// this, because without fsync it covers entries that were only written.
     pub(super) fn sync_recovered_entries(&mut self, rewrite_from: Index) -> Result<(), LogError> {
         let last = self.last_index();
         let state = self.state.get();
         let is_synced = last > Index::ZERO && last == state.synced_through && rewrite_from > last;
         if is_synced && !self.recovery.has_repaired() {
             if self.terms.term_at(last) == state.hard.term {
-                // As after a clean stop. The entry keeps the term through a power cut, and a vote in it counts no more:
-                // the term has its leader, and no other candidate of it has a log as new as this one.
+                // This is the usual case after a clean stop, and it needs no sync. The last entry preserves
+                // the current term across a power failure. A vote in that term no longer matters: the term
+                // already has a leader, and no other candidate of that term has a log as up to date as this
+                // one.
                 return Ok(());
             }
-            // Only the promises of the state file may be newer than the last sync: they go with the next one.
+            // The entries are durable, but the term and vote may not be. The next sync includes them.
             self.state.mark_dirty();
             return self.write_state(state);
         }
@@ -53,7 +57,8 @@ impl PartitionLog {
     }
 }
 
-/// Writes the entries of segment `ordinal` from `from` on where they are, and its header with the first of them.
+/// Rewrites in place the entries of a segment, starting at or shortly before the index `from`. The segment
+/// header is rewritten too if all of the segment's entries are at or after `from`.
 fn rewrite_entries(
     segments: &Segments,
     terms: &TermTable,

@@ -1,4 +1,4 @@
-//! Directed tests of one log: each names a promise.
+//! Unit tests of `PartitionLog`, one for each guarantee, and helpers for the other tests of this module.
 
 use std::sync::Arc;
 
@@ -21,7 +21,8 @@ pub(super) fn open(disk: &MemDisk) -> Result<PartitionLog, LogError> {
     PartitionLog::open(Arc::new(disk.clone()), DIR, config(1 << 10))
 }
 
-/// A no-op, then batches of 3 records, each with a timestamp of ten times its index.
+/// Builds entries: a no-op at index 1, and otherwise a batch of 3 records with a timestamp of ten times its
+/// index.
 pub(super) fn entries(range: std::ops::RangeInclusive<u64>, term: u64) -> Vec<Entry> {
     let entry = |index: u64| {
         if index == 1 { noop(1, term) } else { batch_entry(index, term, offset_of(index).0, 3, &[7; 30]) }
@@ -111,7 +112,8 @@ fn a_large_payload_is_shared_and_never_copied() {
     let from_tail = log.read(Offset(0), Offset(1), 1, true).unwrap();
     assert_eq!(from_tail.batches[0].as_ptr(), entry.data.as_ptr());
     log.sync_now().unwrap();
-    // Opening writes anew what no later entry calls synced.
+    // Recovery rewrites entries unless a later header marks them as synced, and a rewrite would copy the
+    // payload.
     let later = Entry { base_offset: Offset(1), ..noop(2, 1) };
     log.append(std::slice::from_ref(&later)).unwrap();
     drop(log);
@@ -341,7 +343,7 @@ fn read_detects_a_bit_flipped_while_the_log_is_open() {
     let log = filled_log(&disk, 30);
     let name = &crate::Disk::list(&disk, DIR).unwrap()[0];
     let intact = log.read(Offset(0), Offset(3), 1, true).unwrap();
-    // Past the segment header, the no-op's header and the batch entry's header.
+    // Skip the segment header and two entry headers, to reach the first batch's payload.
     disk.flip_bit(DIR, name, 48 + 64 + 64 + 70, 0);
     let corrupted = log.read(Offset(0), Offset(3), 1, true);
     assert!(matches!(corrupted, Err(LogError::Corrupt { .. })), "{intact:?} became {corrupted:?}");
@@ -365,7 +367,7 @@ fn torn_tail_is_truncated_at_any_position_but_garbage_is_corruption() {
         file.truncate(0).unwrap();
         file.append(&[content]).unwrap();
         let opened = PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::default());
-        // The next round must not find this opening's proof of what was synced.
+        // Erase the synced index that this recovery stored, so that it does not affect the next iteration.
         crate::Disk::open(&disk, DIR, "state").unwrap().truncate(0).unwrap();
         opened.map(|log| log.last_index())
     };
@@ -597,7 +599,7 @@ fn entries_of_a_failed_sync_are_rewritten_on_restart() {
     assert!(log.sync_now().is_err());
     disk.kill();
     disk.clear_faults();
-    // The next incarnation finds the entries and counts them as persisted.
+    // The restarted process finds the entries in the page cache and treats them as persisted.
     assert_eq!(open(&disk).unwrap().last_index(), Index(24));
     disk.crash(UnsyncedPolicy::Drop);
     let log = open(&disk).unwrap();
@@ -630,7 +632,7 @@ fn recovery_uses_synced_index_from_later_entry_headers() {
             }
         }
         disk.kill();
-        // The sector in which the entry begins is lost from there on, as a power cut before its sync leaves it.
+        // Zero the sector from the start of the entry on, as a power failure before its sync would.
         let name = &crate::Disk::list(&disk, DIR).unwrap()[0];
         let lost = crate::limits::SECTOR_BYTES - corrupted_position % crate::limits::SECTOR_BYTES;
         let file = crate::Disk::open(&disk, DIR, name).unwrap();
@@ -658,14 +660,14 @@ fn state_file_does_not_mark_entries_synced_without_fsync() {
     let mut log = open_without_fsync();
     log.set_hard_state(HardState { term: Term(2), vote: 2, commit: Index(30) }, true).unwrap();
 
-    // The page cache lost the last two entries, and the state file it did not lose claims nothing about them.
+    // A crash loses the last two entries but not the state file, which must not mark them as synced.
     let names = crate::Disk::list(&disk, DIR).unwrap();
     let last = names.iter().rfind(|name| name.ends_with(".log")).unwrap();
     assert!(sizes[28] < sizes[30], "the last entries must share a segment");
     crate::Disk::open(&disk, DIR, last).unwrap().truncate(sizes[28]).unwrap();
     assert_eq!(open_without_fsync().last_index(), Index(28));
 
-    // Opened with fsync, everything there becomes a promise.
+    // Opening with fsync makes all existing entries durable.
     assert_eq!(open(&disk).unwrap().last_index(), Index(28));
     disk.crash(UnsyncedPolicy::Drop);
     assert_eq!(open(&disk).unwrap().last_index(), Index(28));
@@ -687,7 +689,7 @@ fn open_fails_without_the_snapshot_before_the_first_entry() {
     assert!(matches!(open(&disk), Err(LogError::Corrupt { .. })));
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that each scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
@@ -712,7 +714,7 @@ fn commit_index_is_marked_for_sync_only_with_must_sync() {
     let disk = MemDisk::new();
     let mut log = filled_log(&disk, 10);
     log.append(&entries(11..=12, 1)).unwrap();
-    // These entries begin a segment, and the sync that records it includes the state file.
+    // These entries start a new segment, so this sync includes the state file for the last-segment record.
     log.sync_now().unwrap();
     log.append(&entries(13..=13, 1)).unwrap();
     log.set_hard_state(HardState { commit: Index(12), ..log.hard_state() }, false).unwrap();
@@ -722,7 +724,7 @@ fn commit_index_is_marked_for_sync_only_with_must_sync() {
     assert_eq!(open(&disk).unwrap().hard_state().commit, Index(10));
 }
 
-/// A log whose state file says that all of it is synced, as a replica at rest leaves it.
+/// Returns a log whose state file marks all entries as synced, as an idle replica leaves it.
 fn fully_synced_log(disk: &MemDisk) -> PartitionLog {
     let mut log = filled_log(disk, 10);
     log.set_hard_state(log.hard_state(), true).unwrap();

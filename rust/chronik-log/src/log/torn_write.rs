@@ -1,12 +1,14 @@
-//! Tells what a power cut leaves of unsynced bytes from what only damage leaves.
+//! Detects whether invalid bytes look like a torn write.
 //!
-//! A file system writes whole sectors, in any order, and grows a file when it pleases: bytes that never arrived are
-//! missing at the end, or read as zeros from one sector border to the next. Must not decide what follows from that.
+//! A file system writes whole sectors, in any order, and may extend a file before the data is written. After
+//! a power failure, unwritten bytes are therefore either missing at the end of the file or read as zeros up
+//! to a sector boundary. Recovery decides what to do with the result; see `log/recovery.rs`.
 
 use crate::disk::{DiskError, DiskFile};
 use crate::limits::{SCAN_WINDOW_BYTES, SECTOR_BYTES};
 
-/// Whether part of the `length` bytes at `position` never reached the file, as far as anybody can tell.
+/// Whether the `length` bytes at `position` look partly unwritten: they extend past the end of the file, or
+/// their part of some sector is all zeros.
 pub(crate) fn may_be_torn(file: &dyn DiskFile, position: u64, length: u64) -> Result<bool, DiskError> {
     let end = position.saturating_add(length);
     if end > file.len() {
@@ -14,7 +16,7 @@ pub(crate) fn may_be_torn(file: &dyn DiskFile, position: u64, length: u64) -> Re
     }
     let mut from = position;
     while from < end {
-        // Windows end at sector borders, so that no piece is looked at in two halves.
+        // Windows end at sector boundaries, so that no sector is split between two of them.
         let boundary = from - from % SECTOR_BYTES + SCAN_WINDOW_BYTES as u64;
         let size = usize::try_from(boundary.min(end) - from).unwrap_or(SCAN_WINDOW_BYTES);
         let window = file.read_at(from, size, size)?;
@@ -26,7 +28,8 @@ pub(crate) fn may_be_torn(file: &dyn DiskFile, position: u64, length: u64) -> Re
     Ok(false)
 }
 
-/// Whether sector borders cut a piece out of `bytes`, which lie at `position`, that is all zeros.
+/// Splits `bytes`, which were read at `position`, at sector boundaries, and returns true if any part is all
+/// zeros.
 fn has_lost_sector(position: u64, bytes: &[u8]) -> bool {
     let to_boundary = usize::try_from(SECTOR_BYTES - position % SECTOR_BYTES).unwrap_or(usize::MAX);
     let (first, rest) = bytes.split_at(to_boundary.min(bytes.len()));

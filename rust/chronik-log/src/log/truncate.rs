@@ -1,8 +1,11 @@
-//! Cutting a suffix of the log, in an order that a crash may interrupt anywhere.
+//! Truncates a suffix of the log in a crash-safe order.
 //!
-//! Truncation happens at leader changes only, so it waits for the disk at each step instead of tracking what
-//! is half done: first the state file stops claiming the suffix as synced, then whole segments go, newest
-//! first, then the last one is cut. Whatever a crash leaves is a valid log: shorter, or as it was.
+//! 1. The state file stops marking the suffix as synced or committed, and stops requiring its segments.
+//! 2. Whole segments are removed, newest first.
+//! 3. The last remaining segment is truncated.
+//!
+//! A crash at any point leaves a valid log, either shorter or unchanged. Truncation is rare (after a leader
+//! change or a failed append), so with fsync each step simply blocks until it is durable.
 
 use chronik_mutants::{Mutant, is_injected};
 
@@ -12,7 +15,8 @@ use crate::error::LogError;
 use crate::state::LogState;
 
 impl PartitionLog {
-    /// Removes the entries from `index` on. An error other than a full disk poisons the log.
+    /// Removes the entries from `index` on. A transient error while preparing the truncation leaves the
+    /// entries unchanged. An error while truncating a file poisons the log.
     pub(super) fn truncate_from(&mut self, index: Index) -> Result<(), LogError> {
         let last = index.prev();
         assert!(

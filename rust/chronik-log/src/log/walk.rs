@@ -1,4 +1,5 @@
-//! Walking entries on disk: the one way all cold reads take.
+//! Iterates over the entries in a sequence of files. Every query that misses the tail cache goes through
+//! here.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -14,16 +15,16 @@ use crate::reader::{ReadFault, SegmentReader};
 use crate::segment::Segment;
 use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentId};
 
-/// An entry met on a walk; its payload is read only on demand.
+/// An entry that [`EntryFiles::walk`] passes to its visitor. The payload is read only on demand.
 pub(super) struct VisitedEntry<'a> {
     pub(super) header: EntryHeader,
-    /// Where in its segment it lies.
+    /// The entry's byte position in its file.
     pub(super) position: u64,
     reader: &'a mut SegmentReader,
 }
 
 impl VisitedEntry<'_> {
-    /// The verified payload.
+    /// Reads the payload and verifies its CRC.
     pub(super) fn data(&mut self) -> Result<bytes::Bytes, ReadFault> {
         if is_injected(Mutant::PayloadsUnverified) {
             let position = self.position + ENTRY_HEADER_BYTES as u64;
@@ -33,26 +34,27 @@ impl VisitedEntry<'_> {
     }
 }
 
-/// Files that hold entries one behind the other: a log's segments, or its compacted prefix.
+/// An ordered list of files with entries: either a log's segments or the files of its compacted prefix. A
+/// file's *ordinal* is its position in the list, where the oldest is 0.
 pub(super) trait EntryFiles {
-    /// What is known about the file at `ordinal`, counted from the oldest; `None` behind the newest.
+    /// Returns the in-memory metadata of a file, or `None` if `ordinal` is out of range.
     fn segment(&self, ordinal: usize) -> Option<&Segment>;
 
-    /// Which file it is.
     fn id(&self, ordinal: usize) -> SegmentId;
 
-    /// What it is called in the log's directory.
+    /// Returns the file's name in the log's directory.
     fn name(&self, ordinal: usize) -> String;
 
-    /// File that holds `offset`, or else the first batch behind it.
+    /// Returns the ordinal of the first file that ends after `offset`.
     fn ordinal_of_offset(&self, offset: Offset) -> usize;
 
-    /// The files from `ordinal` on, with their places.
+    /// Returns the ordinals and metadata of the files from `ordinal` on.
     fn segments_from(&self, ordinal: usize) -> impl Iterator<Item = (usize, &Segment)> {
         (ordinal..).map_while(|ordinal| Some((ordinal, self.segment(ordinal)?)))
     }
 
-    /// Opens a file for the occasion, so that it costs no descriptor, unless it is kept open.
+    /// Returns the file's handle if it is kept open, and otherwise opens it. The new handle is not kept,
+    /// which saves file descriptors.
     fn open(&self, ordinal: usize, dir: &LogDir) -> Result<Arc<dyn DiskFile>, LogError> {
         match self.segment(ordinal).and_then(|segment| segment.file.as_ref()) {
             Some(file) => Ok(Arc::clone(file)),
@@ -60,7 +62,7 @@ pub(super) trait EntryFiles {
         }
     }
 
-    /// Why the entry at `position` of a file could not be read.
+    /// Converts a failed read at `position` of a file into a [`LogError`].
     fn read_error(&self, ordinal: usize, position: u64, fault: ReadFault, dir: &LogDir) -> LogError {
         match fault {
             ReadFault::Disk(error) => error.into(),
@@ -70,8 +72,9 @@ pub(super) trait EntryFiles {
         }
     }
 
-    /// Calls `visit` for the entries of the file at `ordinal` from `position` on, which must be an entry's, and
-    /// for those of the files that follow, until it breaks.
+    /// Calls `visit` for each entry, starting at `position` of the file at `ordinal` and continuing with the
+    /// later files, until `visit` breaks. Returns the break value, if any. `position` must be the start of an
+    /// entry.
     fn walk<B>(
         &self,
         ordinal: usize,
@@ -96,7 +99,8 @@ pub(super) trait EntryFiles {
     }
 }
 
-/// Calls `visit` for the entries of one file until it breaks; where the walk failed, if it did.
+/// Calls `visit` for the entries of one file until it breaks. An error includes the position at which it
+/// occurred.
 fn walk_file<B>(
     reader: &mut SegmentReader,
     mut position: u64,

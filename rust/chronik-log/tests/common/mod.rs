@@ -1,4 +1,4 @@
-//! What the integration tests share: a batch builder and the two disks behind one face.
+//! Helpers for the integration tests: a batch builder and a common wrapper for the two disk implementations.
 #![allow(dead_code, unreachable_pub)]
 
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use chronik_log::{Disk, Entry, EntryKind, FileDisk, Index, MemDisk, Offset, Term, UnsyncedPolicy};
 use chronik_wire::batch::BatchBuilder;
 
-/// A record batch of `count` records; the first one carries `payload`.
+/// Builds a batch of `count` records, of which the first has `payload` as its value.
 pub fn batch(base_offset: Offset, count: i32, timestamp: i64, payload: &[u8]) -> Bytes {
     let first = BatchBuilder::new().base_offset(base_offset).record(timestamp, None, Some(payload));
     (1..count).fold(first, |batch, _| batch.record(timestamp, None, None)).build().unwrap()
@@ -17,7 +17,7 @@ pub fn entry(index: Index, term: Term, kind: EntryKind, data: Bytes) -> Entry {
     Entry::new(index, term, kind, data)
 }
 
-/// A disk under test, and what may happen to it while the node is down.
+/// The storage under test, which outlives simulated restarts of the node.
 pub enum Backing {
     Memory(MemDisk),
     Files(tempfile::TempDir),
@@ -28,7 +28,7 @@ impl Backing {
         Backing::Files(tempfile::tempdir().unwrap())
     }
 
-    /// The disk as a process that starts now sees it.
+    /// Opens the disk as a newly started process would.
     pub fn disk(&self) -> Arc<dyn Disk> {
         match self {
             Backing::Memory(disk) => Arc::new(disk.clone()),
@@ -36,7 +36,7 @@ impl Backing {
         }
     }
 
-    /// Loses power, if the disk can; files only see their process die.
+    /// Simulates a power cut on the in-memory disk. Real files lose nothing, as after a process kill.
     pub fn crash(&self, policy: UnsyncedPolicy) {
         if let Backing::Memory(disk) = self {
             disk.crash(policy);

@@ -1,7 +1,8 @@
-//! The bytes of one in-memory file: refcounted chunks as they were appended, and what a power cut would undo.
+//! The content of one in-memory file: reference-counted chunks, and an undo log of the changes that a power
+//! cut would lose.
 //!
-//! Large appends keep the caller's `Bytes`, so three replicas in one process share one payload. Small ones
-//! are packed into a slab. Owns no lock and knows no file name.
+//! A large append keeps the caller's `Bytes`, so three replicas in one process share one payload. Small
+//! appends are packed into a slab. [`Content`] has no lock and no file name.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +23,7 @@ impl Chunk {
         self.start + self.bytes.len() as u64
     }
 
-    /// The part of it in `from..to`; `None` if there is none.
+    /// Returns the part of this chunk in the file range `from..to`, or `None` if they do not overlap.
     fn slice(&self, from: u64, to: u64) -> Option<Chunk> {
         let (start, end) = (self.start.max(from), self.end().min(to));
         let range = usize::try_from(start.checked_sub(self.start)?).ok()?
@@ -31,10 +32,11 @@ impl Chunk {
     }
 }
 
-/// What brings back the durable bytes of a range that was overwritten or cut.
+/// An undo record, which restores the durable bytes of a range that was overwritten or truncated.
 #[derive(Debug)]
 enum Undo {
-    /// `sync_failed`: a sync of these bytes failed, and the system takes them for clean now. No later sync writes them.
+    /// `sync_failed` is set if a sync of this range failed. As on Linux, the pages then count as clean, so no
+    /// later sync writes them.
     Overwrite {
         start: u64,
         end: u64,
@@ -53,24 +55,25 @@ impl Undo {
     }
 }
 
-/// Content of a file, live and durable.
+/// The content of a file, both as reads see it and as it would survive a power cut.
 ///
-/// Durable content = live content cut to `clean_length`, then `undo` replayed backwards.
+/// The durable content is the live content truncated to `clean_length`, with `undo` applied in reverse order.
 #[derive(Debug, Default)]
 pub(super) struct Content {
-    /// Sorted, without overlap; gaps read as zeros.
+    /// Sorted and non-overlapping. Gaps read as zeros.
     chunks: Vec<Chunk>,
-    /// Packed small appends at the end of the file, not yet a chunk.
+    /// Small appends at the end of the file that are not yet a chunk.
     slab: Vec<u8>,
     length: u64,
     clean_length: u64,
     undo: Vec<Undo>,
-    /// The incarnation of the node in which a sync of this file failed: for the rest of it the file refuses.
+    /// The node incarnation in which a sync of this file failed. Writes and syncs fail for the rest of that
+    /// incarnation.
     pub(super) sync_failed_in: Option<u64>,
 }
 
 impl Content {
-    /// The same bytes, as if all of them had been synced. Shares what is packed.
+    /// Returns a copy in which all bytes are synced. The chunks share their memory with the original.
     pub(super) fn synced_copy(&self) -> Content {
         Content {
             chunks: self.chunks.clone(),
@@ -85,12 +88,12 @@ impl Content {
         self.length
     }
 
-    /// Bytes that only the page cache holds.
+    /// Returns the number of bytes appended since the last sync.
     pub(super) fn unsynced_bytes(&self) -> u64 {
         self.length - self.clean_length
     }
 
-    /// Bytes that a power cut would keep, as far as they were not cut since.
+    /// Returns the length of the synced part of the file that has not been truncated since.
     pub(super) fn synced_bytes(&self) -> u64 {
         self.clean_length
     }
@@ -149,7 +152,8 @@ impl Content {
         }
     }
 
-    /// `at_least` to `at_most` bytes from `position`; `None` past the end.
+    /// Reads between `at_least` and `at_most` bytes at `position`. Returns `None` if the file ends before
+    /// `at_least` bytes.
     pub(super) fn read(&self, position: u64, at_least: usize, at_most: usize) -> Option<Bytes> {
         if position + at_least as u64 > self.length {
             return None;
@@ -178,8 +182,8 @@ impl Content {
         }
     }
 
-    /// A sync failed: the system has dropped its knowledge of what was not written, and shows the bytes until the
-    /// power goes. Only writing them again makes them dirty again.
+    /// Simulates a failed sync: the unsynced bytes are marked clean without being written. They stay readable
+    /// until a power cut, and only a new write makes them dirty again.
     pub(super) fn fail_sync(&mut self) {
         for undo in &mut self.undo {
             if let Undo::Overwrite { sync_failed, .. } = undo {
@@ -193,7 +197,7 @@ impl Content {
         }
     }
 
-    /// These bytes are written or cut: what was forgotten of them is not any more.
+    /// Clears `sync_failed` for the range `from..to`, which is about to be overwritten or truncated.
     fn mark_dirty_again(&mut self, from: u64, to: u64) {
         if !self.undo.iter().any(Undo::has_failed_sync) {
             return;
@@ -218,12 +222,12 @@ impl Content {
         self.undo = undo;
     }
 
-    /// The power goes: bytes that the system had forgotten are not on the disk.
+    /// Reverts the ranges whose sync failed, because they never reached the disk. Called on a power cut.
     fn revert_failed_syncs(&mut self) {
         let mut at = 0;
         while at < self.undo.len() {
             if self.undo[at].has_failed_sync() {
-                // Nothing newer overlaps it: that would have reminded the system.
+                // Reverting out of order is safe: a newer overlapping change would have cleared the flag.
                 let undo = self.undo.remove(at);
                 self.revert(undo);
             } else {
@@ -237,14 +241,14 @@ impl Content {
         let Some(value) = old.first() else { return false };
         self.close_slab();
         let flipped = value ^ (1 << (bit % 8));
-        // Media damage, not a write: it is durable at once and nothing undoes it.
+        // This is media corruption, not a write, so it takes effect immediately and has no undo record.
         self.remove_range(byte, byte + 1);
         let at = self.chunks.partition_point(|chunk| chunk.start < byte);
         self.chunks.insert(at, Chunk { start: byte, bytes: Bytes::copy_from_slice(&[flipped]) });
         true
     }
 
-    /// The machine loses power: what was not synced is gone.
+    /// Simulates a power cut that loses all unsynced changes.
     pub(super) fn crash_drop(&mut self) {
         self.close_slab();
         self.revert_failed_syncs();
@@ -255,10 +259,10 @@ impl Content {
         self.clean_length = self.length;
     }
 
-    /// The machine loses power while it was writing back: some of the unsynced bytes made it.
+    /// Simulates a power cut during writeback, which keeps a random part of the unsynced changes.
     ///
-    /// Lengths change in the order of the truncations, as in a journal; bytes between them in no order, sector by
-    /// sector.
+    /// Truncations become durable in order, as in a file system journal. The data written between them
+    /// becomes durable sector by sector, in any order.
     pub(super) fn crash_torn(&mut self, random: &mut SplitMix) {
         self.close_slab();
         self.revert_failed_syncs();
@@ -279,7 +283,8 @@ impl Content {
         self.sync();
     }
 
-    /// Tears what was appended since the last sync: the file ends anywhere, and any sector may be missing.
+    /// Tears the bytes appended since the last sync: the file may end anywhere among them, and any of their
+    /// sectors may be lost.
     fn tear_appends(&mut self, random: &mut SplitMix) {
         let (clean, live) = (self.clean_length, self.length);
         let end = match random.below(3) {
@@ -289,7 +294,7 @@ impl Content {
         };
         self.remove_range(end, live);
         self.length = end;
-        // One crash loses hardly a sector, another one most of them.
+        // Vary the loss rate, so that some crashes lose almost no sector and others lose most.
         let lost_of_8 = random.below(8);
         for (from, to) in split_at_sectors(clean, end) {
             if random.below(8) < lost_of_8 {
@@ -298,8 +303,8 @@ impl Content {
         }
     }
 
-    /// Tears what was written in place since the last sync and since the last truncation: every sector reads as of
-    /// some moment in between.
+    /// Tears the in-place writes since the last sync or truncation: each sector independently reverts to one
+    /// of the states that it had since then.
     fn tear_overwrites(&mut self, random: &mut SplitMix) {
         let since =
             self.undo.iter().rposition(|undo| matches!(undo, Undo::Truncate { .. })).map_or(0, |at| at + 1);
@@ -350,7 +355,7 @@ impl Content {
         self.insert(start, old);
     }
 
-    /// Puts chunks where nothing is, the first at or behind `start`.
+    /// Inserts `chunks` into an unoccupied range that begins at `start`.
     fn insert(&mut self, start: u64, chunks: Vec<Chunk>) {
         let at = self.chunks.partition_point(|chunk| chunk.start < start);
         self.chunks.splice(at..at, chunks.into_iter().filter(|chunk| !chunk.bytes.is_empty()));
@@ -361,12 +366,13 @@ impl Content {
             let keep = end.saturating_sub(chunk.start).min(chunk.bytes.len() as u64);
             chunk.bytes.truncate(usize::try_from(keep).unwrap_or(usize::MAX));
         }
-        // The same slot written again and again needs only its first, durable, content.
+        // Repeated overwrites of the same range need only the first undo record, which holds the durable
+        // bytes.
         let is_recorded = self.undo.last().is_some_and(
             |undo| matches!(undo, Undo::Overwrite { start: s, end: e, .. } if *s == start && *e == end && !undo.has_failed_sync()),
         );
         if !is_recorded {
-            // The state file of every idle replica keeps one of these, so spare capacity adds up.
+            // The state file of every idle replica keeps one undo record, so avoid spare capacity.
             old.shrink_to_fit();
             self.undo.reserve_exact(usize::from(self.undo.is_empty()));
             self.undo.push(Undo::Overwrite { start, end, old, sync_failed: false });
@@ -387,7 +393,7 @@ impl Content {
         }
     }
 
-    /// Takes the bytes of `start..end` out of the chunk list, splitting chunks at the borders.
+    /// Removes and returns the bytes in `start..end`, splitting chunks at the boundaries.
     fn remove_range(&mut self, start: u64, end: u64) -> Vec<Chunk> {
         if start >= end {
             return Vec::new();
@@ -413,7 +419,7 @@ impl Content {
         taken
     }
 
-    /// A copy of a range that no single chunk holds.
+    /// Copies a range that is not contained in a single chunk.
     fn copy_range(&self, position: u64, length: usize) -> Bytes {
         let mut out = vec![0; length];
         let end = position + length as u64;
@@ -439,7 +445,7 @@ impl Content {
     }
 }
 
-/// The pieces into which sector borders cut a range.
+/// Splits the range `start..end` at sector boundaries.
 fn split_at_sectors(start: u64, end: u64) -> impl Iterator<Item = (u64, u64)> {
     let mut from = start;
     std::iter::from_fn(move || {
@@ -450,12 +456,12 @@ fn split_at_sectors(start: u64, end: u64) -> impl Iterator<Item = (u64, u64)> {
     })
 }
 
-/// A count below `bound`.
+/// Returns a random number in `0..bound`.
 fn random_below(random: &mut SplitMix, bound: usize) -> usize {
     usize::try_from(random.below(bound as u64)).unwrap_or(0)
 }
 
-/// A file's bytes, whatever its name.
+/// A file's content, independent of its name.
 #[derive(Debug, Default)]
 pub(super) struct Inode {
     pub(super) content: Mutex<Content>,
@@ -519,7 +525,7 @@ mod tests {
         assert_eq!(read_all(&content), b"ac\0\x80\0\0c");
     }
 
-    /// The outcome of 2,000 power cuts during the writing that `write` does.
+    /// Returns the file's content after `write` and a torn crash, for each of 2,000 seeds.
     fn torn_outcomes(write: impl Fn(&mut Content)) -> Vec<Vec<u8>> {
         let outcome = |seed| {
             let mut content = Content::default();

@@ -1,15 +1,15 @@
-//! The descriptors of a [`MemDisk`](super::MemDisk): its node may have only so many files open at a time, as any
-//! process.
+//! Simulates the open file limit of a process for a [`MemDisk`](super::MemDisk).
 //!
-//! Directories are synced all the same: the real disk closes a log file to make room for that.
-//! Counts the handles of the node's present incarnation; those of earlier ones went with their process.
+//! Only the handles of the node's current incarnation are counted, because earlier ones were closed with
+//! their process. Directory syncs are exempt from the limit, because the real disk closes a log file to get a
+//! descriptor for them.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::disk::DiskError;
 
-/// How many files are open, and how many may be.
+/// The number of open files, and the limit on it.
 #[derive(Debug)]
 pub(super) struct DescriptorCounter {
     open: AtomicU64,
@@ -32,7 +32,7 @@ impl DescriptorCounter {
         self.max.store(max.unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    /// How often there was none left.
+    /// Returns how many operations failed because no descriptor was available.
     pub(super) fn rejected_opens(&self) -> u64 {
         self.rejected_opens.load(Ordering::Relaxed)
     }
@@ -43,16 +43,16 @@ impl DescriptorCounter {
 
     pub(super) fn record_close(&self) {
         let one_less = |open: u64| open.checked_sub(1);
-        // None are open if the process ends at this moment.
+        // The count may already be zero if the simulated process was killed concurrently.
         let _ = self.open.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less);
     }
 
-    /// The process has ended, and its files are closed.
+    /// Resets the count when the simulated process ends.
     pub(super) fn close_all(&self) {
         self.open.store(0, Ordering::Relaxed);
     }
 
-    /// Fails unless there is one for another file: what the operating system answers to whatever opens something.
+    /// Fails with `EMFILE`, as the operating system would, if the limit is reached.
     pub(super) fn check_available(&self, action: &'static str, path: &str) -> Result<(), DiskError> {
         if self.open.load(Ordering::Relaxed) < self.max.load(Ordering::Relaxed) {
             return Ok(());

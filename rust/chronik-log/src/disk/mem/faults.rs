@@ -1,8 +1,8 @@
-//! What goes wrong on a [`MemDisk`](super::MemDisk), and when: plans that name an operation and the files it
-//! concerns, and a power cut in the middle of a turn.
+//! Fault injection for a [`MemDisk`](super::MemDisk): plans that fail given operations on given files, and
+//! power cuts between any two operations.
 //!
-//! Deterministic: an operation fails because of its place in the order of operations. Owns no file. A disk
-//! without plans pays one relaxed load per operation.
+//! Injection is deterministic: whether an operation fails depends only on its position in the sequence of
+//! operations. Until a fault is injected, each check costs one relaxed atomic load.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,26 +13,26 @@ use parking_lot::Mutex;
 use crate::disk::DiskError;
 use crate::limits::FAULT_PLANS_MAX;
 
-/// An operation that fails, and how.
+/// A kind of injected disk fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DiskFault {
-    /// Opening or creating a file fails, as it does when descriptors run out.
+    /// Opening or creating a file fails with `EMFILE`, as when file descriptors run out.
     Open,
     /// A read fails with an I/O error.
     Read,
-    /// A read answers with the bytes of another place in the same file. Files too short to have another place are
-    /// read as they are.
+    /// A read returns the bytes from another position in the same file. If the file is too short to have
+    /// another such position, the read is unaffected.
     MisdirectedRead,
-    /// A write fails with an I/O error. The first half of an append has arrived all the same.
+    /// A write fails with an I/O error. A failed append still writes the first half of its bytes.
     Write,
-    /// A sync fails, and the file refuses writes and syncs until the node restarts. What it should have written is
-    /// seen until the power goes, and no later sync writes it: the system takes it for clean.
+    /// A sync fails, and the file rejects writes and syncs until the node restarts. The unsynced bytes stay
+    /// readable until a power cut, but no later sync writes them, because they now count as clean.
     Sync,
-    /// The sync of a directory fails.
+    /// A directory sync fails.
     SyncDir,
-    /// A read that does not wait for the disk finds nothing in memory. Others are not concerned.
+    /// A non-blocking read misses the page cache. Blocking reads are unaffected.
     ColdRead,
-    /// A write in place fails for lack of space, as it does on a full copy-on-write file system.
+    /// An in-place write fails for lack of space, as it does on a full copy-on-write file system.
     FullOnOverwrite,
 }
 
@@ -49,7 +49,7 @@ impl DiskFault {
     ];
 }
 
-/// Which files a fault concerns. The default is all of them.
+/// Selects the files to which a fault applies. The default selects all files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FileScope {
     dir: Option<Box<str>>,
@@ -57,18 +57,19 @@ pub struct FileScope {
 }
 
 impl FileScope {
-    /// Every file of the disk.
+    /// Selects every file on the disk.
     pub fn everywhere() -> FileScope {
         FileScope::default()
     }
 
-    /// Only the files of one directory.
+    /// Restricts the scope to the files in one directory.
     #[must_use]
     pub fn in_dir(self, dir: &str) -> FileScope {
         FileScope { dir: Some(dir.into()), ..self }
     }
 
-    /// Only the files whose name ends like this: `.log` are segments, `.bin` snapshots, `state` holds the votes.
+    /// Restricts the scope to file names that end with `suffix`, such as `.log` for segments, `.bin` for
+    /// snapshots or `state` for the hard state.
     #[must_use]
     pub fn with_suffix(self, suffix: &str) -> FileScope {
         FileScope { suffix: Some(suffix.into()), ..self }
@@ -81,23 +82,23 @@ impl FileScope {
     }
 }
 
-/// A fault to come: of the operations it concerns, `skip` succeed and the next `times` fail.
+/// A scheduled fault: of the matching operations, the first `skip` succeed and the next `times` fail.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultPlan {
-    /// What fails.
+    /// The kind of fault, which also selects the operation.
     pub fault: DiskFault,
-    /// Where.
+    /// The files to which the fault applies.
     pub scope: FileScope,
-    /// Operations that still succeed.
+    /// The number of matching operations that succeed first.
     pub skip: u32,
-    /// Operations that fail after those.
+    /// The number of matching operations that then fail.
     pub times: u32,
 }
 
-/// The plans of one disk, and its power.
+/// The pending fault plans and the scheduled power cut of one disk.
 #[derive(Debug, Default)]
 pub(super) struct FaultInjector {
-    /// Whether `state` has anything to say.
+    /// If false, `state` has no plan and no power cut, so operations can skip the lock.
     armed: AtomicBool,
     state: Mutex<InjectorState>,
 }
@@ -105,7 +106,8 @@ pub(super) struct FaultInjector {
 #[derive(Debug, Default)]
 struct InjectorState {
     plans: Vec<FaultPlan>,
-    /// Changes until the power goes; `None` while nothing threatens it.
+    /// The number of mutating operations left before the power cut: `Some(0)` if the power is off, `None` if
+    /// no cut is scheduled.
     changes_left: Option<u64>,
     fired_counts: [u64; DiskFault::ALL.len()],
 }
@@ -125,7 +127,7 @@ impl FaultInjector {
         });
     }
 
-    /// No more faults, nor a power cut that has not come yet.
+    /// Cancels all plans and a scheduled power cut. A power cut that has already happened stays in effect.
     pub(super) fn clear(&self) {
         self.change_state(|state| {
             state.plans.clear();
@@ -137,7 +139,7 @@ impl FaultInjector {
         self.state.lock().fired_counts[fault as usize]
     }
 
-    /// The power goes after so many changes more.
+    /// Schedules a power cut after `changes` more mutating operations.
     pub(super) fn cut_power_after(&self, changes: u64) {
         self.change_state(|state| state.changes_left = Some(changes));
     }
@@ -150,7 +152,7 @@ impl FaultInjector {
         self.armed.load(Ordering::Relaxed) && self.state.lock().changes_left == Some(0)
     }
 
-    /// Counts an operation that changes the disk. Refused once the power is gone.
+    /// Counts a mutating operation toward the power cut, or fails if the power is off.
     pub(super) fn admit_change(&self, path: &str) -> Result<(), DiskError> {
         if !self.armed.load(Ordering::Relaxed) {
             return Ok(());
@@ -165,7 +167,7 @@ impl FaultInjector {
         }
     }
 
-    /// An operation that only looks at the disk. Refused once the power is gone.
+    /// Fails a read-only operation if the power is off.
     pub(super) fn admit_read(&self, path: &str) -> Result<(), DiskError> {
         if self.is_power_cut() {
             return Err(DiskError::Stale { file: path.to_owned() });
@@ -173,12 +175,13 @@ impl FaultInjector {
         Ok(())
     }
 
-    /// Whether this operation is one that a plan lets fail. Counts it.
+    /// Whether a plan fails this operation. Also advances the counters of the matching plans.
     pub(super) fn should_fail(&self, fault: DiskFault, path: &str) -> bool {
         self.try_fire(fault, path).is_some()
     }
 
-    /// Like [`plays`](Self::should_fail), with a generator for the details of the fault.
+    /// Works like [`should_fail`](Self::should_fail), but returns a random generator for the details of the
+    /// fault if it fires.
     pub(super) fn try_fire(&self, fault: DiskFault, path: &str) -> Option<SplitMix> {
         if !self.armed.load(Ordering::Relaxed) {
             return None;
@@ -202,7 +205,7 @@ impl FaultInjector {
         Some(SplitMix::new(*count))
     }
 
-    /// Fails if a plan says so: what the operating system would answer.
+    /// Returns the error that the operating system would return, if a plan fails this operation.
     pub(super) fn check(&self, fault: DiskFault, action: &'static str, path: &str) -> Result<(), DiskError> {
         if !self.should_fail(fault, path) {
             return Ok(());

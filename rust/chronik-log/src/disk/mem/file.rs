@@ -1,4 +1,5 @@
-//! One open file of a [`MemDisk`](super::MemDisk): the bytes, the room they take, and the faults that meet them.
+//! An open file of a [`MemDisk`](super::MemDisk), which applies the disk's quota and injected faults to each
+//! operation.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,15 +13,15 @@ use super::shared::{DescriptorGuard, MemDiskState};
 use crate::disk::non_blocking::{self, ColdBytes};
 use crate::disk::{DiskError, DiskFile, DiskFullCause};
 
-/// An open file of one incarnation of the node. A clone shares its descriptor.
+/// A file handle that is valid for one incarnation of the node. Clones share one descriptor.
 #[derive(Clone, Debug)]
 pub(super) struct MemFile {
     pub(super) shared: Arc<MemDiskState>,
-    /// Directory and name under which it was opened.
+    /// The `dir/name` under which the file was opened.
     pub(super) path: Box<str>,
     pub(super) inode: Arc<Inode>,
     pub(super) incarnation: u64,
-    /// Held, never asked.
+    /// Held only so that the descriptor is released when the last clone is dropped.
     pub(super) _descriptor: Arc<DescriptorGuard>,
 }
 
@@ -32,7 +33,8 @@ impl MemFile {
         Ok(self.inode.content.lock())
     }
 
-    /// The content, if it may be changed.
+    /// Locks the content for a mutating operation. Fails if the handle is stale, the power is off or a sync
+    /// has failed.
     fn writable_content(&self) -> Result<MutexGuard<'_, Content>, DiskError> {
         let content = self.content()?;
         self.shared.device.faults.admit_change(&self.path)?;
@@ -46,7 +48,7 @@ impl MemFile {
         self.shared.device.faults.check(fault, action, &self.path)
     }
 
-    /// Takes room on the disk, or refuses.
+    /// Charges `bytes` to the quota, or fails with [`DiskError::Full`].
     fn reserve_space(&self, bytes: u64) -> Result<(), DiskError> {
         let device = &self.shared.device;
         let quota = device.quota_bytes.load(Ordering::Relaxed);
@@ -85,8 +87,8 @@ impl DiskFile for MemFile {
         if self.shared.device.faults.should_fail(DiskFault::FullOnOverwrite, &self.path) {
             return Err(DiskError::Full { file: self.path.to_string(), cause: DiskFullCause::Space });
         }
-        // Files written in place are tiny and hold votes: their room counts as reserved, so that elections go
-        // on when the disk is full.
+        // In-place writes may exceed the quota. The files that they grow are tiny and hold votes, and
+        // elections must continue on a full disk.
         let growth = (position + bytes.len() as u64).saturating_sub(content.length());
         self.shared.device.used_bytes.fetch_add(growth, Ordering::Relaxed);
         content.write_at(position, bytes);
@@ -108,7 +110,7 @@ impl DiskFile for MemFile {
             position,
             requested: at_least,
         };
-        // A read of this length may begin at any of so many places.
+        // The number of positions at which a read of this length can start.
         let start_positions = (content.length() + 1).checked_sub(at_least as u64).ok_or_else(past_end)?;
         let misdirected = (start_positions > 1 && position < start_positions)
             .then(|| device.faults.try_fire(DiskFault::MisdirectedRead, &self.path))
@@ -142,7 +144,7 @@ impl DiskFile for MemFile {
     }
 }
 
-/// What a write that breaks off leaves behind.
+/// Returns the bytes that an interrupted write leaves in the file.
 fn first_half(buffers: &[Bytes]) -> Bytes {
     let mut bytes = buffers.concat();
     bytes.truncate(bytes.len() / 2);

@@ -1,7 +1,9 @@
-//! A disk in memory that behaves like one: it loses what was not synced when the power goes, keeps it when
-//! only the process goes, fills up, fails to sync and rots on request.
+//! [`MemDisk`], an in-memory disk with realistic failure behavior. It loses unsynced data on a power cut and
+//! keeps it when only the process dies. On request it also runs out of space, fails operations and flips
+//! bits.
 //!
-//! The cluster keeps a clone of the handle while a node is down. Holds no payload twice: see [`content`].
+//! The cluster keeps a clone of the handle while a node is down. Large payloads are shared instead of copied;
+//! see [`content`].
 
 mod content;
 mod descriptors;
@@ -25,52 +27,52 @@ use super::{Disk, DiskError, DiskFile};
 
 pub use self::faults::{DiskFault, FaultPlan, FileScope};
 
-/// What becomes of unsynced bytes and names when the machine loses power.
+/// What happens to unsynced file data and directory operations on a power cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UnsyncedPolicy {
-    /// All of it is lost.
+    /// All unsynced changes are lost.
     Drop,
-    /// An arbitrary part survives: any of the unsynced 512-byte sectors, the others read as what was there
-    /// before; any length that the file had since its last sync, or on the way there; and the names made since
-    /// the last directory sync up to some point.
+    /// A random part survives. Each unsynced 512-byte sector either survives or keeps its earlier content. A
+    /// file may have any length that it had, or grew through, since its last sync. Of the operations since
+    /// the last directory sync, some prefix survives.
     Torn {
-        /// Chooses the part; the same seed on the same disk gives the same outcome.
+        /// Selects the surviving part. The same seed on the same disk state gives the same outcome.
         seed: u64,
     },
-    /// All of it survives.
+    /// All unsynced changes survive.
     Keep,
 }
 
-/// A bit that rotted.
+/// The location of a flipped bit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BitFlip {
-    /// Directory of the file.
+    /// The directory of the file.
     pub dir: String,
-    /// Its name.
+    /// The name of the file.
     pub name: String,
-    /// Position in it, bytes.
+    /// The byte position in the file.
     pub byte: u64,
-    /// Which bit of that byte.
+    /// The bit in that byte, from 0 (least significant) to 7.
     pub bit: u8,
 }
 
-/// Everything that was on a disk at one instant. Shares its bytes with the disk.
+/// A point-in-time copy of a disk's contents. It shares memory with the disk.
 #[derive(Debug)]
 pub struct DiskImage(DirectoryTree);
 
-/// A disk in memory. Cloning gives another handle to the same disk.
+/// An in-memory disk. A clone is another handle to the same disk.
 #[derive(Clone, Debug, Default)]
 pub struct MemDisk {
     shared: Arc<MemDiskState>,
 }
 
 impl MemDisk {
-    /// An empty disk without a quota.
+    /// Creates an empty disk without a quota.
     pub fn new() -> MemDisk {
         MemDisk::default()
     }
 
-    /// The machine loses power. Handles opened before fail from now on.
+    /// Simulates a power cut. All open handles become stale.
     pub fn crash(&self, policy: UnsyncedPolicy) {
         self.kill();
         let mut tree = self.shared.tree.lock();
@@ -82,39 +84,39 @@ impl MemDisk {
         self.shared.device.used_bytes.store(tree.used_bytes(), Ordering::Relaxed);
     }
 
-    /// The process dies, the machine lives: nothing is lost. Handles opened before fail from now on, and a file
-    /// whose sync failed may be written again.
+    /// Simulates a process kill, which loses no data. All open handles become stale, and a file whose sync
+    /// failed becomes writable again.
     pub fn kill(&self) {
         self.shared.device.incarnation.fetch_add(1, Ordering::Relaxed);
         self.shared.device.descriptors.close_all();
         self.shared.device.faults.restore_power();
     }
 
-    /// The power goes in the middle of what the node does: `changes` more operations that change the disk succeed,
-    /// then every operation fails until [`crash`](Self::crash) says what survived, or [`kill`](Self::kill) that
-    /// all did.
+    /// Schedules a power cut: `changes` more mutating operations succeed, and then every operation fails.
+    /// Call [`crash`](Self::crash) to decide what survived, or [`kill`](Self::kill) to keep everything; both
+    /// restore the power.
     pub fn cut_power_after(&self, changes: u64) {
         self.shared.device.faults.cut_power_after(changes);
     }
 
-    /// Whether a power cut that was announced has come.
+    /// Whether the scheduled power cut has happened.
     pub fn is_power_cut(&self) -> bool {
         self.shared.device.faults.is_power_cut()
     }
 
-    /// The disk is replaced by an empty one. Handles opened before fail from now on.
+    /// Simulates replacing the disk with an empty one. All open handles become stale.
     pub fn wipe(&self) {
         self.kill();
         *self.shared.tree.lock() = DirectoryTree::default();
         self.shared.device.used_bytes.store(0, Ordering::Relaxed);
     }
 
-    /// Everything on the disk as of now, synced or not.
+    /// Returns a copy of the current contents, including unsynced data.
     pub fn image(&self) -> DiskImage {
         DiskImage(self.shared.tree.lock().synced_copy())
     }
 
-    /// The disk holds what an image holds, all of it synced, and nothing else. Handles opened before fail from now on.
+    /// Replaces the disk's contents with `image`, fully synced. All open handles become stale.
     pub fn restore(&self, image: &DiskImage) {
         self.kill();
         let mut tree = self.shared.tree.lock();
@@ -122,41 +124,42 @@ impl MemDisk {
         self.shared.device.used_bytes.store(tree.used_bytes(), Ordering::Relaxed);
     }
 
-    /// Lets an operation fail some time.
+    /// Schedules a fault.
     ///
     /// # Panics
-    /// If more plans wait than a disk takes.
+    /// If `FAULT_PLANS_MAX` plans are already pending.
     pub fn inject(&self, plan: FaultPlan) {
         self.shared.device.faults.inject(plan);
     }
 
-    /// Forgets the plans that were injected, and a power cut that was announced and has not come.
+    /// Cancels all pending fault plans, and a scheduled power cut that has not happened yet.
     pub fn clear_faults(&self) {
         self.shared.device.faults.clear();
     }
 
-    /// How often a fault was played since the disk was made.
+    /// Returns how often `fault` has fired since the disk was created.
     pub fn faults_fired(&self, fault: DiskFault) -> u64 {
         self.shared.device.faults.fired_count(fault)
     }
 
-    /// Bounds the bytes in all files, or lifts the bound. Files already there stay.
+    /// Limits the total size of all files, or removes the limit. Existing data is kept.
     pub fn set_quota(&self, bytes: Option<u64>) {
         self.shared.device.quota_bytes.store(bytes.unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    /// Bounds the files that the node has open at a time, or lifts the bound. Those that are open stay so; whatever
-    /// opens another one fails as it does when a process runs out of descriptors.
+    /// Limits the number of open files, or removes the limit. Files that are already open stay open; opening
+    /// another one beyond the limit fails with `EMFILE`.
     pub fn limit_open_files(&self, max: Option<u64>) {
         self.shared.device.descriptors.set_limit(max);
     }
 
-    /// How often something could not be opened for want of a descriptor, since the disk was made.
+    /// Returns how many operations have failed on the open file limit since the disk was created.
     pub fn rejected_opens(&self) -> u64 {
         self.shared.device.descriptors.rejected_opens()
     }
 
-    /// The next `count` file syncs fail, and those files with them until the node restarts.
+    /// Makes the next `count` file syncs fail. Each affected file rejects writes and syncs until the node
+    /// restarts.
     pub fn fail_next_syncs(&self, count: u32) {
         self.inject(FaultPlan {
             fault: DiskFault::Sync,
@@ -166,14 +169,15 @@ impl MemDisk {
         });
     }
 
-    /// The medium rots: one bit of a file flips. False if the file has no such byte.
+    /// Simulates bit rot by flipping one bit of a file. Returns false if the file or the byte does not exist.
     pub fn flip_bit(&self, dir: &str, name: &str, byte: u64, bit: u8) -> bool {
         let inode = self.shared.tree.lock().find(dir, name);
         inode.is_some_and(|inode| inode.content.lock().flip_bit(byte, bit))
     }
 
-    /// The medium rots at a place that `seed` chooses among the synced bytes of the files in `scope`; says where,
-    /// or `None` if there is no such byte. [`flip_bit`](Self::flip_bit) with the same place takes it back.
+    /// Flips a bit that `seed` selects among the synced bytes of the files in `scope`. Returns its location,
+    /// or `None` if there is no such byte. Calling [`flip_bit`](Self::flip_bit) with that location undoes the
+    /// flip.
     pub fn flip_random_bit(&self, seed: u64, scope: &FileScope) -> Option<BitFlip> {
         let tree = self.shared.tree.lock();
         let files: Vec<(String, String, u64)> = tree.synced_bytes(|path| scope.matches(path));
@@ -191,7 +195,7 @@ impl MemDisk {
         None
     }
 
-    /// Files in `scope` are lost, with their names. Returns how many there were.
+    /// Deletes the files in `scope` and returns their number.
     pub fn remove_files(&self, scope: &FileScope) -> usize {
         let mut tree = self.shared.tree.lock();
         let files = tree.synced_bytes(|path| scope.matches(path));
@@ -201,24 +205,24 @@ impl MemDisk {
         files.len()
     }
 
-    /// Length of a file, bytes; `None` if there is none.
+    /// Returns the length of a file, or `None` if it does not exist.
     pub fn file_bytes(&self, dir: &str, name: &str) -> Option<u64> {
         let inode = self.shared.tree.lock().find(dir, name)?;
         let length = inode.content.lock().length();
         Some(length)
     }
 
-    /// Bytes in all files.
+    /// Returns the total size of all files.
     pub fn used_bytes(&self) -> u64 {
         self.shared.device.used_bytes.load(Ordering::Relaxed)
     }
 
-    /// Bytes that a power cut would lose.
+    /// Returns the number of appended bytes that are not yet synced.
     pub fn unsynced_bytes(&self) -> u64 {
         self.shared.tree.lock().unsynced_bytes()
     }
 
-    /// File syncs that succeeded since the disk was made.
+    /// Returns the number of successful file syncs since the disk was created.
     pub fn sync_count(&self) -> u64 {
         self.shared.device.syncs.load(Ordering::Relaxed)
     }

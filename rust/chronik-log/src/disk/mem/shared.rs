@@ -15,7 +15,8 @@ pub(super) struct MemDiskState {
     pub(super) device: Device,
 }
 
-/// What all files of the disk share: room, faults, and how often the node went down.
+/// The state that is common to all files of the disk: space accounting, faults, and the node's incarnation,
+/// which increases with each kill or crash.
 #[derive(Debug)]
 pub(super) struct Device {
     pub(super) incarnation: AtomicU64,
@@ -39,7 +40,7 @@ impl Default for Device {
     }
 }
 
-/// An open file's descriptor, which is free again when this is dropped.
+/// Counts as one open file descriptor until it is dropped.
 #[derive(Debug)]
 pub(super) struct DescriptorGuard {
     shared: Arc<MemDiskState>,

@@ -1,6 +1,7 @@
-//! Directories and names of a [`MemDisk`](super::MemDisk), live and as a power cut would leave them.
+//! The directories and file names of a [`MemDisk`](super::MemDisk), both as they are now and as a power cut
+//! would leave them.
 //!
-//! A partition's directory holds a handful of files, so names sit in a small vector and not in a tree.
+//! A partition's directory has only a few files, so its entries are stored in a vector instead of a map.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,9 +25,9 @@ enum DirectoryOperation {
 #[derive(Debug, Default)]
 struct Directory {
     live: DirectoryEntries,
-    /// Names as of the last directory sync.
+    /// The entries as of the last directory sync.
     durable: DirectoryEntries,
-    /// What happened since, oldest first.
+    /// The operations since the last directory sync, oldest first.
     unsynced: Vec<DirectoryOperation>,
     /// Whether the directory itself survives a power cut.
     synced: bool,
@@ -41,7 +42,7 @@ impl Directory {
         }
     }
 
-    /// The first `survivors` unsynced operations become durable, the others never happened.
+    /// Makes the first `survivors` unsynced operations durable and discards the rest.
     fn persist_first(&mut self, survivors: usize) {
         for operation in self.unsynced.drain(..).take(survivors) {
             apply(&mut self.durable, &operation);
@@ -79,7 +80,7 @@ pub(super) struct DirectoryTree {
 }
 
 impl DirectoryTree {
-    /// The same directories and files, as if everything had been synced.
+    /// Returns a copy in which all directories and files are synced.
     pub(super) fn synced_copy(&self) -> DirectoryTree {
         let copy = |directory: &Directory| {
             let file = |(name, inode): &(Box<str>, Arc<Inode>)| {
@@ -109,7 +110,7 @@ impl DirectoryTree {
         self.dirs.entry(dir.into()).or_default();
     }
 
-    /// Removes a directory and returns the bytes that were in it.
+    /// Removes a directory and returns the number of bytes freed.
     pub(super) fn remove_dir(&mut self, dir: &str) -> u64 {
         self.dirs.remove(dir).map_or(0, |directory| total_bytes(&directory.live))
     }
@@ -129,7 +130,7 @@ impl DirectoryTree {
         Ok(inode)
     }
 
-    /// Removes a file and returns the bytes that were in it.
+    /// Removes a file and returns the number of bytes freed.
     pub(super) fn remove(&mut self, dir: &str, name: &str) -> Result<u64, DiskError> {
         let missing = || DiskError::NotFound { file: format!("{dir}/{name}") };
         let directory = self.dirs.get_mut(dir).ok_or_else(missing)?;
@@ -139,7 +140,7 @@ impl DirectoryTree {
         Ok(freed)
     }
 
-    /// Renames a file and returns the bytes of the one it replaced.
+    /// Renames a file and returns the size of the file that it replaced, or zero.
     pub(super) fn rename(&mut self, dir: &str, from: &str, to: &str) -> Result<u64, DiskError> {
         let missing = || DiskError::NotFound { file: format!("{dir}/{from}") };
         let directory = self.dirs.get_mut(dir).ok_or_else(missing)?;
@@ -182,7 +183,7 @@ impl DirectoryTree {
         self.dirs.values().map(|directory| total_bytes(&directory.live)).sum()
     }
 
-    /// Directory, name and synced bytes of every file that `filter` takes, in the order of their paths.
+    /// Returns the directory, name and synced length of each file whose path passes `filter`, sorted by path.
     pub(super) fn synced_bytes(&self, filter: impl Fn(&str) -> bool) -> Vec<(String, String, u64)> {
         let mut files = Vec::new();
         for (dir, directory) in &self.dirs {

@@ -1,7 +1,8 @@
-//! The segments of a log, which hold its entries on the disk.
+//! The list of segments that hold a log's entries on disk.
 //!
-//! They know where the log ends, as index and as offset. [`write`](mod@write) adds entries, and [`remove`] takes
-//! them away, at either end.
+//! The list also tracks the end of the log, as an index and as an offset. [`write`](mod@write) adds entries,
+//! and [`remove`] removes them at either end. A segment's *ordinal* is its position in the list, where the
+//! oldest is 0.
 
 mod remove;
 mod write;
@@ -22,21 +23,21 @@ use crate::segment_header::SegmentId;
 /// The segments of one log.
 #[derive(Debug)]
 pub(super) struct Segments {
-    /// Part of their names, as the state file has it.
+    /// The generation from the state file, which is part of every segment's file name.
     generation: u64,
     /// Oldest first, contiguous.
     segments: Vec<Segment>,
-    /// Whether the last segment takes more entries.
+    /// Whether the last segment is open for appends.
     active: bool,
     next_index: Index,
-    /// Log end before the first entry.
+    /// The base offset of the first entry.
     first_offset: Offset,
     end_offset: Offset,
-    /// Counts truncations, so that a sync begun before one proves nothing after it.
+    /// Counts truncations and snapshot installations. A sync or job that began before one of them is stale.
     truncations: u64,
 }
 
-/// What opening a log finds of its segments.
+/// The segments that recovery found.
 pub(super) struct RecoveredSegments {
     pub(super) generation: u64,
     pub(super) segments: Vec<Segment>,
@@ -46,10 +47,11 @@ pub(super) struct RecoveredSegments {
 }
 
 impl Segments {
-    /// Takes what was found, and opens the active one.
+    /// Takes over the recovered segments and opens the active one.
     pub(super) fn new(recovered: RecoveredSegments, dir: &LogDir) -> Result<Segments, LogError> {
         let RecoveredSegments { generation, segments, next_index, first_offset, end_offset } = recovered;
-        // One whose index is not in memory stays closed, as it is after the segment behind it was cut.
+        // If the last segment's sparse index is not fully in memory, the segment stays closed. This happens
+        // when recovery has removed the segment after it.
         let active = segments.last().is_some_and(|segment| !segment.index.is_backed_by_file());
         let mut segments =
             Segments { generation, segments, active, next_index, first_offset, end_offset, truncations: 0 };
@@ -63,43 +65,42 @@ impl Segments {
         self.generation
     }
 
-    /// Last index of the log; the one before its first if it is empty.
+    /// Returns the last index, which is the index before the first if the log is empty.
     pub(super) fn last_index(&self) -> Index {
         self.next_index.prev()
     }
 
-    /// Log end before the first entry.
+    /// Returns the base offset of the first entry, or the log end offset if there is no entry.
     pub(super) fn first_offset(&self) -> Offset {
         self.first_offset
     }
 
-    /// Offset that follows the last entry.
     pub(super) fn end_offset(&self) -> Offset {
         self.end_offset
     }
 
-    /// How often entries were taken away at the end.
+    /// Returns the number of truncations and snapshot installations since the log was opened.
     pub(super) fn truncations(&self) -> u64 {
         self.truncations
     }
 
-    /// All of them, oldest first.
+    /// Returns all segments, oldest first.
     pub(super) fn all(&self) -> &[Segment] {
         &self.segments
     }
 
-    /// Those that take no more entries.
+    /// Returns all segments except the active one.
     pub(super) fn closed(&self) -> &[Segment] {
         let closed = self.segments.len() - usize::from(self.active);
         self.segments.get(..closed).unwrap_or_default()
     }
 
-    /// The one that takes more entries.
+    /// Returns the segment that is open for appends, if there is one.
     pub(super) fn active(&self) -> Option<&Segment> {
         self.segments.last().filter(|_| self.active)
     }
 
-    /// Closes the active segment; the next append begins another.
+    /// Closes the active segment. The next append creates a new one.
     pub(super) fn close_active(&mut self) {
         self.active = false;
         if let Some(segment) = self.segments.last_mut().filter(|segment| !segment.dirty) {
@@ -107,13 +108,13 @@ impl Segments {
         }
     }
 
-    /// Segment that holds the entry at `index`.
+    /// Returns the ordinal of the segment that contains the entry at `index`.
     pub(super) fn ordinal_of_index(&self, index: Index) -> usize {
         self.segments.partition_point(|segment| segment.next_index <= index)
     }
 
-    /// The first segment that may have a batch of that time or later, whatever the order in which the times
-    /// came.
+    /// Returns the ordinal of the first segment that may have a batch with this or a later timestamp.
+    /// Timestamps need not be ascending.
     pub(super) fn ordinal_of_timestamp(&self, timestamp_ms: i64) -> usize {
         self.segments.partition_point(|segment| segment.max_timestamp_so_far() < timestamp_ms)
     }
@@ -123,13 +124,14 @@ impl Segments {
         self.segments.binary_search_by_key(&index, Segment::last_index).is_ok()
     }
 
-    /// Whether there are bytes that were not handed to a sync.
+    /// Whether a segment has writes that no sync batch includes yet.
     pub(super) fn is_dirty(&self) -> bool {
-        // Dirty segments are always the newest ones, so the last one answers for all.
+        // Dirty segments are always the newest ones, so checking the last one is enough.
         self.segments.last().is_some_and(|segment| segment.dirty)
     }
 
-    /// The files that must be synced.
+    /// Returns the files of the dirty segments and marks them clean. Closed segments release their file
+    /// handle.
     pub(super) fn take_sync(&mut self) -> Vec<Arc<dyn DiskFile>> {
         let mut files = Vec::with_capacity(2);
         let closed = self.closed().len();
@@ -142,7 +144,7 @@ impl Segments {
         files
     }
 
-    /// Syncs all files at once.
+    /// Syncs every segment on the calling thread.
     pub(super) fn sync_all(&self, dir: &mut LogDir) -> Result<(), LogError> {
         for ordinal in 0..self.segments.len() {
             let file = self.open(ordinal, dir)?;
@@ -151,13 +153,13 @@ impl Segments {
         Ok(())
     }
 
-    /// Notes whether the entries of a segment have yet to be checked.
+    /// Sets whether a job must verify the segment at `ordinal`.
     pub(super) fn set_unverified(&mut self, ordinal: usize, unverified: bool) {
         self.segments[ordinal].unverified = unverified;
     }
 
-    /// An index file now describes the first bytes of a segment. If those are all it will ever have, its
-    /// index need not be in memory.
+    /// Records that an index file describes the first `indexed_bytes` of a segment. If the segment is closed
+    /// and fully described, most of its index points are released from memory.
     pub(super) fn mark_indexed(&mut self, ordinal: usize, indexed_bytes: u64, file: IndexFile) {
         let is_closed = ordinal < self.closed().len();
         let segment = &mut self.segments[ordinal];

@@ -1,4 +1,4 @@
-//! Taking entries away: a suffix that others replace, old segments that nobody needs, or everything.
+//! Removes entries from the segments: a conflicting suffix, the oldest segments, or all of them.
 
 use chronik_wire::types::Offset;
 
@@ -15,8 +15,9 @@ use crate::segment;
 use crate::segment_header::SEGMENT_HEADER_BYTES;
 
 impl Segments {
-    /// The segment that `index` lies within is opened while nothing has changed yet: there may be no descriptor for it.
-    /// For the same reason it is separated from its hard links and readers here: there may be no space for the copy.
+    /// Opens the segment that will be truncated at `index`, and gives it a private copy if it has other hard
+    /// links or readers. These steps can fail for lack of file descriptors or disk space, so they run before
+    /// anything is changed.
     pub(in crate::log) fn prepare_truncation(
         &mut self,
         index: Index,
@@ -33,8 +34,8 @@ impl Segments {
         Ok(())
     }
 
-    /// Removes the entries from `index` on, before which the log ends at `end_offset`: whole segments, newest
-    /// first, then the end of the last one.
+    /// Removes the entries from `index` on: first whole segments, newest first, then the end of the last
+    /// remaining one. `end_offset` is the resulting log end offset.
     pub(in crate::log) fn truncate_from(
         &mut self,
         index: Index,
@@ -68,7 +69,7 @@ impl Segments {
         Ok(())
     }
 
-    /// Cuts the last segment before `index` and builds its index anew from what is left.
+    /// Truncates the last segment before `index`, rebuilds its sparse index, and makes it the active segment.
     fn truncate_last(
         &mut self,
         ordinal: usize,
@@ -91,22 +92,24 @@ impl Segments {
         }
         let truncated =
             file.truncate(position).and_then(|()| if config.fsync { file.sync() } else { Ok(()) });
-        // The index in memory is already cut, so the log cannot continue even if the disk was only full.
+        // The in-memory index is already truncated, so the log cannot continue even if the disk was only
+        // full.
         truncated.inspect_err(|_| dir.poison())?;
         self.segments[ordinal].file = Some(file);
         self.active = true;
         Ok(())
     }
 
-    /// Forgets the `count` oldest segments, at least one; the names of their files.
+    /// Drops the `count` oldest segments from memory and returns the names of their files. `count` must be at
+    /// least one.
     pub(in crate::log) fn drop_oldest(&mut self, count: usize) -> Vec<String> {
         self.first_offset = self.segments[count - 1].end_offset;
         let generation = self.generation;
         self.segments.drain(..count).flat_map(|segment| file_names(generation, segment.first_index)).collect()
     }
 
-    /// Removes all segments, since the log goes on behind the entry at `index`, with which it ended at
-    /// `offset`.
+    /// Removes all segments for the installation of a snapshot. The log continues after `index`, at `offset`,
+    /// in the new `generation`.
     pub(in crate::log) fn replace_all(
         &mut self,
         generation: u64,
@@ -126,7 +129,6 @@ impl Segments {
             .try_for_each(|segment| remove_files(old_generation, segment.first_index, dir))
     }
 
-    /// Removes all index files.
     pub(in crate::log) fn remove_index_files(&self, dir: &mut LogDir) -> Result<(), LogError> {
         self.segments
             .iter()
@@ -134,7 +136,8 @@ impl Segments {
     }
 }
 
-/// A segment's files in the order in which they go: the index never outlives what it describes.
+/// Returns a segment's file names in removal order. The index file comes first, because recovery treats an
+/// index file without its segment as data loss.
 fn file_names(generation: u64, first_index: Index) -> [String; 2] {
     [index_file::file_name(generation, first_index), segment::file_name(generation, first_index)]
 }

@@ -1,6 +1,6 @@
-//! Adding entries to the segments, with one vectored append each.
+//! Appends entries to the segments, with one vectored write per segment.
 //!
-//! Nothing changes in memory before the bytes are in the file.
+//! Entries are added to the in-memory state only after their bytes are in the file.
 
 use bytes::{Bytes, BytesMut};
 use chronik_mutants::{Mutant, is_injected};
@@ -17,8 +17,8 @@ use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
 use crate::{Index, Term};
 
 impl Segments {
-    /// Closes the active segment if it has another hard link, so that the copy stops growing. If it was deleted,
-    /// nothing may be appended: the entries would be lost when the file is closed.
+    /// Closes the active segment if it has another hard link, so that the linked backup stops growing. If the
+    /// file was deleted, poisons the log, because appended entries would be lost when the file is closed.
     pub(in crate::log) fn check_links(&mut self, dir: &mut LogDir) -> Result<(), LogError> {
         match self.active().and_then(|segment| segment.file.as_ref()).map(|file| file.link_state()) {
             None | Some(LinkState::Exclusive) => {}
@@ -32,8 +32,8 @@ impl Segments {
         Ok(())
     }
 
-    /// How many of these entries the next [`append`](Self::append) may take. An active segment without room
-    /// for the first is closed.
+    /// Closes the active segment if the first entry does not fit into it, and returns how many of the entries
+    /// the next [`append`](Self::append) may write.
     pub(in crate::log) fn roll_and_count_fitting(
         &mut self,
         headers: &[EntryHeader],
@@ -63,8 +63,8 @@ impl Segments {
         fitting
     }
 
-    /// One vectored append, of entries that there is room for. Begins a segment if none is active.
-    /// `previous_term` is that of the entry before the first.
+    /// Writes entries that fit into one segment with a single vectored write, and creates that segment if
+    /// none is active. `previous_term` is the term of the entry before the first.
     pub(in crate::log) fn append(
         &mut self,
         headers: &[EntryHeader],
@@ -100,13 +100,14 @@ impl Segments {
 
         let appended = file.append(&chunks);
         if appended.is_err() && created.is_some() {
-            // Best effort: if even this fails, recovery removes the empty file.
+            // Remove the new file so that the append can be retried. If that fails too, recovery removes the
+            // empty file.
             dir.remove(&segment::file_name(self.generation, first.index))?;
         }
         let position = dir.poison_unless_transient(appended)?;
 
         if let Some((segment, _)) = created {
-            // An idle partition has one segment, and a first push would allocate four.
+            // An idle partition has one segment, but the first `push` would allocate space for four.
             self.segments.reserve_exact(usize::from(self.segments.is_empty()));
             self.segments.push(segment);
             self.active = true;
@@ -118,7 +119,8 @@ impl Segments {
         Ok(())
     }
 
-    /// A new segment with its open, empty file, and the bytes that go first into it.
+    /// Creates an empty segment file. Returns the segment and its encoded header, which the caller writes
+    /// first.
     fn create_segment(
         &self,
         first_index: Index,
@@ -137,7 +139,7 @@ impl Segments {
         Ok((segment, header.encode()))
     }
 
-    /// The bytes are in the file: now the last segment has the entries.
+    /// Adds the entries that were just written at `position` to the last segment's in-memory state.
     fn record_written(&mut self, position: u64, headers: &[EntryHeader], dir: &LogDir, config: &LogConfig) {
         let segment = self.segments.last_mut().expect("entries were written to the last segment");
         let expected_size = if position == 0 { SEGMENT_HEADER_BYTES as u64 } else { position };
