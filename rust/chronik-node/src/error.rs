@@ -33,7 +33,7 @@ pub enum NodeError {
     /// The cluster level could not be read or raised.
     #[error("{0}")]
     Level(String),
-    /// A thread of the node has ended.
+    /// A thread of the node has exited.
     #[error("the node has stopped; start it again")]
     Stopped,
     /// A shard thread did not end before the timeout.

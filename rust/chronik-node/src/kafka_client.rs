@@ -107,7 +107,7 @@ impl KafkaClient {
         self.buffer.next_frame(&mut self.stream, &self.options.frame_limits)
     }
 
-    /// The socket, for changing its options.
+    /// Returns the socket, so that the caller can change its options.
     pub fn stream(&self) -> &TcpStream {
         &self.stream
     }

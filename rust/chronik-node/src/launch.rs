@@ -1,4 +1,8 @@
-//! Starting a node on its shards: replicas first, then peers, then the broker, and the listeners last.
+//! The steps that start a node on its shards, shared by the server and the embedded cluster.
+//!
+//! 1. `host_node` opens the replicas on each shard, and starts the peer connections on shard 0.
+//! 2. `start_broker` starts the broker's background tasks on each shard.
+//! 3. `open_listeners` starts accepting Kafka clients.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -29,25 +33,27 @@ use crate::telemetry::logs::NodeLog;
 use crate::telemetry::progress;
 use crate::telemetry::stats::NodeCounters;
 
-/// What a node is, whatever starts it. Every start makes a plan of it with an incarnation of its own.
+/// The settings and resources of a node, whether a server or an embedded cluster runs it. Each start derives
+/// a [`NodePlan`] with a new incarnation from them.
 #[derive(Clone)]
 pub(crate) struct NodeSetup {
     pub(crate) node: NodeId,
     pub(crate) voters: Vec<NodeId>,
     pub(crate) advertised: Endpoint,
-    /// What clients of its named listeners are told.
+    /// The advertised endpoints of the named listeners.
     pub(crate) listeners: BTreeMap<String, Endpoint>,
     pub(crate) pinned: Option<Endpoint>,
-    /// What its listeners ask of clients.
+    /// The TLS and SASL settings of the listeners.
     pub(crate) security: Arc<ClientSecurity>,
-    /// Where other processes call it.
+    /// The address at which other nodes connect to this node. `None` if it has no peer listener.
     pub(crate) peer: Option<Endpoint>,
-    /// Nodes that it has heard of when it starts.
+    /// The nodes that this node contacts, in addition to the initial members, until it is registered.
     pub(crate) contacts: Vec<NodeId>,
-    /// Whether it asks for its disk to be counted on.
+    /// Whether the node requests the admission of its disk if the cluster has another disk registered for its
+    /// id.
     pub(crate) requests_admission: bool,
     pub(crate) rack: Option<String>,
-    /// Kafka configuration, checked by the catalogue.
+    /// The broker configuration, already validated against the catalogue.
     pub(crate) config: BTreeMap<String, String>,
     pub(crate) fetch_from_followers: bool,
     pub(crate) gate_cap_ms: u64,
@@ -67,7 +73,8 @@ pub(crate) struct NodeSetup {
 }
 
 impl NodeSetup {
-    /// Lets configuration keys that concern the I/O layer win over the options. The catalogue has checked their values.
+    /// Sets the broker configuration. Its keys for follower fetches and the read gate override the
+    /// corresponding options. The catalogue has already validated their values.
     pub(crate) fn with_config(mut self, config: BTreeMap<String, String>) -> NodeSetup {
         let value = |name: &str| config.get(name).map(String::as_str);
         if let Some(allowed) = value("chronik.fetch.from.followers").and_then(|text| text.parse().ok()) {
@@ -83,7 +90,8 @@ impl NodeSetup {
         self
     }
 
-    /// Lets `log.dirs` name the folder the node really writes to, whatever the options say.
+    /// Sets `log.dirs` to the node's actual data directory, or removes it if there is none, regardless of the
+    /// configured value.
     pub(crate) fn with_data_dir(mut self, directory: Option<&Path>) -> NodeSetup {
         self.config.remove("log.dir");
         match directory {
@@ -97,7 +105,7 @@ impl NodeSetup {
         self
     }
 
-    /// A plan for one start of the node.
+    /// Builds the plan for one start of the node, with a new random incarnation.
     pub(crate) fn plan(&self, shards: &Arc<[Arc<ShardPort>]>) -> NodePlan {
         let incarnation = os_random_u64();
         let config = BrokerConfig {
@@ -158,23 +166,24 @@ impl NodeSetup {
     }
 }
 
-/// A peer listener that has been bound, and whom to call.
+/// A bound peer listener, and the plan for connecting to the other nodes.
 pub(crate) struct PeerSetup {
     pub(crate) plan: PeersConfig,
     pub(crate) port: BoundPort,
 }
 
-/// The listeners of a node, bound and not open.
+/// The Kafka listeners of a node, bound but not yet accepting connections.
 pub(crate) struct BoundListeners {
     pub(crate) default_listener: BoundPort,
-    /// The name of the ordinary one, where several have names.
+    /// The name of the default listener, if it is one of the named listeners.
     pub(crate) default_listener_name: Option<Arc<str>>,
     pub(crate) pinned: Option<BoundPort>,
-    /// The others that have names.
+    /// The other named listeners.
     pub(crate) named: Vec<(Arc<str>, BoundPort)>,
 }
 
-/// Hosts a node on this shard. On shard 0 its peers are called, if it has any in other processes.
+/// Opens a node on this shard. `peers` starts its peer connections; it is given only on shard 0, and only if
+/// the node reaches its peers over TCP.
 pub(crate) fn host_node(shard: &Rc<Shard>, plan: NodePlan, peers: Option<PeerSetup>) -> Result<(), String> {
     let hosted = HostedNode::open(&plan, shard.index(), shard.clock()).map_err(|error| error.to_string())?;
     if let Some(PeerSetup { plan, port }) = peers {
@@ -194,7 +203,7 @@ pub(crate) fn host_node(shard: &Rc<Shard>, plan: NodePlan, peers: Option<PeerSet
     Ok(())
 }
 
-/// Starts what the node's broker does beside requests.
+/// Starts the background tasks of the node's broker on this shard.
 pub(crate) fn start_broker(shard: &Shard, node: NodeId) {
     if let Some(hosted) = shard.hosted(node) {
         let _scope = hosted.scope.log_scope();
@@ -206,7 +215,7 @@ pub(crate) fn start_broker(shard: &Shard, node: NodeId) {
     }
 }
 
-/// Opens a node's listeners. Runs on shard 0.
+/// Starts accepting clients on a node's listeners. Must run on shard 0.
 pub(crate) fn open_listeners(
     shard: &Rc<Shard>,
     node: NodeId,
@@ -236,7 +245,7 @@ pub(crate) fn open_listeners(
     Ok(())
 }
 
-/// Whether a node that runs on this shard waits for its disk to open its logs.
+/// Whether a node on this shard that is not frozen is still reading its logs from disk.
 pub(crate) fn is_any_node_loading_logs(shard: &Shard) -> bool {
     shard
         .hosted_nodes()
@@ -244,8 +253,9 @@ pub(crate) fn is_any_node_loading_logs(shard: &Shard) -> bool {
         .any(|hosted| !hosted.scope.is_frozen() && hosted.state.background_tasks.is_reading_logs())
 }
 
-/// Whether every node that runs on this shard has opened its logs, and knows every other one, in its present
-/// incarnation, and the controller; but for those that nobody tells anything.
+/// Whether every node on this shard has opened its logs, knows the controller, and sees all other nodes as
+/// alive and registered with their current incarnations. Nodes that await readmission are ignored, because
+/// they receive no metadata.
 pub(crate) fn have_all_nodes_joined(shard: &Shard) -> bool {
     let hosted_nodes = shard.hosted_nodes();
     let hosted_nodes: Vec<_> =
@@ -265,8 +275,9 @@ pub(crate) fn have_all_nodes_joined(shard: &Shard) -> bool {
     })
 }
 
-/// Whether a node has lost a disk that the cluster was not bootstrapped with: the metadata group hears of the new one
-/// when it is admitted again, while one in place of an initial member's disk follows at once.
+/// Whether a node has lost a disk that was not part of the bootstrap, and its new disk is not yet admitted.
+/// The metadata group replicates to such a disk only after readmission, whereas the replacement of a
+/// bootstrap disk follows immediately.
 fn is_awaiting_readmission(hosted: &HostedNode, hosted_nodes: &[Rc<HostedNode>]) -> bool {
     hosted_nodes.iter().any(|other| {
         let image = other.state.image();
@@ -277,12 +288,12 @@ fn is_awaiting_readmission(hosted: &HostedNode, hosted_nodes: &[Rc<HostedNode>])
     })
 }
 
-/// A future that is ready.
+/// Wraps a value in a future that is immediately ready.
 pub(crate) fn ready<T: 'static>(value: T) -> LocalFuture<T> {
     Box::pin(std::future::ready(value))
 }
 
-/// A cluster id as Kafka makes them: a random uuid in 22 characters of url-safe base64.
+/// Generates a cluster id in Kafka's format: 128 random bits as 22 characters of URL-safe base64.
 fn new_cluster_id() -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let random = (u128::from(os_random_u64()) << 64) | u128::from(os_random_u64());

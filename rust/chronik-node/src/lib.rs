@@ -1,16 +1,19 @@
-//! The I/O layer: sockets, threads, files, clocks; one node, and a cluster of nodes in one process.
+//! The I/O layer: sockets, threads, files and clocks, for a single node or for a cluster of nodes in one
+//! process.
 //!
-//! Everything below this crate is a pure machine. Here bytes and time come in and go out: connections feed requests to
-//! the broker, one turn per shard drives the replicas, peer messages travel through queues or over TCP, a disk thread
-//! waits for `fsync`. Faults of links and nodes live here too, so that both transports and all callers share them.
+//! The crates below this one are state machines without sockets, threads or clocks. This crate drives them:
+//! connections pass requests to the broker, each shard runs turns of its replicas, peer messages travel
+//! through queues or over TCP, and a disk thread waits for `fsync`. Link and node faults are also injected
+//! here, so that they work the same for both transports and all callers.
 //!
-//! There are two ways to run nodes, and neither imports the other:
+//! There are two ways to run nodes, and neither module imports the other:
 //!
-//! - [`Cluster`] (`embedded`): N nodes in this process, for tests and the Python package.
+//! - [`Cluster`] (`embedded`): several nodes in this process, for tests and the Python package.
 //! - [`NodeServer`] (`server`): one node per process, for `chronik-server`.
 //!
-//! Both start a node through `launch`, which places it on its `shard`s, connects its `peers` and opens its `listeners`.
-//! Below those are `security_review`, `client_security`, `tls`, `network`, `system` and `telemetry`.
+//! Both start a node through `launch`, which opens it on each `shard`, connects its `peers` and opens its
+//! `listeners`. These modules build on `security_review`, `client_security`, `tls`, `network`, `system` and
+//! `telemetry`.
 
 mod client_security;
 mod embedded;
@@ -30,10 +33,10 @@ mod telemetry;
 pub mod testing;
 mod tls;
 
-/// How clients are asked who they are.
+/// Authentication and authorization of clients.
 pub use chronik_broker::security;
 pub use chronik_broker::{Chance, InterceptedRequest, Interception};
-/// The configuration catalogue, for programs that check a configuration before they start anything.
+/// The configuration catalogue, for binaries that validate a configuration before they start a node.
 pub use chronik_metadata::config_catalogue;
 pub use chronik_wire::types::{NodeId, PartitionIndex};
 
@@ -53,6 +56,7 @@ pub use self::system::fork;
 pub use self::telemetry::logs::{LogLine, NodeLogLayer, log_lines_dropped, subscribe_logs, unsubscribe_logs};
 pub use self::tls::redacted_path;
 
-/// Everything that is shipped is built on this crate.
+/// Every released artifact depends on this crate, so this assertion keeps mutants (injected bugs) out of all
+/// of them.
 const _: () =
     assert!(!chronik_mutants::AVAILABLE, "mutants are only for the simulator; build without that feature");

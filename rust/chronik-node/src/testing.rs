@@ -1,5 +1,5 @@
-//! Ways in for tests of other crates: the protocols of the I/O layer over any stream, without sockets. Compiled with
-//! the feature `testing` only.
+//! Entry points for the tests of other crates, which run the I/O layer's protocols over any stream instead of
+//! a socket. Compiled only with the `testing` feature.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -17,10 +17,11 @@ use crate::peers::tcp::admin::AdminRequest;
 use crate::peers::tcp::{ANY_NODE, Handshake, HandshakeError};
 use crate::telemetry::stats::{IoCounters, NodeCounters};
 
-/// A request being executed: it ends with the pieces of its answer, with no answer at all, or with a reason to close.
+/// An executing request. It yields the chunks of its response, `None` if it has no response, or a reason to
+/// close the connection.
 pub type Execution = Pin<Box<dyn Future<Output = Result<Option<Vec<Bytes>>, CloseReason>>>>;
 
-/// A service made of two functions.
+/// A `Service` that delegates to two closures.
 struct ClosureService<C, E> {
     class: C,
     execute: E,
@@ -36,7 +37,8 @@ impl<C: Fn(&Bytes) -> RequestClass, E: Fn(Bytes) -> Execution> Service for Closu
     }
 }
 
-/// Serves one client connection over `stream`, as a listener does, until it ends; says why it ended.
+/// Serves one client connection over `stream`, as a listener does. Returns the reason why the connection
+/// ended.
 pub async fn serve_client<T>(
     stream: T,
     class: impl Fn(&Bytes) -> RequestClass,
@@ -54,7 +56,8 @@ where
     serve(stream, service, Arc::new(IoCounters::default()), budget, connection_limits).await.to_string()
 }
 
-/// Hears the first frame of a peer, and its question if it has one; the error says why the peer would be refused.
+/// Reads a peer's handshake and, if it names no target node, the admin request that follows. The error is the
+/// reason why the peer would be rejected.
 pub async fn read_peer_handshake<T>(mut stream: T) -> Result<(), String>
 where
     T: AsyncRead + Unpin,
@@ -69,7 +72,7 @@ where
     received.await.map_err(|error: HandshakeError| error.to_string())
 }
 
-/// The `stats()` of a node that has counted nothing yet.
+/// Returns the `stats()` of a new node: every counter name with its initial value.
 pub fn initial_stats() -> BTreeMap<String, u64> {
     NodeCounters::default().snapshot()
 }

@@ -1,4 +1,5 @@
-//! Clusters and servers on files: what was acknowledged is there after everything was stopped and started again.
+//! Tests of clusters and servers with data directories, chiefly that acknowledged records survive a restart
+//! of all nodes.
 #![allow(clippy::unwrap_used)]
 
 mod support;
@@ -43,7 +44,8 @@ fn wiped_data_directory_stays_without_a_vote_after_cluster_restart() {
     eventually("the records are back", || client.latest_offset("t").unwrap() == Ok(3));
     cluster.stop().unwrap();
 
-    // It is the folder that has no vote: a new cluster on all of them knows it.
+    // The missing vote is a property of the data directory, so it persists in a new cluster on the same
+    // directories.
     let cluster = start_with_data_dir(directory.path(), Durability::Fsync, Transport::InProcess);
     let mut client = Client::connect_to_node(&cluster, wiped);
     eventually("the records are still there", || client.latest_offset("t").unwrap() == Ok(3));
@@ -110,8 +112,8 @@ fn pipelined_produces_share_disk_syncs() {
     assert!(syncs * 2 < BATCHES, "{syncs} syncs for {BATCHES} batches");
 }
 
-/// Free ports of the loopback interface, for nodes that must know each other's before they start. They lie below the
-/// range from which the system gives ports to everybody who asks for any, so nobody takes them in between.
+/// Returns free loopback ports, for nodes that must know each other's ports before they start. The ports are
+/// below the ephemeral range, so the system does not assign them to another socket in the meantime.
 fn free_ports(count: usize) -> Vec<u16> {
     static NEXT: AtomicU16 = AtomicU16::new(18_000);
     let candidates = std::iter::repeat_with(|| NEXT.fetch_add(1, Ordering::Relaxed));
@@ -164,7 +166,7 @@ fn three_servers_form_a_cluster_and_keep_records_after_restart() {
     support::create_topic(&mut client, "t", 3);
     assert_eq!(produce_to_any_server(&servers, b"one"), 0);
 
-    // One leaves in order: the others go on.
+    // The other two servers keep working after one has shut down cleanly.
     servers.remove(0).stop().unwrap();
     assert_eq!(produce_to_any_server(&servers, b"two"), 1);
     for server in servers.drain(..) {

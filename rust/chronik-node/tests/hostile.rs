@@ -1,4 +1,5 @@
-//! Clients that mean no good, or nothing at all: they are closed or ignored, and their neighbours do not notice.
+//! Tests that malformed, idle and stalled clients are disconnected or tolerated without affecting other
+//! clients.
 #![allow(clippy::unwrap_used)]
 
 mod support;
@@ -22,7 +23,7 @@ fn port(cluster: &Cluster) -> u16 {
 fn is_closed_after(port: u16, bytes: &[u8]) -> bool {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-    // The node may close before it has taken everything.
+    // The node may close the connection before it has read everything.
     let _ = stream.write_all(bytes);
     let mut rest = Vec::new();
     match stream.read_to_end(&mut rest) {
@@ -76,7 +77,7 @@ fn two_thousand_idle_connections_do_not_block_other_clients() {
         cluster.node_stats(NodeId(1)).unwrap()["connections_open"] as usize >= connection_count
     });
     for (number, mut stream) in idle.iter().enumerate() {
-        // Half a frame each, of all lengths.
+        // Send only the start of a frame on each connection, each with a different large length.
         stream.write_all(&(1_000_000 + number as u32).to_be_bytes()).unwrap();
         stream.write_all(&[0, 3]).unwrap();
     }
@@ -116,7 +117,7 @@ fn client_that_reads_no_responses_does_not_block_other_clients() {
     for round in 0..20 {
         assert_eq!(other.produce("t", b"x").unwrap(), Ok(8 + round));
     }
-    // It can still have everything once it reads.
+    // The stalled client still receives all responses once it starts reading.
     for _ in 0..40 {
         stalled.receive_frame().unwrap();
     }

@@ -1,4 +1,4 @@
-//! The scenarios with nodes that talk through queues of their process.
+//! Runs the scenarios with the in-process transport on one shard, and tests that need only this transport.
 #![allow(clippy::unwrap_used)]
 
 mod scenarios;
@@ -14,8 +14,8 @@ const SETUP: ScenarioSetup = ScenarioSetup { transport: Transport::InProcess, sh
 
 scenarios!(SETUP, records: 1_000, disks: 200);
 
-/// The read-your-writes claim is the gate's: with a slow link to the follower it holds, and without the gate it does
-/// not.
+/// Read-your-writes depends on the read gate. With a slow link to the follower, it holds with the gate and is
+/// violated without it.
 #[test]
 fn lagging_follower_serves_stale_reads_only_without_the_read_gate() {
     let stale_reads = |read_gate: bool| {
@@ -39,7 +39,8 @@ fn lagging_follower_serves_stale_reads_only_without_the_read_gate() {
     assert!(stale_reads(false) > 0, "no stale read without the gate, so the test proves nothing");
 }
 
-/// The nodes of a process share a thread, and answers go before what the followers have to do.
+/// All nodes share one thread, which sends responses before it does the followers' work. That priority must
+/// not starve the followers.
 #[test]
 fn no_follower_falls_behind_under_load() {
     let cluster = support::start_cluster_with_topic(|_| {});
@@ -54,7 +55,8 @@ fn no_follower_falls_behind_under_load() {
         let mut max_lag = 0;
         while producers.iter().any(|producer| !producer.is_finished()) {
             for follower in cluster.followers("t", 0).unwrap() {
-                // The follower is asked first: what is applied meanwhile counts against it.
+                // Read the follower's counter first, so that entries applied between the two reads can only
+                // overstate the lag.
                 let follower_applied = applied(follower);
                 max_lag = max_lag.max(applied(leader).saturating_sub(follower_applied));
             }
@@ -64,7 +66,8 @@ fn no_follower_falls_behind_under_load() {
     assert!(max_lag < 500, "{max_lag} entries behind");
 }
 
-/// Time travel: broker time moves, and with it what retention may drop; nothing else does.
+/// Advancing the broker clock past `retention.ms` deletes old records, and the partition keeps accepting
+/// writes.
 #[test]
 fn advancing_the_clock_expires_old_records() {
     let cluster = support::start_cluster(|_| {});
@@ -82,7 +85,7 @@ fn advancing_the_clock_expires_old_records() {
     assert_eq!(support::produce_acked(&cluster, "t", b"x"), end);
 }
 
-/// Calls that cannot succeed say so at once, with the node and the next step.
+/// Calls that cannot succeed fail immediately, with a message that names the cause and the remedy.
 #[test]
 fn invalid_calls_fail_with_descriptive_errors() {
     let cluster = support::start_cluster_with_topic(|_| {});
@@ -116,7 +119,8 @@ fn invalid_calls_fail_with_descriptive_errors() {
     assert!(error_message(cluster.recover()).contains("is stopped"));
 }
 
-/// As after a removal whose last answer was lost: the controller has forgotten the node, the cluster still has it.
+/// Simulates a removal whose final response was lost: the controller has unregistered the node, but the
+/// cluster handle still lists it.
 #[test]
 fn already_unregistered_node_can_still_be_removed() {
     let cluster = support::start_cluster_with_topic(|_| {});
@@ -132,7 +136,7 @@ fn already_unregistered_node_can_still_be_removed() {
 
 #[test]
 fn clients_are_served_when_ticks_overrun_their_interval() {
-    // Every group is awake, and a tick comes a millisecond after the last one, which took several.
+    // No group hibernates, and a tick is due every millisecond although processing one takes several.
     let profile = Profile {
         tick_ms: 1,
         election_ticks: 400,
@@ -153,7 +157,7 @@ fn clients_are_served_when_ticks_overrun_their_interval() {
         })
         .collect();
     turns_per_request.sort_unstable();
-    // Three nodes pass a handful of times per turn of the shard.
+    // Each turn of the shard adds a few passes for each of the three nodes to the counter.
     assert!(
         turns_per_request[turns_per_request.len() / 2] < 300,
         "turns that clients waited for: {turns_per_request:?}"

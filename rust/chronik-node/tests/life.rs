@@ -1,4 +1,5 @@
-//! A cluster's life: it starts quickly and quietly, and stops without a trace.
+//! Tests of a cluster's lifecycle: it starts without warnings, and stops without leaking threads, descriptors
+//! or memory.
 #![allow(clippy::unwrap_used)]
 
 mod support;
@@ -24,8 +25,8 @@ fn resident_kib() -> usize {
     line.split_whitespace().nth(1).unwrap().parse().unwrap()
 }
 
-/// Waits until the process has no more threads and descriptors than these: the kernel lists a thread for a moment
-/// after it was joined.
+/// Waits until the process has the `expected` numbers of threads and descriptors. The wait is needed because
+/// the kernel still lists a thread briefly after it has been joined.
 #[track_caller]
 fn assert_resource_counts_return_to(expected: (usize, usize)) {
     let deadline = Instant::now() + TIMEOUT;
@@ -39,7 +40,8 @@ fn assert_resource_counts_return_to(expected: (usize, usize)) {
     }
 }
 
-/// Everything about a process as a whole is one test: another one running beside it would be counted too.
+/// All checks are in one test because they count process-wide resources, which a concurrent test would
+/// distort.
 #[test]
 fn clusters_start_and_stop_without_leaking_resources() {
     let threads = thread_count();
@@ -83,7 +85,7 @@ fn check_two_clusters_are_independent() {
 
 fn check_repeated_starts_do_not_leak(threads: usize) {
     let round = || start_cluster(|_| {}).stop().unwrap();
-    // The first ones warm up allocator and lazily made tables.
+    // The first rounds warm up the allocator and lazily initialized tables.
     (0..20).for_each(|_| round());
     let (descriptors, resident) = (descriptor_count(), resident_kib());
     (0..200).for_each(|_| round());

@@ -1,4 +1,4 @@
-//! What a cluster refuses to be, said before anything is bound.
+//! Tests that `Cluster::start` rejects invalid options with a descriptive error.
 #![allow(clippy::unwrap_used)]
 
 use chronik_node::{Cluster, ClusterError, ClusterOptions};

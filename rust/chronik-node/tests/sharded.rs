@@ -1,4 +1,4 @@
-//! The scenarios with partitions spread over three threads.
+//! Runs the scenarios with the partitions spread over three shards.
 #![allow(clippy::unwrap_used)]
 
 mod scenarios;

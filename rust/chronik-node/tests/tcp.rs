@@ -1,4 +1,4 @@
-//! The scenarios with nodes that talk over TCP, as those on machines of their own do.
+//! Runs the scenarios with the TCP transport, which separate servers use.
 #![allow(clippy::unwrap_used)]
 
 mod scenarios;

@@ -1,4 +1,4 @@
-//! The certificates of a test: an authority of its own, in memory, that signs what nodes and clients show.
+//! An in-memory certificate authority (CA) for test clusters, which issues node and client certificates.
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DistinguishedName,
@@ -6,33 +6,32 @@ use rcgen::{
     RevokedCertParams, date_time_ymd,
 };
 
-/// The serial number of every revoked certificate, so that one list serves for good. Others have that of their key.
+/// The serial number of every revoked certificate, so that the revocation list never has to change. Other
+/// certificates get a serial number derived from their key.
 const REVOKED_SERIAL_NUMBER: u64 = 1;
 
-/// What is wrong with a certificate, if anything.
+/// A deliberate defect in a generated certificate, for testing how it is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum CertificateFlaw {
-    /// It is good.
+    /// The certificate is valid.
     #[default]
     None,
-    /// Its time has passed.
+    /// The validity period has ended.
     Expired,
-    /// It is somebody else's.
+    /// The certificate is issued for another host name. Has no effect on client certificates.
     WrongHost,
-    /// Its authority has withdrawn it.
+    /// The certificate is on the CA's revocation list.
     Revoked,
 }
 
-/// A certificate and its key, both in PEM.
+/// A certificate and its private key, both in PEM format.
 #[derive(Clone)]
 pub struct PemKeyPair {
-    /// The certificate.
     pub certificate: String,
-    /// Its private key.
     pub key: String,
 }
 
-/// Signs certificates. Its own key is made with it and never leaves it.
+/// A self-signed CA. Its private key is generated at construction and is never exported.
 pub(crate) struct TestCa(CertifiedIssuer<'static, KeyPair>);
 
 impl TestCa {
@@ -44,12 +43,12 @@ impl TestCa {
         Ok(TestCa(CertifiedIssuer::self_signed(params, new_key()?)?))
     }
 
-    /// The authority's certificate, for those who are to trust it.
+    /// Returns the CA certificate, which nodes and clients must trust.
     pub(crate) fn certificate_pem(&self) -> String {
         self.0.pem()
     }
 
-    /// The authority's revocation list, in PEM.
+    /// Returns the CA's certificate revocation list (CRL) in PEM format.
     pub(crate) fn revocation_list(&self) -> Result<String, rcgen::Error> {
         let since = date_time_ymd(2020, 1, 1);
         let revoked = RevokedCertParams {
@@ -69,7 +68,7 @@ impl TestCa {
         list.signed_by(&self.0)?.pem()
     }
 
-    /// What a node shows that is reached as `host`.
+    /// Issues a server certificate that is valid for `host` and for the loopback addresses.
     pub(crate) fn issue_node_certificate(
         &self,
         host: &str,
@@ -87,7 +86,7 @@ impl TestCa {
         self.sign(params, flaw)
     }
 
-    /// What a client shows that is `user`.
+    /// Issues a client certificate whose common name is `user`.
     pub(crate) fn issue_client_certificate(
         &self,
         user: &str,
@@ -108,7 +107,7 @@ impl TestCa {
             CertificateFlaw::Revoked => params.serial_number = Some(REVOKED_SERIAL_NUMBER.into()),
             CertificateFlaw::None | CertificateFlaw::WrongHost => {}
         }
-        // Python insists on it since 3.13.
+        // Python 3.13 and later reject certificates without this extension.
         params.use_authority_key_identifier_extension = true;
         let key = new_key()?;
         let certificate = params.signed_by(&key, &self.0)?;
@@ -122,7 +121,8 @@ fn common_name(name: &str) -> DistinguishedName {
     distinguished_name
 }
 
-/// A key on the curve that every client is quick with: others cost some of them ten times as much at each connection.
+/// Generates a P-256 key. All clients are fast with this curve; other key types cost some clients ten times
+/// as much per connection.
 fn new_key() -> Result<KeyPair, rcgen::Error> {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
 }

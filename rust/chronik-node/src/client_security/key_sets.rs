@@ -1,4 +1,7 @@
-//! The keys that tokens are checked by: from a file or from their issuer, and renewed from there.
+//! The JSON Web Key Sets (JWKS) against which OAUTHBEARER tokens are verified.
+//!
+//! A key set comes from a `data:` URL, from a file that is reloaded when it changes, or from the issuer's
+//! HTTP endpoint, which a background thread polls.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -16,10 +19,10 @@ use ureq::{Agent, Proxy};
 use crate::tls::reloadable::Reloadable;
 use crate::{limits, tls};
 
-/// The key set of a listener behind an address.
+/// Opens the key set at `url` for a listener.
 ///
 /// # Errors
-/// It is not to be had now, is no key set, or has no usable key.
+/// The URL is not supported, or the key set is unavailable, is malformed or has no usable key.
 pub(super) fn open_key_source(
     config: &BTreeMap<String, String>,
     listener: &str,
@@ -31,7 +34,7 @@ pub(super) fn open_key_source(
         Duration::from_millis(ms.unwrap_or(default_ms)).max(limits::KEY_SET_REFRESH_INTERVAL_MIN)
     };
     let source: Arc<dyn KeySource> = match url.split_once(':') {
-        // The key set stands in the address itself (RFC 2397).
+        // The URL itself contains the key set (RFC 2397).
         Some(("data", text)) => Arc::new(KeySet::parse(text.trim_start_matches(','))?),
         Some(("file", path)) => {
             let path = PathBuf::from(path.strip_prefix("//").unwrap_or(path));
@@ -52,12 +55,13 @@ pub(super) fn open_key_source(
         }
         _ => return Err(format!("{url} is not a supported URL; expected https://HOST/PATH or file:///PATH")),
     };
-    // At the start, a set without usable keys is a configuration error. Later, it withdraws the previous keys.
+    // At startup, a set without usable keys is a configuration error. After a reload, such a set revokes the
+    // previous keys.
     source.current().check_usable().map_err(|error| format!("the key set {error}"))?;
     Ok(source)
 }
 
-/// Warns if a set that replaces another has no usable key.
+/// Logs a warning if a reloaded key set has no usable key, and returns the set unchanged.
 fn warn_if_unusable(keys: KeySet) -> KeySet {
     if let Err(error) = keys.check_usable() {
         tracing::warn!(
@@ -84,7 +88,7 @@ fn read_key_file(path: &Path) -> Result<KeySet, String> {
     text.and_then(|text| KeySet::parse(&text)).map_err(|error| format!("{}: {error}", path.display()))
 }
 
-/// Keys that a thread downloads again for as long as this lives.
+/// A key set that a background thread downloads periodically. The thread exits when this value is dropped.
 #[derive(Debug)]
 struct HttpKeySource {
     keys: Arc<Mutex<KeySet>>,
@@ -110,20 +114,21 @@ impl KeySource for HttpKeySource {
     }
 
     fn on_unknown_key(&self) {
-        // If there is no room, the thread has been told already.
+        // If the channel is full, an early refresh has already been requested.
         let _ = self.refresh_sender.try_send(());
     }
 }
 
-/// Where an issuer publishes its keys.
+/// The HTTP endpoint at which an issuer publishes its keys.
 struct JwksEndpoint {
     agent: Agent,
     url: String,
     /// The environment variable that names the proxy, if one is used.
     proxy_variable: Option<&'static str>,
-    /// Pause between two downloads.
+    /// The time between two downloads.
     refresh_interval: Duration,
-    /// The same after a failure or an unknown key: strangers must not make a node flood the issuer.
+    /// The time between two downloads after a failure or a token with an unknown key. It keeps
+    /// unauthenticated clients from making the node flood the issuer.
     backoff: Duration,
 }
 
@@ -154,6 +159,8 @@ impl JwksEndpoint {
         KeySet::parse(&text).map_err(|error| format!("{url}: {error}"))
     }
 
+    /// Refreshes `keys` until the sender is dropped. A message on `refresh_receiver` shortens the current
+    /// wait to `backoff`.
     fn run_refresh_loop(&self, keys: &Mutex<KeySet>, refresh_receiver: &Receiver<()>) {
         let (mut last_download, mut pause) = (Instant::now(), self.refresh_interval);
         loop {
@@ -179,13 +186,15 @@ impl JwksEndpoint {
     }
 }
 
-/// The proxy for the scheme of `url`, and the environment variable that names it. Loopback addresses have none.
+/// Returns the environment variable that names the proxy for the scheme of `url`, and that proxy. Loopback
+/// addresses and hosts in `NO_PROXY` use no proxy.
 fn proxy_for(url: &str) -> Result<Option<(&'static str, Proxy)>, String> {
     let uri: Uri = url.parse().map_err(|error| format!("{url} is not a valid URL: {error}"))?;
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
     let is_loopback =
         host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-    // This is the only way to have `ureq` read NO_PROXY. Its own choice of a proxy ignores the scheme.
+    // `try_from_env` is the only way to make `ureq` read NO_PROXY. The proxy that it selects is not used,
+    // because the selection ignores the scheme.
     if is_loopback || Proxy::try_from_env().is_some_and(|proxy| proxy.is_no_proxy(&uri)) {
         return Ok(None);
     }
@@ -199,13 +208,14 @@ fn proxy_for(url: &str) -> Result<Option<(&'static str, Proxy)>, String> {
     else {
         return Ok(None);
     };
-    // The value can contain a password.
+    // The error omits the value, because it can contain a password.
     let proxy = Proxy::new(&value)
         .map_err(|_| format!("{variable} is not a valid proxy; expected http://HOST:PORT"))?;
     Ok(Some((variable, proxy)))
 }
 
-/// A client that trusts the machine's authorities. It follows no redirection, which could lead away from TLS.
+/// Builds an HTTP client that trusts the system's CA certificates. It follows no redirects, because a
+/// redirect could lead to a URL without TLS.
 fn build_http_agent(proxy: Option<Proxy>) -> Agent {
     let roots = rustls_native_certs::load_native_certs().certs;
     let roots: Vec<_> = roots.iter().map(|root| Certificate::from_der(root).to_owned()).collect();

@@ -1,4 +1,4 @@
-//! What each listener of a node asks of its clients.
+//! The encryption and authentication that each Kafka listener of a node requires of its clients.
 
 mod certificates;
 mod key_sets;
@@ -18,14 +18,14 @@ pub(crate) use self::tls::{TlsError, read_client_auth};
 use crate::network::kafka_listeners::{KafkaListener, ListenerKind};
 use crate::tls::TlsContext;
 
-/// One listener's demands.
+/// The TLS and SASL settings of one listener.
 #[derive(Default)]
 pub(crate) struct ListenerSecurity {
-    /// Encryption; `None` in the clear.
+    /// `None` if the listener does not encrypt.
     pub(crate) tls: Option<ListenerTls>,
-    /// The login; `None` where nobody is asked.
+    /// `None` if the listener does not use SASL.
     pub(crate) sasl: Option<Arc<SaslSettings>>,
-    /// Its clients see this node alone.
+    /// Whether the listener is a pinned address, whose clients see only this node.
     pub(crate) is_pinned: bool,
 }
 
@@ -33,7 +33,7 @@ impl ListenerSecurity {
     /// Reads the settings of the listener `name`.
     ///
     /// # Errors
-    /// What is wrong with them, and how to mend it. No text holds a secret.
+    /// A message that describes the invalid setting and its remedy. No message contains a secret.
     fn read(
         config: &BTreeMap<String, String>,
         name: &str,
@@ -56,7 +56,7 @@ impl ListenerSecurity {
         Ok(ListenerSecurity { tls, sasl, is_pinned: false })
     }
 
-    /// Whether clients get in who do not.
+    /// Whether a client can connect without SASL authentication and without a client certificate.
     pub(crate) fn allows_anonymous_clients(&self) -> bool {
         self.sasl.is_none() && !self.tls.as_ref().is_some_and(ListenerTls::requires_certificates)
     }
@@ -70,7 +70,8 @@ impl ListenerSecurity {
         }
     }
 
-    /// What the broker is told of a client: that it has to log in, or who it is by its certificate.
+    /// Prepares the broker's state for a new connection. On a SASL listener the client must authenticate; on
+    /// any other listener it gets the principal of its certificate, if it presented one.
     pub(crate) fn configure_connection(
         &self,
         connection: Connection,
@@ -84,22 +85,25 @@ impl ListenerSecurity {
     }
 }
 
-/// The demands of all listeners of a node.
+/// The security settings of all Kafka listeners of a node.
 #[derive(Default)]
 pub(crate) struct ClientSecurity {
-    /// Of the listener that every node has, and of the pinned one.
+    /// The settings of the default listener, which the pinned listener shares.
     default_listener: Arc<ListenerSecurity>,
     named: BTreeMap<Arc<str>, Arc<ListenerSecurity>>,
 }
 
 impl ClientSecurity {
-    /// How the ordinary listener talks.
+    /// Returns the security protocol of the default listener.
     pub(crate) fn protocol(&self) -> SecurityProtocol {
         self.default_listener.protocol()
     }
 
-    /// Reads the settings of the `named` listeners. The ordinary one is the first of them, or speaks `ordinary`, whose
-    /// settings stand under its own name.
+    /// Reads the settings of the `named` listeners and of the default listener.
+    ///
+    /// With a `default_protocol`, the default listener uses that protocol, and the protocol's name serves as
+    /// its listener name in `config`. Otherwise the default listener has the settings of the first named
+    /// listener, or uses plaintext if there is none.
     pub(crate) fn read(
         config: &BTreeMap<String, String>,
         default_protocol: Option<SecurityProtocol>,
@@ -124,7 +128,7 @@ impl ClientSecurity {
         self.listeners().any(|listener| listener.protocol() != SecurityProtocol::Plaintext)
     }
 
-    /// The TLS state of each listener. That of the ordinary listener can occur twice.
+    /// Returns the TLS context of each listener. The default listener's context can occur twice.
     pub(crate) fn tls_contexts(&self) -> impl Iterator<Item = Arc<TlsContext>> {
         self.listeners().filter_map(|listener| Some(Arc::clone(&listener.tls.as_ref()?.context)))
     }
@@ -133,7 +137,7 @@ impl ClientSecurity {
         std::iter::once(&self.default_listener).chain(self.named.values())
     }
 
-    /// The demands of one listener.
+    /// Returns the settings of a listener. An unknown name gets the settings of the default listener.
     pub(crate) fn for_listener(&self, kind: &ListenerKind) -> Arc<ListenerSecurity> {
         let named = match kind {
             ListenerKind::Ordinary | ListenerKind::Pinned => None,
@@ -142,7 +146,6 @@ impl ClientSecurity {
         Arc::clone(named.unwrap_or(&self.default_listener))
     }
 
-    /// The encryption of the ordinary listener.
     pub(crate) fn default_listener_tls(&self) -> Option<&ListenerTls> {
         self.default_listener.tls.as_ref()
     }

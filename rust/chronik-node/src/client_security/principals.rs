@@ -1,4 +1,4 @@
-//! The principals of a listener's client certificates.
+//! Maps client certificates to principals by a listener's `ssl.principal.mapping.rules`.
 
 use std::collections::BTreeSet;
 
@@ -16,10 +16,11 @@ pub(crate) enum PrincipalError {
     Mapping(#[from] MappingError),
 }
 
-/// Maps certificates to principals, and warns where the result is not that of release 0.1.
+/// Maps certificates to principals, and warns if release 0.1 mapped a certificate differently.
 pub(super) struct PrincipalMapper {
     rules: PrincipalRules,
-    /// The subjects that were compared with release 0.1.
+    /// The subjects whose mapping has been compared with that of release 0.1, so that a warning is not
+    /// repeated.
     checked_subjects: Mutex<BTreeSet<String>>,
 }
 
@@ -28,7 +29,7 @@ impl PrincipalMapper {
         PrincipalMapper { rules, checked_subjects: Mutex::default() }
     }
 
-    /// The principal of a DER certificate, as `User:name`.
+    /// Returns the principal of a DER-encoded certificate, as `User:name`.
     pub(super) fn map_certificate(&self, certificate: &[u8]) -> Result<String, PrincipalError> {
         let subject = DistinguishedName::from_certificate(certificate).ok_or(PrincipalError::Subject)?;
         let principal = self.rules.principal(&subject)?;
@@ -39,6 +40,7 @@ impl PrincipalMapper {
         Ok(principal)
     }
 
+    /// Remembers `subject`, and returns whether it had not been checked before.
     fn mark_checked(&self, subject: &str) -> bool {
         let mut checked_subjects = self.checked_subjects.lock();
         if checked_subjects.len() >= limits::SUBJECTS_REMEMBERED_MAX {

@@ -1,4 +1,5 @@
-//! TLS of one listener: its certificate, whom it trusts, and who a client is by its certificate.
+//! TLS for one Kafka listener: reads its settings, performs the handshake, and derives the client's principal
+//! from its certificate.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -15,34 +16,34 @@ use super::principals::{PrincipalError, PrincipalMapper};
 use crate::limits;
 use crate::tls::{ClientAuth, Password, PortRole, Store, TlsContext, TlsSettings, explain_handshake_error};
 
-/// Why a client could not be talked to.
+/// Why a TLS connection from a client was not accepted.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TlsError {
-    /// The handshake failed: mostly a client that does not trust this node, or is not trusted.
+    /// The handshake failed, usually because one side does not trust the other's certificate.
     #[error("TLS handshake failed: {}", explain_handshake_error(.0))]
     Handshake(#[source] std::io::Error),
-    /// Somebody looked whether the port is open, or gave up.
+    /// The client closed or reset the connection, as a port probe does.
     #[error("the client disconnected during the TLS handshake")]
     Disconnected,
-    /// The client did not finish.
     #[error("the TLS handshake timed out after {} s", limits::HANDSHAKE_TIMEOUT.as_secs())]
     TimedOut,
-    /// Its certificate is trusted, but has no principal.
+    /// The client's certificate is trusted, but maps to no principal.
     #[error(transparent)]
     Principal(#[from] PrincipalError),
 }
 
-/// TLS of one listener. Files that change are read again, so that certificates are renewed without a restart.
+/// The TLS state of one listener. Changed files are reloaded, so certificates can be renewed without a
+/// restart.
 pub(crate) struct ListenerTls {
     principal_mapper: PrincipalMapper,
     pub(super) context: Arc<TlsContext>,
 }
 
 impl ListenerTls {
-    /// Reads the settings of a listener, and its files.
+    /// Reads the TLS settings of a listener and the files that they name.
     ///
     /// # Errors
-    /// What is missing or wrong.
+    /// A message that describes the missing or invalid setting.
     pub(super) fn read(
         config: &BTreeMap<String, String>,
         listener: &str,
@@ -61,12 +62,14 @@ impl ListenerTls {
         self.context.client_auth() == ClientAuth::Required
     }
 
-    /// Serves another certificate from now on, as a test wants.
+    /// Presents this PEM certificate chain and key to new connections. Test clusters use it to change
+    /// certificates.
     pub(crate) fn replace_certificate(&self, chain: &str, key: &str) -> Result<(), String> {
         self.context.replace_identity(&inline_key_store(chain, key))
     }
 
-    /// Does the handshake. Also says who the client is by its certificate, as `User:name`, if it has shown one.
+    /// Performs the handshake. Returns the stream and, if the client presented a certificate, its principal
+    /// as `User:name`.
     pub(crate) async fn accept(
         &self,
         stream: TcpStream,
@@ -85,7 +88,8 @@ impl ListenerTls {
     }
 }
 
-/// Whether a TLS listener asks for client certificates. With SASL, only the listener's own setting counts (KIP-684).
+/// Returns whether a listener requests or requires client certificates. A SASL_SSL listener reads
+/// `ssl.client.auth` only with its listener prefix (KIP-684).
 pub(crate) fn read_client_auth(
     config: &BTreeMap<String, String>,
     listener: &str,
@@ -107,7 +111,7 @@ fn inline_key_store(chain: &str, key: &str) -> Store {
     Store::text("ssl.keystore.key and ssl.keystore.certificate.chain", &format!("{chain}\n{key}"))
 }
 
-/// What the configuration says of a listener.
+/// Collects a listener's TLS settings from the broker configuration, without opening any file.
 fn read_tls_settings(
     config: &BTreeMap<String, String>,
     listener: &str,

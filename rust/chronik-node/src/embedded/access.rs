@@ -1,4 +1,5 @@
-//! Who may use a cluster in a test: its users and their rights, and the certificates that its nodes show.
+//! The security of an embedded cluster: its test CA and token issuer, and the calls that change users and
+//! ACLs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,36 +31,38 @@ const DENY: i8 = 2;
 const ALLOW: i8 = 3;
 const SCRAM_MECHANISMS: [Mechanism; 2] = [Mechanism::ScramSha256, Mechanism::ScramSha512];
 
-/// An access control entry, with Kafka's names.
+/// An access control entry. Resource types and operations are given as Kafka's numeric codes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AclEntry {
-    /// Kafka's number of the type of resource.
+    /// Kafka's `ResourceType` code.
     pub resource_type: i8,
-    /// The resource's name, or `*` for every one.
+    /// The resource's name, or `*` for all resources of the type.
     pub resource_name: String,
-    /// Whether it is about every name that begins so.
+    /// Whether the pattern type is PREFIXED instead of LITERAL.
     pub is_prefix: bool,
-    /// The user, without its type.
+    /// The principal's name, without the `User:` prefix.
     pub user: String,
-    /// The address it calls from, or `*`.
+    /// The client's address, or `*` for any address.
     pub host: String,
-    /// Kafka's number of the operation.
+    /// Kafka's `AclOperation` code.
     pub operation: i8,
-    /// Whether it denies instead of allowing.
+    /// Whether the permission type is DENY instead of ALLOW.
     pub denies: bool,
 }
 
-/// What the listeners ask of clients, and the authority whose certificates the nodes show.
+/// The listeners' security settings, and the CA and token issuer that the cluster generated for itself.
 pub(super) struct ClusterAccess {
     pub(super) security: Arc<ClientSecurity>,
+    /// `None` if no listener uses TLS, or if the configuration provides a key store.
     ca: Option<TestCa>,
-    /// Whoever signs tokens, where clients log in.
+    /// Signs OAUTHBEARER tokens. `None` if no listener uses SASL, or if the configuration provides a key set.
     issuer: Option<TokenIssuer>,
     host: String,
 }
 
 impl ClusterAccess {
-    /// Fills in what a test need not say: mechanisms, an authorizer where there are entries, and certificates.
+    /// Adds to `config` the security settings that a test may omit: the SASL mechanisms, an authorizer if
+    /// `acls` is set, a key set for tokens, and certificates. Then reads the listeners' settings from it.
     pub(super) fn prepare(
         options: &ClusterOptions,
         config: &mut BTreeMap<String, String>,
@@ -98,7 +101,8 @@ impl ClusterAccess {
             let node_certificate = ca
                 .issue_node_certificate(&options.host, CertificateFlaw::None)
                 .map_err(|error| generation_error(&error))?;
-            // Authorities and lists that the test has given count as well.
+            // Prepend the generated values, so that CA certificates and CRLs from the configuration still
+            // apply.
             let mut prepend = |name: &str, value: String| {
                 config.entry(name.to_owned()).or_default().insert_str(0, &value);
             };
@@ -106,7 +110,7 @@ impl ClusterAccess {
             prepend("ssl.keystore.key", node_certificate.key);
             prepend("ssl.truststore.certificates", ca.certificate_pem());
             prepend("chronik.ssl.crl", ca.revocation_list().map_err(|error| generation_error(&error))?);
-            // Where clients do not log in, they are whom the authority has certified.
+            // Without SASL, clients authenticate with a certificate, whose common name is the user name.
             if options.security == Some(SecurityProtocol::Ssl) {
                 let mut set_default = |name: &str, value: &str| {
                     config.entry(name.to_owned()).or_insert_with(|| value.to_owned());
@@ -134,17 +138,16 @@ impl ClusterAccess {
         })
     }
 
-    /// The certificate that clients have to trust.
+    /// Returns the CA certificate that clients must trust, in PEM format.
     pub(super) fn ca_certificate(&self) -> Result<String, ClusterError> {
         Ok(self.ca()?.certificate_pem())
     }
 
-    /// The list of the certificates that count no longer.
+    /// Returns the CA's certificate revocation list in PEM format.
     pub(super) fn revocation_list(&self) -> Result<String, ClusterError> {
         self.ca()?.revocation_list().map_err(|error| generation_error(&error))
     }
 
-    /// A certificate for a client.
     pub(super) fn issue_client_certificate(
         &self,
         user: &str,
@@ -153,7 +156,8 @@ impl ClusterAccess {
         self.ca()?.issue_client_certificate(user, flaw).map_err(|error| generation_error(&error))
     }
 
-    /// A token by which a client is `user`.
+    /// Issues a token for `user` that is valid from `from_ms` to `to_ms`, in milliseconds since the Unix
+    /// epoch.
     pub(super) fn issue_token(&self, user: &str, from_ms: i64, to_ms: i64) -> Result<String, ClusterError> {
         let issuer = self.issuer.as_ref().ok_or_else(|| {
             let text =
@@ -163,12 +167,12 @@ impl ClusterAccess {
         issuer.issue_token(user, from_ms, to_ms).ok_or_else(|| generation_error(&NO_RANDOMNESS))
     }
 
-    /// Has all nodes show a good certificate again.
+    /// Makes all nodes present a valid certificate again, if the cluster has its own CA.
     pub(super) fn reset_node_certificate(&self) -> Result<(), ClusterError> {
         if self.ca.is_some() { self.replace_node_certificate(CertificateFlaw::None) } else { Ok(()) }
     }
 
-    /// Has all nodes show another certificate to whoever comes from now on.
+    /// Makes all nodes present a newly issued certificate with `flaw` to new connections.
     pub(super) fn replace_node_certificate(&self, flaw: CertificateFlaw) -> Result<(), ClusterError> {
         let node_certificate =
             self.ca()?.issue_node_certificate(&self.host, flaw).map_err(|error| generation_error(&error))?;
@@ -180,7 +184,8 @@ impl ClusterAccess {
     }
 }
 
-/// Makes client certificates the default for the listeners to which the test has given a truststore.
+/// Defaults `ssl.client.auth` to `required` for the listeners for which the configuration provides a trust
+/// store.
 fn require_client_auth_if_truststore_is_set(config: &mut BTreeMap<String, String>) {
     for prefix in ["", "listener.name.ssl."] {
         let is_set =
@@ -194,7 +199,8 @@ fn require_client_auth_if_truststore_is_set(config: &mut BTreeMap<String, String
 
 const NO_RANDOMNESS: &str = "the system's random number generator failed";
 
-/// A cluster asks its own nodes, as clients do, for whatever tests wait for.
+/// Checks that a default listener with SASL enables PLAIN. The Python package authenticates with PLAIN when
+/// it connects to the nodes as a client.
 fn check_plain_is_enabled(
     options: &ClusterOptions,
     config: &BTreeMap<String, String>,
@@ -210,7 +216,7 @@ fn check_plain_is_enabled(
     Err(ClusterError::InvalidOption(text))
 }
 
-/// The rule by which a user is called what its certificate says, and no more.
+/// A principal mapping rule that reduces a certificate's subject to its common name.
 const COMMON_NAME_RULE: &str = "RULE:^CN=([^,]+).*$/$1/,DEFAULT";
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
@@ -218,7 +224,8 @@ fn generation_error(error: &dyn std::fmt::Display) -> ClusterError {
     ClusterError::InvalidOption(format!("cannot generate a certificate: {error}"))
 }
 
-/// Gives a user a password, or takes the user away. Every node knows it then.
+/// Sets a user's password for both SCRAM mechanisms, or deletes the user if `password` is `None`. Returns
+/// when every live node has applied the change.
 pub(super) fn set_password(shards: &Shards, user: &str, password: Option<&str>) -> Result<(), ClusterError> {
     let number = |mechanism: Mechanism| mechanism.scram_number().unwrap_or_default();
     let salt = secret_random().into_bytes().to_vec();
@@ -231,7 +238,7 @@ pub(super) fn set_password(shards: &Shards, user: &str, password: Option<&str>) 
     };
     let deletion =
         |mechanism| ScramCredentialDeletion { name: user.to_owned(), mechanism: number(mechanism) };
-    // A request may name a user once.
+    // A request may name a user only once, so each mechanism needs its own request.
     SCRAM_MECHANISMS.into_iter().try_for_each(|mechanism| {
         let mut change = AlterUserScramCredentialsRequest::default();
         match password {
@@ -244,7 +251,8 @@ pub(super) fn set_password(shards: &Shards, user: &str, password: Option<&str>) 
     })
 }
 
-/// Adds entries, or removes them. Every node knows it then.
+/// Creates the ACLs if `add` is true, and deletes them otherwise. Returns when every live node has applied
+/// the change.
 pub(super) fn change_acls(shards: &Shards, entries: &[AclEntry], add: bool) -> Result<(), ClusterError> {
     let pattern = |entry: &AclEntry| if entry.is_prefix { PREFIXED } else { LITERAL };
     let permission = |entry: &AclEntry| if entry.denies { DENY } else { ALLOW };
@@ -288,7 +296,7 @@ pub(super) fn change_acls(shards: &Shards, entries: &[AclEntry], add: bool) -> R
     check_results("removing ACLs", results)
 }
 
-/// The first failure among results.
+/// Returns the first error among the per-item results of a response.
 fn check_results(
     action: &str,
     mut results: impl Iterator<Item = (ErrorCode, Option<String>)>,

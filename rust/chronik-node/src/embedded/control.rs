@@ -1,4 +1,5 @@
-//! What a test does to a cluster: nodes come, go, fail and stand still, links fail, topics and leaders change.
+//! The methods of `Cluster` that change it: starting, stopping and freezing nodes, membership changes, link
+//! faults, topics, leader transfers, users and ACLs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,20 +39,24 @@ impl Cluster {
         self.runner.stop_node(node, StopMode::Stop)
     }
 
-    /// Ends the node as the death of its process would: connections reset, unsynced bytes kept by the system.
+    /// Simulates the death of the node's process. Its connections are reset, and unsynced bytes survive in
+    /// the page cache.
     pub fn kill(&self, node: NodeId) -> Result<(), ClusterError> {
         self.runner.stop_node(node, StopMode::Kill)
     }
 
-    /// Ends the node as the death of its machine would. With files this is the same as [`Cluster::kill`]: nothing
-    /// takes bytes back from the operating system.
+    /// Simulates the crash of the node's machine; `unsynced` decides what happens to unsynced bytes. With a
+    /// data directory this is the same as [`Cluster::kill`], because writes cannot be removed from the real
+    /// page cache.
     pub fn crash(&self, node: NodeId, unsynced: Unsynced) -> Result<(), ClusterError> {
         self.runner.stop_node(node, StopMode::Crash(unsynced))
     }
 
-    /// Takes a node's disk away, and the node with it if it runs: it starts again with an empty one, under the same id.
-    /// The cluster knows the difference: an initial member follows and serves reads from then on, without a vote. A
-    /// node that came later, or was admitted again, hears nothing before it is admitted again, and clients wait at it.
+    /// Erases a node's disk, and kills the node first if it is running. The node restarts with the same id.
+    ///
+    /// The cluster detects the replaced disk. If the erased disk took part in the bootstrap, the node follows
+    /// and serves reads, but has no vote until [`Cluster::readmit`]. If the node joined later or has been
+    /// readmitted before, it receives no data until it is readmitted, and requests from its clients wait.
     pub fn wipe(&self, node: NodeId) -> Result<(), ClusterError> {
         match self.runner.stop_node(node, StopMode::Wipe) {
             Err(ClusterError::NotRunning { .. }) => self.nodes.get(node)?.wipe_disk(),
@@ -59,24 +64,27 @@ impl Cluster {
         }
     }
 
-    /// Starts a node again, with its disk and its ports. Returns when it accepts clients and, if a majority runs and no
-    /// link is faulty, the others know it.
+    /// Restarts a node with its disk and its ports. Returns when the node accepts clients. If a majority is
+    /// running, no node is frozen and no link has a fault, it also waits until the other nodes have seen the
+    /// restart.
     pub fn restart(&self, node: NodeId) -> Result<(), ClusterError> {
         self.runner.restart(node)
     }
 
-    /// Stops a node where it stands, as SIGSTOP does: its sockets stay open and nothing is read, sent or timed.
+    /// Pauses a node as SIGSTOP does. Its sockets stay open, but it reads nothing, sends nothing and runs no
+    /// timers.
     pub fn freeze(&self, node: NodeId) -> Result<(), ClusterError> {
         self.runner.set_frozen(node, true)
     }
 
-    /// Lets a frozen node go on, with whatever piled up meanwhile.
+    /// Resumes a frozen node, which then processes the messages and requests that arrived in the meantime.
     pub fn thaw(&self, node: NodeId) -> Result<(), ClusterError> {
         self.runner.set_frozen(node, false)
     }
 
-    /// The power of all nodes fails at one instant and comes back: unsynced bytes are lost, nodes that ran start again.
-    /// Returns when they are a cluster again. Nodes that were down stay down.
+    /// Simulates a simultaneous power failure of all nodes: unsynced bytes on in-memory disks are lost, and
+    /// the nodes that were running restart. Returns when they have formed a cluster again. Nodes that were
+    /// down stay down.
     pub fn power_cut(&self) -> Result<(), ClusterError> {
         let running = self.runner.stop_all()?;
         for record in self.nodes.all() {
@@ -86,8 +94,9 @@ impl Cluster {
         running.into_iter().try_for_each(|record| self.restart(record.node()))
     }
 
-    /// A new node, with an id that no other had, joins the cluster. Returns when every node knows it, it has its vote
-    /// among the controllers, and it accepts clients. It holds no replica until a topic is created or moved there.
+    /// Adds a node with an id that has never been used. Returns when every node knows the new node, it is a
+    /// voter in the metadata group, and it accepts clients. It holds no replicas until a topic is created on
+    /// it or reassigned to it.
     pub fn add_node(&self, new_node: &NewNode) -> Result<NodeId, ClusterError> {
         if self.nodes.all().len() >= limits::NODES_MAX {
             let text = format!(
@@ -102,8 +111,9 @@ impl Cluster {
         Ok(node)
     }
 
-    /// Takes a node out of the cluster for good: its replicas move to the others, which lead them from then on, and it
-    /// stops. The files of the node stay. Returns warnings, for example about replicas that no other node can take.
+    /// Removes a node from the cluster permanently: moves its replicas and leaderships to the other nodes,
+    /// and then kills it. Its files are kept. Returns warnings, for example about replicas that no other node
+    /// can take.
     pub fn remove_node(&self, node: NodeId) -> Result<Vec<String>, ClusterError> {
         self.nodes.get(node)?;
         let warnings = membership::remove_node(&self.shards, node)?;
@@ -121,8 +131,9 @@ impl Cluster {
         membership::cancel_removal(&self.shards, node)
     }
 
-    /// Admits the disk that a node runs on in place of the one it lost: it gets its votes back, as a new member of
-    /// every group, once it has caught up. Returns then, with a warning if partitions were lost with the old disk.
+    /// Admits a running node's current disk as the replacement for its lost disk. The node becomes a new
+    /// member of each of its Raft groups, and votes again once it has caught up. Returns at that point, with
+    /// a warning if partitions were lost with the old disk.
     pub fn readmit(&self, node: NodeId) -> Result<Option<String>, ClusterError> {
         if !matches!(*self.nodes.get(node)?.run_state(), RunState::Running { .. }) {
             return Err(ClusterError::NotRunning { node });
@@ -130,8 +141,8 @@ impl Cluster {
         membership::readmit(&self.shards, node)
     }
 
-    /// Nothing gets from `a` to `b` any more, nor, unless `one_way`, from `b` to `a`. What is under way on a delayed
-    /// link still arrives.
+    /// Drops all messages from `a` to `b` and, unless `one_way` is set, from `b` to `a`. Messages that are
+    /// already in flight on a delayed link still arrive.
     pub fn cut(&self, a: NodeId, b: NodeId, one_way: bool) -> Result<(), ClusterError> {
         self.check_link_endpoints(a, b)?;
         self.links.update(move |links| {
@@ -142,7 +153,8 @@ impl Cluster {
         })
     }
 
-    /// Cuts a node off from all others, both ways. Its clients still reach it.
+    /// Cuts the links between a node and all other nodes in both directions. Clients can still reach the
+    /// node.
     pub fn isolate(&self, node: NodeId) -> Result<(), ClusterError> {
         self.nodes.get(node)?;
         let others: Vec<NodeId> = self.nodes.ids().into_iter().filter(|other| *other != node).collect();
@@ -154,7 +166,7 @@ impl Cluster {
         })
     }
 
-    /// Messages between `a` and `b` take `delay_ms` each way; 0 ends the delay.
+    /// Delays messages between `a` and `b` by `delay_ms` in each direction. A value of 0 removes the delay.
     pub fn delay(&self, a: NodeId, b: NodeId, delay_ms: u64) -> Result<(), ClusterError> {
         self.check_link_endpoints(a, b)?;
         self.links.update(move |links| {
@@ -163,7 +175,8 @@ impl Cluster {
         })
     }
 
-    /// A message between `a` and `b` is lost with probability `ratio`; 0 ends the loss. Which ones, the seed decides.
+    /// Drops each message between `a` and `b` with probability `ratio`, drawn from the cluster's seed. A
+    /// value of 0 ends the loss.
     pub fn drop_ratio(&self, a: NodeId, b: NodeId, ratio: f64) -> Result<(), ClusterError> {
         self.check_link_endpoints(a, b)?;
         if !(0.0..=1.0).contains(&ratio) {
@@ -175,7 +188,7 @@ impl Cluster {
         })
     }
 
-    /// All links are well again. Nodes that are down or frozen stay so.
+    /// Removes all link faults. Nodes that are down or frozen are not affected.
     pub fn recover(&self) -> Result<(), ClusterError> {
         self.links.update(Links::clear_faults)
     }
@@ -190,7 +203,8 @@ impl Cluster {
         Err(ClusterError::InvalidOption(text))
     }
 
-    /// Creates a topic. Returns when every live node knows it and its leaders. `None` for the cluster's defaults.
+    /// Creates a topic; `None` selects the cluster's default. Returns when every live node knows the topic
+    /// and its leaders.
     pub fn create_topic(
         &self,
         name: &str,
@@ -201,35 +215,36 @@ impl Cluster {
         topics::create(&self.shards, name, partitions, replication_factor, config)
     }
 
-    /// Deletes a topic. Returns when every live node has forgotten it.
+    /// Deletes a topic. Returns when every live node has applied the deletion.
     pub fn delete_topic(&self, name: &str) -> Result<(), ClusterError> {
         topics::delete(&self.shards, name)
     }
 
-    /// Makes `to` the leader of a partition. Returns when every awake node says so.
+    /// Makes `to` the leader of a partition. Returns when every live node reports it as the leader.
     pub fn transfer_leader(&self, topic: &str, partition: i32, to: NodeId) -> Result<(), ClusterError> {
         topics::transfer_leader(&self.shards, &self.nodes, (topic, partition), to)
     }
 
-    /// Gives a user a password, or with `None` takes the user away. Who is logged in stays so.
+    /// Sets a user's password, or deletes the user if `password` is `None`. Connections that have already
+    /// authenticated stay open.
     pub fn set_password(&self, user: &str, password: Option<&str>) -> Result<(), ClusterError> {
         access::set_password(&self.shards, user, password)
     }
 
-    /// Adds access control entries.
+    /// Creates ACLs.
     pub fn add_acls(&self, entries: &[AclEntry]) -> Result<(), ClusterError> {
         access::change_acls(&self.shards, entries, true)
     }
 
-    /// Removes access control entries.
+    /// Deletes ACLs.
     ///
     /// # Errors
-    /// One of them is not there.
+    /// One of the entries does not exist. The others are deleted nevertheless.
     pub fn remove_acls(&self, entries: &[AclEntry]) -> Result<(), ClusterError> {
         access::change_acls(&self.shards, entries, false)
     }
 
-    /// Has every node show a certificate that is good, or has a flaw, to clients that come from now on.
+    /// Makes every node present a newly issued certificate, valid or with `flaw`, to new connections.
     pub fn replace_node_certificate(&self, flaw: CertificateFlaw) -> Result<(), ClusterError> {
         self.access.replace_node_certificate(flaw)
     }

@@ -1,4 +1,5 @@
-//! The disks of a cluster's nodes: in memory, where a crash is a method call, or folders of files.
+//! The disk of a node in an embedded cluster: either in memory, where crashes can be simulated, or a data
+//! directory.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,32 +11,30 @@ use super::error::ClusterError;
 use super::options::Unsynced;
 use crate::system::data_dir::{DataDirLock, open_data_dir};
 
-/// A node's disk. It outlives the node's restarts.
+/// A node's disk, which outlives the node's restarts.
 pub(crate) enum NodeDisk {
-    /// In memory.
     Memory(MemDisk),
-    /// A folder, locked against a second process while the cluster lives.
+    /// A data directory, locked against other nodes and processes for the lifetime of the cluster.
     Files {
-        /// The disk.
         disk: Arc<dyn Disk>,
-        /// Held until the cluster stops.
+        /// `None` after the cluster has stopped.
         lock: Mutex<Option<DataDirLock>>,
     },
 }
 
 impl NodeDisk {
-    /// An empty disk in memory.
+    /// Creates an empty in-memory disk.
     pub(crate) fn in_memory() -> NodeDisk {
         NodeDisk::Memory(MemDisk::new())
     }
 
-    /// The disk in `directory`, created if missing.
+    /// Opens and locks a data directory, and creates it if it is missing.
     pub(crate) fn open_directory(directory: PathBuf) -> Result<NodeDisk, ClusterError> {
         let (disk, lock) = open_data_dir(&directory)?;
         Ok(NodeDisk::Files { disk, lock: Mutex::new(Some(lock)) })
     }
 
-    /// What replicas use.
+    /// Returns a handle through which the node's replicas access the disk.
     pub(crate) fn handle(&self) -> Arc<dyn Disk> {
         match self {
             NodeDisk::Memory(disk) => Arc::new(disk.clone()),
@@ -43,7 +42,8 @@ impl NodeDisk {
         }
     }
 
-    /// The cluster has stopped: another one may have the folder, and the memory is given back.
+    /// Frees an in-memory disk, or closes and unlocks a data directory so that another cluster can use it.
+    /// Called when the cluster stops or the node is removed.
     pub(crate) fn release(&self) {
         match self {
             NodeDisk::Memory(disk) => disk.wipe(),
@@ -55,23 +55,23 @@ impl NodeDisk {
         }
     }
 
-    /// The process died, the machine lives on: unsynced bytes survive.
+    /// Simulates the death of the node's process, which unsynced bytes survive.
     pub(crate) fn kill(&self) {
         if let NodeDisk::Memory(disk) = self {
             disk.kill();
         }
     }
 
-    /// Everything on the disk is lost. The folder and its lock stay.
+    /// Deletes all data on the disk. A data directory itself and its lock remain.
     pub(crate) fn wipe(&self) -> Result<(), DiskError> {
         let disk = self.handle();
         disk.list_dirs()?.iter().try_for_each(|dir| disk.remove_dir(dir))
     }
 
-    /// What is on it now.
+    /// Returns a copy of the disk's current contents.
     ///
     /// # Errors
-    /// It is a folder of files.
+    /// The disk is not in memory.
     pub(crate) fn image(&self) -> Result<DiskImage, ClusterError> {
         match self {
             NodeDisk::Memory(disk) => Ok(disk.image()),
@@ -79,10 +79,10 @@ impl NodeDisk {
         }
     }
 
-    /// Holds what an image holds from now on.
+    /// Replaces the disk's contents with `image`.
     ///
     /// # Errors
-    /// It is a folder of files.
+    /// The disk is not in memory.
     pub(crate) fn restore(&self, image: &DiskImage) -> Result<(), ClusterError> {
         match self {
             NodeDisk::Memory(disk) => disk.restore(image),
@@ -91,7 +91,8 @@ impl NodeDisk {
         Ok(())
     }
 
-    /// The machine died. Files cannot lose what the operating system has taken: there it is the same as a kill.
+    /// Simulates a machine crash. This has no effect on a data directory, because writes cannot be removed
+    /// from the real page cache.
     pub(crate) fn crash(&self, unsynced: Unsynced, seed: u64) {
         if let NodeDisk::Memory(disk) = self {
             disk.crash(match unsynced {

@@ -1,4 +1,4 @@
-//! What can go wrong with a call to a cluster. The texts are final: Python shows them as they are.
+//! The errors of calls to an embedded cluster. The Python package shows their messages to users unchanged.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
@@ -9,175 +9,137 @@ use crate::error::NodeError;
 /// Why a call to a cluster failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
-    /// A failure that a standalone node can have too.
+    /// An error that a standalone node can have too.
     #[error(transparent)]
     Node(#[from] NodeError),
-    /// An option that makes no sense.
+    /// An option or argument is invalid.
     #[error("{0}")]
     InvalidOption(String),
-    /// A port that somebody else has.
+    /// Another socket is bound to the requested port.
     #[error("{address} is in use; stop the process that listens there, or pass ports=None to use free ports")]
     PortInUse {
-        /// `host:port`.
+        /// The address as `host:port`.
         address: String,
     },
-    /// A node's disk that does not do what it was asked.
+    /// An operation on a node's disk failed.
     #[error("disk error on node {node}: {problem}")]
     Disk {
-        /// The node.
         node: NodeId,
-        /// What it said.
+        /// The message of the disk error.
         problem: String,
     },
-    /// The state of a cluster that keeps its data in files was asked for or should be put back.
+    /// A snapshot, restore or reset was requested of a cluster that has a data directory.
     #[error("snapshot, restore and reset require an in-memory cluster; create it with data_dir=None")]
     NotInMemory,
-    /// The file of a snapshot cannot be had.
+    /// A snapshot file cannot be read or written.
     #[error("cannot {action} the snapshot {path}: {source}")]
     SnapshotFile {
-        /// What was to be done with it.
+        /// Either "read" or "write".
         action: &'static str,
-        /// The file.
         path: String,
-        /// What the system says.
         source: std::io::Error,
     },
-    /// A snapshot of other nodes.
+    /// The snapshot was taken of a different set of nodes than the cluster has now.
     #[error(
         "the snapshot has nodes {snapshot_nodes}, but the cluster has nodes {cluster_nodes}; take a new one after adding or removing nodes"
     )]
     SnapshotNodesMismatch {
-        /// Nodes of the snapshot.
+        /// Comma-separated node ids.
         snapshot_nodes: String,
-        /// Nodes of the cluster.
+        /// Comma-separated node ids.
         cluster_nodes: String,
     },
-    /// Something did not come about in time.
+    /// A wait exceeded its timeout.
     #[error("timed out after {limit_ms} ms waiting for {what}; {hint}")]
     TimedOut {
-        /// What was waited for.
+        /// A description of the awaited event.
         what: String,
-        /// How long.
         limit_ms: u64,
-        /// What to look at.
+        /// What the user should check or do next.
         hint: &'static str,
     },
-    /// A node id that the cluster does not have.
+    /// The cluster has no node with this id.
     #[error("node {node} does not exist; the cluster has nodes {known}")]
     UnknownNode {
-        /// The id asked for.
         node: NodeId,
-        /// The ids there are.
+        /// The ids of the cluster's nodes, separated by commas.
         known: String,
     },
-    /// A node that is down.
+    /// The call requires a running node.
     #[error("node {node} is not running; restart it first")]
-    NotRunning {
-        /// The node.
-        node: NodeId,
-    },
-    /// A node that runs already.
+    NotRunning { node: NodeId },
+    /// The call requires a node that is down.
     #[error("node {node} is already running; stop it first")]
-    AlreadyRunning {
-        /// The node.
-        node: NodeId,
-    },
-    /// A node that is frozen.
+    AlreadyRunning { node: NodeId },
+    /// The call requires a node that is not frozen.
     #[error("node {node} is frozen; thaw it first")]
-    Frozen {
-        /// The node.
-        node: NodeId,
-    },
-    /// No running node that could be asked.
+    Frozen { node: NodeId },
+    /// No node can serve the call, because all nodes are down or frozen.
     #[error("all nodes are stopped or frozen; restart or thaw one first")]
     NoLiveNode,
-    /// A topic that does not exist.
     #[error("topic {topic:?} does not exist; create it first")]
-    UnknownTopic {
-        /// The topic.
-        topic: String,
-    },
-    /// A partition that the topic does not have.
+    UnknownTopic { topic: String },
     #[error("topic {topic:?} has no partition {partition}; its partition count is {count}")]
     UnknownPartition {
-        /// The topic.
         topic: String,
-        /// The partition asked for.
         partition: i32,
-        /// How many it has.
+        /// The topic's number of partitions.
         count: usize,
     },
-    /// A node that holds no replica of the partition.
+    /// The node holds no replica of the partition.
     #[error(
         "node {node} holds no replica of partition {partition} of {topic:?}; its replicas are on nodes {replicas}"
     )]
     NotAReplica {
-        /// The node.
         node: NodeId,
-        /// The topic.
         topic: String,
-        /// The partition.
         partition: i32,
-        /// Who holds one.
+        /// The ids of the nodes that hold a replica, separated by commas.
         replicas: String,
     },
-    /// A group that does not exist.
     #[error("group {group:?} does not exist{hint}")]
     GroupNotFound {
-        /// The group id.
         group: String,
         /// A suggestion or the remedy, beginning with a semicolon.
         hint: String,
     },
-    /// A client id that no member of the group has.
+    /// No member of the group has this client id.
     #[error("group {group:?} has no member with client_id={client_id:?}{hint}")]
     MemberNotFound {
-        /// The group id.
         group: String,
-        /// The client id.
         client_id: String,
         /// A suggestion or the known client ids, beginning with a semicolon.
         hint: String,
     },
-    /// A group that needs members for the call and has none.
+    /// The call requires a group with members.
     #[error("group {group:?} has no members; start a consumer and call wait_for_members() first")]
-    EmptyGroup {
-        /// The group id.
-        group: String,
-    },
-    /// A partition of which no majority of replicas is running and connected.
+    EmptyGroup { group: String },
+    /// No majority of a partition's replicas is running and connected.
     #[error(
         "{what} is unavailable because most of its replicas are down, frozen or cut off; restart, thaw or reconnect them"
     )]
     NoQuorum {
-        /// The partition, or the coordinator that runs on it.
+        /// A description of the partition, or of the coordinator that runs on it.
         what: String,
     },
-    /// A topic that exists already.
     #[error("topic {topic:?} already exists; choose another name or delete it first")]
-    TopicExists {
-        /// The topic.
-        topic: String,
-    },
-    /// A Kafka error of an administrative request.
+    TopicExists { topic: String },
+    /// An admin request failed with a Kafka error.
     #[error("{action} failed with {}: {message}", ErrorCode(*code))]
     Kafka {
-        /// What was asked for.
+        /// A description of the request.
         action: String,
         /// Kafka's error code.
         code: i16,
-        /// The broker's words.
+        /// The broker's error message.
         message: String,
     },
-    /// The cluster has been stopped, or a thread of it has died.
+    /// The cluster has been stopped, or one of its shard threads has died.
     #[error("the cluster is stopped; start a new one")]
     Stopped,
-    /// A shard's thread did not end in time.
+    /// A shard thread did not exit before the timeout.
     #[error("a cluster thread did not stop within {limit_ms} ms; its ports and memory remain in use")]
-    StillRunning {
-        /// How long was waited.
-        limit_ms: u64,
-    },
+    StillRunning { limit_ms: u64 },
 }
 
 pub(super) fn timeout_error(what: &str, limit: Duration, hint: &'static str) -> ClusterError {

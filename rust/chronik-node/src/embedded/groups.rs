@@ -15,7 +15,7 @@ use super::requests::kafka_error;
 use crate::limits;
 
 impl Cluster {
-    /// The node that coordinates a group. Waits for an election that is in progress.
+    /// Returns the node that coordinates a group. Waits for an election that is in progress.
     ///
     /// # Errors
     /// The group does not exist, or its partition of `__consumer_offsets` has no quorum.
@@ -78,7 +78,7 @@ impl Cluster {
         LocalCoordinator::partition_of_group(&image, group).ok_or_else(|| self.group_not_found_error(group))
     }
 
-    /// Makes a call to the coordinator of a partition, and repeats it if the coordinator changes. Returns the node that
+    /// Calls the coordinator of a partition, and retries if the coordinator changes. Returns the node that
     /// responded and its result.
     fn call_coordinator<T: Send + 'static, F: Future<Output = Option<T>> + Send + 'static>(
         &self,
@@ -110,7 +110,7 @@ impl Cluster {
         ClusterError::GroupNotFound { group: group.to_owned(), hint }
     }
 
-    /// The groups of all coordinators that are active now.
+    /// Returns the groups of all coordinators that are currently active.
     fn known_groups(&self) -> Result<Vec<String>, ClusterError> {
         let quorums = Quorums::capture(&self.runner)?;
         let deadline = Instant::now() + limits::ADMIN_TIMEOUT;

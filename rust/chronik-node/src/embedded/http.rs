@@ -1,4 +1,5 @@
-//! One HTTP listener for all nodes of a cluster: it outlives whatever a test does to them.
+//! The HTTP listener of an embedded cluster. One listener serves all nodes, so it stays available when a test
+//! stops or freezes them.
 
 use std::sync::Arc;
 

@@ -105,8 +105,8 @@ impl PendingResponse {
 }
 
 impl Cluster {
-    /// The node that is most likely to answer for the whole cluster: the controller if it is awake, otherwise the first
-    /// node that is.
+    /// Returns the node that is most likely to have current metadata: the controller if it is live, and
+    /// otherwise the first live node.
     ///
     /// # Errors
     /// Every node is stopped or frozen.
@@ -118,8 +118,9 @@ impl Cluster {
         controller.or(ids.first().copied()).ok_or(ClusterError::NoLiveNode)
     }
 
-    /// The leader of each partition of a topic, according to the best-informed node. Does not wait, and does not pass
-    /// the read gate. `None` if the topic or one of its leaders is unknown.
+    /// Returns the leader of each partition of a topic, from the highest leader epoch that a live node knows.
+    /// Does not wait, and does not pass the read gate. Returns `None` if the topic or one of its leaders is
+    /// unknown.
     pub fn known_leaders(&self, topic: &str) -> Option<Vec<NodeId>> {
         let (image, states) = (self.nodes.latest_image()?, self.nodes.live_states());
         let topic = image.topic(topic)?;
@@ -128,12 +129,13 @@ impl Cluster {
             .collect()
     }
 
-    /// The broker clock, in milliseconds since the Unix epoch. [`Cluster::advance`] moves it ahead of the real time.
+    /// Returns the broker time in milliseconds since the Unix epoch. [`Cluster::advance`] moves it ahead of
+    /// the real time.
     pub fn broker_time_ms(&self) -> i64 {
         self.context.clock.wall_ms()
     }
 
-    /// Starts to execute a request frame, without its length prefix, at a node.
+    /// Starts executing a request at a node. `frame` has no length prefix.
     pub fn send_request(&self, node: NodeId, frame: Bytes) -> PendingResponse {
         let (responder, pending) = self.begin_request(self.nodes.get(node).ok());
         self.shards.ports()[0].send(ShardEvent::Run(Box::new(move |shard| {
@@ -151,7 +153,7 @@ impl Cluster {
         pending
     }
 
-    /// Starts a wait that ends with an empty response when a node knows the topic, or after `limit`.
+    /// Starts a wait that ends with an empty response when a live node knows the topic, or after `limit`.
     pub fn watch_for_topic(&self, topic: String, limit: Duration) -> PendingResponse {
         let (responder, pending) = self.begin_request(None);
         self.shards.ports()[0].send(ShardEvent::Run(Box::new(move |shard| {

@@ -1,4 +1,5 @@
-//! Looking at a cluster: addresses, leaders, counters, log lines.
+//! The methods of `Cluster` that only query it: addresses, leaders, credentials, counters, logs and the
+//! timeline.
 
 use std::collections::BTreeMap;
 
@@ -12,71 +13,68 @@ use super::topics::{await_leader, describe_election};
 use crate::client_security::{CertificateFlaw, PemKeyPair};
 use crate::telemetry::logs::LogLine;
 
-/// What a node is and where it listens.
+/// A node's identity, addresses and current state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeInfo {
-    /// Its id.
     pub id: NodeId,
-    /// Its rack.
     pub rack: String,
-    /// The address it advertises.
+    /// The host name or address to which the node's listeners are bound.
     pub host: String,
-    /// Its Kafka port.
+    /// The port of the default Kafka listener.
     pub port: u16,
-    /// Its second Kafka port, behind which it serves every read itself.
+    /// The port of the pinned listener, on which this node serves every read itself.
     pub pinned_port: u16,
-    /// Whether it runs; a frozen node does.
+    /// Whether the node is running. A frozen node counts as running.
     pub running: bool,
-    /// Whether it is frozen.
     pub frozen: bool,
-    /// Whether it runs on the disk that the cluster counts on: bootstrapped with, joined with or admitted since. On any
-    /// other it follows without a vote.
+    /// Whether the node is running on an admitted disk: the one that it was bootstrapped or joined with, or
+    /// one that has been readmitted since. A node on any other disk has no vote.
     pub has_vote: bool,
 }
 
-/// A partition and who leads it.
+/// A partition and its leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionLeader {
-    /// The topic.
     pub topic: String,
-    /// The partition.
     pub partition: PartitionIndex,
-    /// Its leader, if one is known and alive.
+    /// `None` if no leader is known or the leader is not alive.
     pub leader: Option<NodeId>,
 }
 
 impl Cluster {
-    /// Where its web UI is, if it has one.
+    /// Returns the URL of the web UI, or `None` if the cluster has no HTTP listener.
     pub fn http_url(&self) -> Option<String> {
         self.http.lock().as_ref().map(|listener| listener.url().to_owned())
     }
 
-    /// Lets the timeline begin now: of the past it keeps who runs and who leads.
+    /// Restarts the timeline at the current time. Of the earlier events, it keeps only the current node
+    /// states and leaders.
     pub fn restart_timeline(&self) {
         if let Some(timeline) = &self.context.timeline {
             timeline.reset(self.context.clock.now_us());
         }
     }
 
-    /// What the timeline holds, as lines of JSON; also after the cluster has stopped. `None` if it keeps none.
+    /// Returns the timeline's events as JSON lines, or `None` if the timeline is disabled. Also works after
+    /// the cluster has stopped.
     pub fn timeline_events(&self) -> Option<String> {
         Some(self.context.timeline.as_ref()?.to_json_lines(self.context.clock.now_us()))
     }
 
-    /// The certificate that clients have to trust, in PEM.
+    /// Returns the CA certificate that clients must trust, in PEM format.
     ///
     /// # Errors
-    /// The cluster speaks no TLS, or with certificates that it was given.
+    /// The cluster does not use TLS, or uses a key store from its configuration.
     pub fn ca_certificate(&self) -> Result<String, ClusterError> {
         self.access.ca_certificate()
     }
 
-    /// That authority's revocation list, in PEM.
+    /// Returns the revocation list of the cluster's CA in PEM format.
     pub fn revocation_list(&self) -> Result<String, ClusterError> {
         self.access.revocation_list()
     }
 
-    /// A certificate by which a client is `user`.
+    /// Issues a client certificate for `user`.
     ///
     /// # Errors
     /// As for [`Cluster::ca_certificate`].
@@ -84,11 +82,11 @@ impl Cluster {
         self.access.issue_client_certificate(user, flaw)
     }
 
-    /// A token by which a client is `user` from now on, for so many milliseconds by the brokers' clock; one that has run
-    /// out if that is negative.
+    /// Issues an OAUTHBEARER token for `user` that is valid for `lifetime_ms` on the broker clock. A negative
+    /// lifetime yields an expired token.
     ///
     /// # Errors
-    /// Clients do not log in here, or with tokens of somebody else.
+    /// The cluster does not use SASL, or uses a key set from its configuration.
     pub fn token(&self, user: &str, lifetime_ms: i64) -> Result<String, ClusterError> {
         let now_ms = self.context.clock.wall_ms();
         self.access.issue_token(
@@ -98,7 +96,7 @@ impl Cluster {
         )
     }
 
-    /// `host:port` of every node, those that are down included, separated by commas.
+    /// Returns `host:port` of every node, including nodes that are down, separated by commas.
     pub fn bootstrap_servers(&self) -> String {
         let servers: Vec<String> = self
             .nodes
@@ -109,12 +107,12 @@ impl Cluster {
         servers.join(",")
     }
 
-    /// The ids of all nodes, in order.
+    /// Returns the ids of all nodes in ascending order.
     pub fn node_ids(&self) -> Vec<NodeId> {
         self.nodes.ids()
     }
 
-    /// One node.
+    /// Returns a node's addresses and current state.
     pub fn node(&self, node: NodeId) -> Result<NodeInfo, ClusterError> {
         let record = self.nodes.get(node)?;
         let (running, frozen, has_vote) = match &*record.run_state() {
@@ -133,13 +131,13 @@ impl Cluster {
         })
     }
 
-    /// The leader of a partition; waits for one during an election.
+    /// Returns the leader of a partition. Waits for an election that is in progress.
     pub fn leader(&self, topic: &str, partition: i32) -> Result<NodeId, ClusterError> {
         let (key, _) = self.nodes.find_partition(topic, partition)?;
         await_leader(&self.shards, &self.nodes, key, &describe_election(topic, partition))
     }
 
-    /// The other replicas of a partition, in order of their ids.
+    /// Returns the nodes that hold the partition's other replicas, in ascending order.
     pub fn followers(&self, topic: &str, partition: i32) -> Result<Vec<NodeId>, ClusterError> {
         let (_, mut replicas) = self.nodes.find_partition(topic, partition)?;
         let leader = self.leader(topic, partition)?;
@@ -148,12 +146,12 @@ impl Cluster {
         Ok(replicas)
     }
 
-    /// The leader of the metadata group; waits for one during an election.
+    /// Returns the leader of the metadata group. Waits for an election that is in progress.
     pub fn controller(&self) -> Result<NodeId, ClusterError> {
         await_leader(&self.shards, &self.nodes, PartitionKey::META, "the election of a controller")
     }
 
-    /// Every partition of every topic with its leader, as known at this instant. Waits for nothing.
+    /// Returns every partition of every topic with its currently known leader. Does not wait for elections.
     pub fn leaders(&self) -> Vec<PartitionLeader> {
         let Some(image) = self.nodes.latest_image() else { return Vec::new() };
         let states = self.nodes.live_states();
@@ -170,18 +168,18 @@ impl Cluster {
             .collect()
     }
 
-    /// The names of all topics.
+    /// Returns the names of all topics.
     pub fn topics(&self) -> Vec<String> {
         let image = self.nodes.latest_image();
         image.map_or_else(Vec::new, |image| image.topics().map(|topic| topic.name.to_string()).collect())
     }
 
-    /// A node's counters by name. They go on over restarts.
+    /// Returns a node's counters by name. A restart does not reset them.
     pub fn node_stats(&self, node: NodeId) -> Result<BTreeMap<String, u64>, ClusterError> {
         Ok(self.nodes.get(node)?.setup.counters.snapshot())
     }
 
-    /// The counters of all nodes, added up.
+    /// Returns the counters summed over all nodes.
     pub fn stats(&self) -> BTreeMap<String, u64> {
         let mut sum = BTreeMap::new();
         for record in self.nodes.all() {
@@ -192,7 +190,8 @@ impl Cluster {
         sum
     }
 
-    /// The newest log lines of a node, oldest first. Empty if the process has a subscriber of its own.
+    /// Returns the most recent log lines of a node, oldest first. The result is empty if the process had
+    /// already installed its own `tracing` subscriber.
     pub fn node_logs(&self, node: NodeId) -> Result<Vec<LogLine>, ClusterError> {
         Ok(self.nodes.get(node)?.setup.log.lines())
     }

@@ -8,9 +8,9 @@ use chronik_wire::types::NodeId;
 
 use super::{Cluster, ClusterError};
 
-/// Names suggested for an unknown one.
+/// The maximum number of names that are suggested for an unknown name.
 const SUGGESTIONS_MAX: usize = 3;
-/// Letters with which two names must both begin to count as similar.
+/// The length of the prefix that two names must share to count as similar.
 const COMMON_PREFIX_MIN: usize = 8;
 
 /// An interception with Kafka's names for APIs and errors. [`InterceptionRule`] describes the filters and triggers.
@@ -47,11 +47,11 @@ pub struct InterceptionSpec {
 }
 
 impl Cluster {
-    /// Intercepts requests of clients at every node, also after restarts. Every matching interception counts a
-    /// request; their delays add up, and the error of the oldest one prevails.
+    /// Intercepts client requests at every node, including after restarts. Every matching interception counts
+    /// a request; their delays add up, and the error of the oldest one takes precedence.
     ///
     /// # Errors
-    /// An unknown name, contradictory options, or a filter that can never match.
+    /// A name is unknown, the options contradict each other, or a filter can never match.
     pub fn intercept(&self, options: &InterceptionSpec) -> Result<Interception, ClusterError> {
         if let Some(node) = options.node {
             self.nodes.get(node)?;
@@ -59,8 +59,9 @@ impl Cluster {
         self.add_rule(options.to_rule()?)
     }
 
-    /// Closes a connection whenever this client, or any client, sends a request on it, until the result is removed.
-    /// Call [`Cluster::disconnect`] afterwards to close idle connections too.
+    /// Closes every connection on which `client_id`, or any client if it is `None`, sends a request, until
+    /// the returned interception is removed. Call [`Cluster::disconnect`] afterwards to close idle
+    /// connections too.
     pub fn block_client(&self, client_id: Option<String>) -> Result<Interception, ClusterError> {
         let action = InterceptionAction::Close;
         self.add_rule(InterceptionRule { client_id, action, ..InterceptionRule::default() })
@@ -81,7 +82,8 @@ impl Cluster {
         Ok(counts.into_iter().sum())
     }
 
-    /// The ids of the clients that have connected since the start or the last reset; a bounded number of the newest.
+    /// Returns the client ids that have connected since the start or the last reset. Only a bounded number of
+    /// the most recent ids is kept.
     pub fn client_ids(&self) -> Vec<String> {
         self.context.interceptions.client_ids()
     }
@@ -92,12 +94,12 @@ impl Cluster {
 }
 
 impl InterceptionSpec {
-    /// The names that `api` accepts.
+    /// Returns the names that `api` accepts.
     pub fn api_names() -> Vec<&'static str> {
         ApiKey::ALL.iter().map(|api| api.name()).collect()
     }
 
-    /// The names that `error` accepts.
+    /// Returns the names that `error` accepts.
     pub fn error_names() -> Vec<&'static str> {
         ErrorCode::ALL.iter().filter(|code| code.is_error()).filter_map(|code| code.name()).collect()
     }
@@ -163,8 +165,8 @@ fn unknown_name_error(argument: &str, text: &str, expected: &str, names: &[&str]
     ClusterError::InvalidOption(format!("{argument}={text:?} is unknown; expected {expected}{hint}"))
 }
 
-/// Names that `text` may stand for: a misspelling, a part (`Commit`), a class name (`NotCoordinatorError`), or the
-/// former name of an error (`NOT_LEADER_FOR_PARTITION`).
+/// Returns the names that `text` may have meant. It can be a misspelling, a substring (`Commit`), a class
+/// name (`NotCoordinatorError`), or the former name of an error (`NOT_LEADER_FOR_PARTITION`).
 fn similar_names<'a>(text: &str, names: &[&'a str]) -> Vec<&'a str> {
     let word = normalize_name(text);
     let matching = |is_similar: &dyn Fn(&str) -> bool| {
@@ -183,7 +185,8 @@ fn similar_names<'a>(text: &str, names: &[&'a str]) -> Vec<&'a str> {
     candidates.into_iter().find(|found| !found.is_empty()).unwrap_or_default()
 }
 
-/// Lower case without separators. Kafka's names use both "timeout" and "timed out".
+/// Converts a name to lowercase without separators, and unifies "timeout" and "timed out", which both occur
+/// in Kafka's names.
 fn normalize_name(name: &str) -> String {
     name.to_ascii_lowercase().replace(['_', '-', ' '], "").replace("timedout", "timeout")
 }

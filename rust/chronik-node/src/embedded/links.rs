@@ -1,5 +1,5 @@
-//! Faults of the links between nodes. They are the same for both transports: a message is lost or held where it is
-//! sent.
+//! Injects faults into the links between nodes. Messages are dropped or delayed at the sender, so the faults
+//! work the same for both transports.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +12,7 @@ use crate::peers::links::Links;
 /// The links between the nodes of a cluster.
 pub(super) struct NodeLinks {
     shards: Arc<Shards>,
-    /// Whether any has a fault.
+    /// Caches whether any link has a fault, so that a check needs no call to a shard.
     has_faults: AtomicBool,
 }
 
@@ -21,12 +21,12 @@ impl NodeLinks {
         NodeLinks { shards, has_faults: AtomicBool::new(false) }
     }
 
-    /// Whether a link has a fault: then nobody can be expected to hear of everybody.
+    /// Whether any link has a fault. If so, calls cannot rely on every node reaching every other node.
     pub(super) fn has_faults(&self) -> bool {
         self.has_faults.load(Ordering::Relaxed)
     }
 
-    /// Changes the links as every shard sees them.
+    /// Applies `update` to every shard's copy of the link state.
     pub(super) fn update(
         &self,
         update: impl Fn(&mut Links) + Clone + Send + 'static,

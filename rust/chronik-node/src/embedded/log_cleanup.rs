@@ -16,7 +16,7 @@ use super::runner::NodeRunner;
 use crate::shard::Shard;
 use crate::{launch, limits};
 
-/// The progress of one partition.
+/// The progress of the cleanup of one partition.
 #[derive(Debug, Clone, Copy)]
 enum CleanupPhase {
     /// The leader has yet to report where the log ends.
@@ -81,7 +81,8 @@ impl Cluster {
     }
 }
 
-/// Runs the cleanup that is due at `wall_ms` in every partition that has a quorum. `None` if `deadline` passes first.
+/// Runs the cleanup that is due at `wall_ms` in every partition that has a quorum. Returns `None` if
+/// `deadline` passes first.
 pub(super) fn run_due(
     runner: &NodeRunner,
     wall_ms: i64,
@@ -93,7 +94,8 @@ pub(super) fn run_due(
     run_cleanup(runner, pending, wall_ms, deadline)
 }
 
-/// Each partition has to be clean only once, so that a producer that keeps writing does not prolong the wait.
+/// Drives the `pending` partitions through their phases. Each partition has to be clean only once, so that a
+/// producer that keeps writing does not prolong the wait.
 fn run_cleanup(
     runner: &NodeRunner,
     mut pending: BTreeMap<PartitionKey, CleanupPhase>,
@@ -141,7 +143,8 @@ fn step_replicas(shard: &Shard, phases: &BTreeMap<PartitionKey, CleanupPhase>, w
     statuses
 }
 
-/// Moves a partition to its next phase if the replicas allow it. True after the last phase.
+/// Moves a partition to its next phase if the replicas' statuses allow it. Returns true when the last phase
+/// is complete.
 fn advance_phase(
     key: PartitionKey,
     phase: &mut CleanupPhase,

@@ -1,6 +1,7 @@
-//! Nodes that join a running cluster and nodes that leave it for good, and disks that are admitted again.
+//! Adds nodes to a running embedded cluster, removes nodes permanently, and readmits replaced disks.
 //!
-//! Everything is decided by the controller and carried out by the Raft groups; here it is asked for and waited for.
+//! The controller decides each change and the Raft groups carry it out. This module only requests a change
+//! and waits for it to complete.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -20,8 +21,8 @@ use crate::limits;
 use crate::shard::Shard;
 use crate::shard::hosted::HostedNode;
 
-/// Starts a node that joins the cluster. Returns when every node knows it, it has its vote among the controllers, and
-/// it accepts clients.
+/// Starts a node that joins the cluster. Returns when every node knows the new node, it is a voter in the
+/// metadata group, and it accepts clients.
 pub(super) fn add_node(
     runner: &NodeRunner,
     record: Arc<NodeRecord>,
@@ -53,7 +54,7 @@ pub(super) fn remove_node(shards: &Shards, node: NodeId) -> Result<Vec<String>, 
         Ok(warnings)
     })?;
     match removed {
-        // An attempt whose answer was lost has removed it.
+        // An earlier attempt removed the node, but its response was lost.
         Err(error) if is_not_registered_error(&error) && is_removed(shards, node)? => Ok(Vec::new()),
         removed => removed.map_err(|error| removal_error(node, error)),
     }
@@ -67,7 +68,8 @@ pub(super) fn cancel_removal(shards: &Shards, node: NodeId) -> Result<(), Cluste
     cancelled.map_err(|error| removal_error(node, error))
 }
 
-/// Runs `work`, which takes at most `limit`, with the broker of a running node other than `node` and the current time.
+/// Runs `work` on a live node other than `node`, passing that node's broker and the monotonic time in
+/// milliseconds. `work` may take up to `limit`.
 fn run_on_other_node<T: Send + 'static>(
     shards: &Shards,
     node: NodeId,
@@ -78,7 +80,8 @@ fn run_on_other_node<T: Send + 'static>(
         Box::pin(async move {
             let is_other_live_node =
                 |hosted: &Rc<HostedNode>| hosted.node != node && !hosted.scope.is_frozen();
-            // A node that is leaving or was not readmitted may no longer receive the metadata.
+            // Prefer a voter: a node that is leaving or was not readmitted may no longer receive the
+            // metadata.
             let has_no_vote = |hosted: &Rc<HostedNode>| !hosted.state.image().has_vote(hosted.node);
             let broker = Rc::clone(
                 &shard.hosted_nodes().into_iter().filter(is_other_live_node).min_by_key(has_no_vote)?.broker,
@@ -89,7 +92,7 @@ fn run_on_other_node<T: Send + 'static>(
     result.ok_or(ClusterError::NoLiveNode)
 }
 
-/// Whether a running node knows that this one has left the cluster.
+/// Whether any running node's metadata shows that `node` has been removed from the cluster.
 fn is_removed(shards: &Shards, node: NodeId) -> Result<bool, ClusterError> {
     shards.call(0, "the list of removed nodes", move |shard| {
         let hosted_nodes = shard.hosted_nodes();
@@ -97,8 +100,8 @@ fn is_removed(shards: &Shards, node: NodeId) -> Result<bool, ClusterError> {
     })
 }
 
-/// Admits the disk that a node runs on in place of the one it lost, and waits until it has caught up. Returns a
-/// warning if partitions were lost with the old disk.
+/// Admits a node's current disk as the replacement for its lost disk, and waits until the node has caught up.
+/// Returns a warning if partitions were lost with the old disk.
 pub(super) fn readmit(shards: &Shards, node: NodeId) -> Result<Option<String>, ClusterError> {
     let warning = shards.call(0, "the metadata", move |shard| {
         let images = shard.hosted_nodes().into_iter().map(|hosted| hosted.state.image());
@@ -124,7 +127,7 @@ pub(super) fn readmit(shards: &Shards, node: NodeId) -> Result<Option<String>, C
     Err(timeout_error("the node to catch up", limits::CONTROL_TIMEOUT, hint))
 }
 
-/// Has the controller do something, by way of a running node, if possible another one than `subject_node`.
+/// Sends `action` to the controller through a live node, preferably one other than `subject_node`.
 fn call_controller(shards: &Shards, subject_node: NodeId, action: Action) -> Result<(), ClusterError> {
     let failed = |message: String, code: ErrorCode| membership_error(subject_node, message, code);
     let reply = shards.call(0, "the controller", move |shard| {
@@ -178,14 +181,14 @@ fn removal_error(node: NodeId, error: RemovalError) -> ClusterError {
     }
 }
 
-/// Whether this node leads the metadata group, and the group consists of who is wanted.
+/// Whether this broker leads the metadata group, and the group has reached its target membership.
 fn has_metadata_group_converged(broker: &Broker) -> bool {
     let host = broker.hosts().own().borrow();
     host.replica(PartitionKey::META).is_some_and(|replica| replica.has_reached_target())
 }
 
-/// Whether every partition of this shard that a node has a replica of consists of who is wanted. Partitions
-/// that cannot replace a lost replica never will, and are left out.
+/// Whether every partition on this shard that has a replica on `node` has reached its target membership.
+/// Partitions that cannot replace a lost replica never reach it, and are skipped.
 fn have_partitions_converged(shard: &Shard, node: NodeId) -> bool {
     let hosted_nodes = shard.hosted_nodes();
     let Some(image) = hosted_nodes.iter().map(|hosted| hosted.state.image()).max_by_key(|image| image.offset)

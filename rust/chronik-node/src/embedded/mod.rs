@@ -1,7 +1,9 @@
-//! A cluster of nodes in one process, and the handle through which tests drive it.
+//! The embedded cluster: several nodes in one process, controlled by tests through a [`Cluster`] handle.
 //!
-//! The handle may be used from any thread. Each call hands its work to the shards and waits for the answer, for a
-//! bounded time. The nodes are the very ones that `chronik-server` runs, one per process.
+//! The nodes run the same code as `chronik-server`, but share the shard threads. The handle can be used from
+//! any thread. A call sends its work to the shards and blocks until the result arrives or a timeout expires.
+//!
+//! In this module, a node is **live** if it is running and not frozen.
 
 mod access;
 mod control;
@@ -76,7 +78,8 @@ pub struct Cluster {
     log: Arc<NodeLog>,
     threads: Mutex<Vec<ShardThread>>,
     http: Mutex<Option<HttpListener>>,
-    /// What its disks held when it had started; for [`Cluster::reset`].
+    /// The state immediately after startup, which [`Cluster::reset`] restores. Unset if the cluster has a
+    /// data directory.
     initial_snapshot: OnceLock<Arc<Snapshot>>,
 }
 
@@ -90,7 +93,8 @@ impl std::fmt::Debug for Cluster {
 }
 
 impl Cluster {
-    /// Starts a cluster. Returns when every node knows every node and the controller, and accepts clients.
+    /// Starts a cluster. Returns when every node knows all other nodes and the controller, and accepts
+    /// clients.
     pub fn start(mut options: ClusterOptions) -> Result<Cluster, ClusterError> {
         options.validate()?;
         if let Some(snapshot) = options.snapshot.clone() {
@@ -187,7 +191,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The first start of a cluster that goes on where another one was.
+    /// Starts the nodes of a new cluster from the state in a snapshot, instead of bootstrapping them.
     fn start_from_snapshot(&self, snapshot: &Snapshot, ports: Vec<HeldPorts>) -> Result<(), ClusterError> {
         let adds_users_or_acls =
             !self.options.users.is_empty() || self.options.acls.iter().flatten().next().is_some();
@@ -207,7 +211,7 @@ impl Cluster {
         self.restore(snapshot)
     }
 
-    /// Stops all nodes and gives back every thread, port and file. A second call does nothing.
+    /// Stops all nodes and releases their threads, ports and files. A second call does nothing.
     pub fn stop(&self) -> Result<(), ClusterError> {
         if self.stop_within(limits::STOP_TIMEOUT) {
             return Ok(());
@@ -232,34 +236,38 @@ impl Cluster {
         all_stopped
     }
 
-    /// The cluster's name in log lines.
+    /// Returns the name that identifies the cluster in log lines.
     pub fn name(&self) -> &str {
         &self.context.name
     }
 
-    /// The seed that elections and lossy links were given.
+    /// Returns the random seed for elections and lossy links.
     pub fn seed(&self) -> u64 {
         self.context.seed
     }
 
-    /// Configuration names that are accepted and change nothing, one line each.
+    /// Returns the warnings about the configuration, for example about settings that are accepted but have no
+    /// effect.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }
 
-    /// Takes the state of all nodes.
+    /// Takes a snapshot of the state of all nodes.
     ///
     /// # Errors
-    /// The cluster keeps its data in files.
+    /// The cluster has a data directory.
     pub fn snapshot(&self) -> Result<Arc<Snapshot>, ClusterError> {
         Snapshot::take(&self.options, &self.context, &self.nodes, &self.shards).map(Arc::new)
     }
 
-    /// Puts a state back that this cluster had. Connections break; topics, records, groups and transactions are those
-    /// of the snapshot. Links stay as they are; the broker clock and producer ids never go back, since clients live on.
+    /// Restores a snapshot of this cluster. Client connections are closed, and topics, records, groups and
+    /// transactions return to their state in the snapshot.
+    ///
+    /// Link faults are not changed. The broker clock and the producer ids are not rewound, because clients
+    /// can outlive a restore.
     ///
     /// # Errors
-    /// The snapshot is of other nodes than the cluster has now.
+    /// The snapshot has different nodes than the cluster has now.
     pub fn restore(&self, snapshot: &Snapshot) -> Result<(), ClusterError> {
         snapshot.check_nodes(&self.nodes.ids())?;
         self.runner.stop_all()?;
@@ -273,10 +281,11 @@ impl Cluster {
         self.runner.start_together(&running)
     }
 
-    /// Puts the cluster back to how it was when it had started: without topics, groups, transactions or interceptions.
+    /// Restores the state that the cluster had immediately after startup, removes all interceptions, and
+    /// makes the nodes present a valid certificate again.
     ///
     /// # Errors
-    /// The cluster keeps its data in files, or nodes joined or left since.
+    /// The cluster has a data directory, or nodes have been added or removed since startup.
     pub fn reset(&self) -> Result<(), ClusterError> {
         let first = self.initial_snapshot.get().map(Arc::clone);
         self.restore(&*first.ok_or(ClusterError::NotInMemory)?)?;
@@ -294,7 +303,8 @@ impl Drop for Cluster {
     }
 }
 
-/// Nodes of two clusters of one process must not mistake each other after a port changed hands.
+/// Derives the key that identifies this cluster in peer handshakes. It keeps the nodes of two clusters in one
+/// process from accepting each other when a port is reused.
 fn cluster_key(seed: u64, nodes: &[NodeRecord]) -> u128 {
     let ports = nodes.iter().map(|record| u128::from(record.addresses.default_listener.port()));
     ports.fold(u128::from(seed), |key, port| key.rotate_left(17) ^ port)

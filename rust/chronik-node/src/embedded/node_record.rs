@@ -1,4 +1,5 @@
-//! What the handle knows of each node: what it is, where it listens, whether it runs.
+//! The cluster handle's record of each node: its setup, addresses, disk and run state. The record outlives
+//! the node's restarts.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -25,13 +26,13 @@ use crate::system::memory::MemoryBudget;
 use crate::telemetry::logs::{LogScope, NodeLog};
 use crate::telemetry::stats::NodeCounters;
 
-/// The ports of a node that is about to start, or that is down and keeps them.
+/// The bound ports of a node that is about to start, or that is down and reserves them for its restart.
 pub(crate) struct HeldPorts {
     pub(crate) listeners: BoundListeners,
     pub(crate) peer: Option<BoundPort>,
 }
 
-/// Where a node listens. The same for all of its incarnations.
+/// The addresses on which a node listens. They stay the same across restarts.
 #[derive(Debug, Clone)]
 pub(crate) struct NodeAddresses {
     pub(crate) default_listener: SocketAddr,
@@ -41,7 +42,7 @@ pub(crate) struct NodeAddresses {
 }
 
 impl NodeAddresses {
-    /// Takes the ports again after the node has let them go.
+    /// Binds the addresses again after the node has closed its listeners.
     pub(crate) fn rebind(&self) -> std::io::Result<HeldPorts> {
         Ok(HeldPorts {
             listeners: BoundListeners {
@@ -59,33 +60,33 @@ impl NodeAddresses {
     }
 }
 
-/// Whether a node runs.
+/// Whether a node is running, frozen or down.
 pub(crate) enum RunState {
-    /// It runs.
     Running {
-        /// Its shared state of this incarnation.
+        /// The shared state of the current incarnation.
         state: Arc<NodeState>,
-        /// Whether it is frozen.
         frozen: bool,
     },
-    /// It is down. Its ports are held for the restart, unless somebody took them.
+    /// The node's ports are reserved for its restart. `None` if they could not be bound again or have been
+    /// released.
     Down(Option<HeldPorts>),
 }
 
-/// What all nodes of a cluster have in common, in all their incarnations.
+/// The state that all nodes of a cluster share, across restarts.
 pub(crate) struct ClusterContext {
     /// Names the cluster in log lines.
     pub(crate) name: String,
     pub(crate) seed: u64,
     pub(crate) clock: Clock,
-    /// Kafka configuration, checked by the catalogue.
+    /// The broker configuration, already validated against the catalogue.
     pub(crate) config: BTreeMap<String, String>,
     pub(crate) security: Arc<ClientSecurity>,
-    /// Requests to be counted, delayed or refused.
+    /// The rules that count, delay or reject client requests.
     pub(crate) interceptions: Arc<Interceptions>,
-    /// Where producer ids begin: it does not go back with the state of a snapshot.
+    /// The offset of new producer ids. It is not rewound when a snapshot is restored, so ids are not reused.
     pub(crate) producer_id_base: Arc<ProducerIdBase>,
-    /// When the cluster was opened from a snapshot file, on the broker clock.
+    /// The broker time at which the cluster was opened from a snapshot file. No data counts as older than
+    /// that.
     pub(crate) ages_from_ms: Option<i64>,
     pub(crate) timeline: Option<Arc<Timeline>>,
 }
@@ -106,19 +107,19 @@ impl NodeRecord {
         self.setup.node
     }
 
-    /// Tells the timeline what has become of the node.
+    /// Records a change of the node's status in the timeline.
     pub(crate) fn record_status(&self, status: NodeStatus, text: &'static str) {
         if let Some(timeline) = &self.setup.timeline {
             timeline.note_node(self.clock.now_us(), self.node(), status, text);
         }
     }
 
-    /// Whether it runs; held while that changes.
+    /// Locks the node's run state. Callers hold the lock while they stop or freeze the node.
     pub(crate) fn run_state(&self) -> MutexGuard<'_, RunState> {
         self.run_state.lock()
     }
 
-    /// The state of a node that runs and is not frozen.
+    /// Returns the node's shared state if the node is running and not frozen.
     pub(crate) fn live_state(&self) -> Option<Arc<NodeState>> {
         match &*self.run_state() {
             RunState::Running { state, frozen: false } => Some(Arc::clone(state)),
@@ -126,19 +127,19 @@ impl NodeRecord {
         }
     }
 
-    /// Writes a line into the node's log.
+    /// Writes a line to the node's log.
     pub(crate) fn log_info(&self, message: &'static str) {
         let _scope = LogScope::enter(&self.setup.log);
         tracing::info!("{message}");
     }
 
-    /// Empties the disk of a node that is down.
+    /// Erases the disk of a node that is down.
     pub(crate) fn wipe_disk(&self) -> Result<(), ClusterError> {
         let node = self.node();
         self.disk.wipe().map_err(|error| ClusterError::Disk { node, problem: error.to_string() })
     }
 
-    /// The cluster has stopped: no port and no folder is kept.
+    /// Releases the node's ports and disk, after the cluster has stopped or the node has been removed.
     pub(crate) fn release_resources(&self) {
         self.disk.release();
         if let RunState::Running { .. } = std::mem::replace(&mut *self.run_state(), RunState::Down(None)) {
@@ -148,7 +149,7 @@ impl NodeRecord {
     }
 }
 
-/// Everything about the nodes that can be known before a thread runs: ids, ports, disks.
+/// Prepares all nodes of a new cluster before any thread runs: assigns ids, binds ports and opens disks.
 pub(crate) fn prepare_nodes(
     options: &ClusterOptions,
     context: &ClusterContext,
@@ -168,7 +169,7 @@ pub(crate) fn prepare_nodes(
     Ok((records, held_ports))
 }
 
-/// Everything about one node that can be known before it runs.
+/// Binds the ports and opens the disk of one node, and builds its record. The node is not started.
 pub(crate) fn prepare_node(
     node: NodeId,
     new_node: &NewNode,
@@ -271,7 +272,8 @@ pub(crate) fn prepare_node(
     ))
 }
 
-/// The port of the node at `index` when the first node has port `first`. Port 0, "any free port", stays 0.
+/// Returns the port of the node at `index` when the first node has port `first`. Port 0, "any free port",
+/// stays 0.
 fn offset_port(first: u16, index: i32) -> u16 {
     match first {
         0 => 0,
@@ -281,8 +283,9 @@ fn offset_port(first: u16, index: i32) -> u16 {
 
 type NamedListeners = (Vec<(Arc<str>, BoundPort)>, BTreeMap<String, Endpoint>);
 
-/// What `listeners` adds to the address that every node has, and what its clients are told. The ports are those of the
-/// first node; the others count on from there.
+/// Binds the listeners in the `listeners` setting, which a node has in addition to its default listener.
+/// Returns the bound ports and the advertised endpoints. The configured ports belong to the first node; each
+/// other node adds its `index`.
 fn bind_named_listeners(
     config: &BTreeMap<String, String>,
     host: &str,
@@ -303,7 +306,8 @@ fn bind_named_listeners(
     Ok((ports, endpoints))
 }
 
-/// Binds one address, at which a node that is down keeps its port. Says what went wrong in the words of a user.
+/// Binds a single address, so that a node that is down can reserve exactly that address. Converts a failure
+/// to an error for the user.
 pub(crate) fn bind(host: &str, port: u16) -> Result<BoundPort, ClusterError> {
     BoundPort::bind_first(host, port).map_err(|source| {
         let address = format!("{host}:{port}");

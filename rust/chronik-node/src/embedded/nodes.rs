@@ -1,4 +1,4 @@
-//! The nodes of a cluster, and what they know at this instant of topics and leaders.
+//! The list of a cluster's nodes, and non-blocking queries of their current metadata and leaders.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -12,11 +12,11 @@ use super::error::ClusterError;
 use super::node_record::NodeRecord;
 use crate::shard::Shard;
 
-/// The nodes of a cluster, those that are down included.
+/// All nodes of a cluster, including those that are down.
 pub(super) struct Nodes {
-    /// In order of their ids.
+    /// Sorted by node id.
     records: RwLock<Vec<Arc<NodeRecord>>>,
-    /// The id of the next node that joins: none is given twice.
+    /// The id for the next node that joins. Ids are never reused.
     next_id: AtomicI32,
 }
 
@@ -26,7 +26,7 @@ impl Nodes {
         Nodes { records: RwLock::new(records), next_id: AtomicI32::new(next_id) }
     }
 
-    /// The nodes as they are now.
+    /// Returns a copy of the current list of nodes.
     pub(super) fn all(&self) -> Vec<Arc<NodeRecord>> {
         self.records.read().clone()
     }
@@ -48,7 +48,7 @@ impl Nodes {
         self.next_id.load(Ordering::Relaxed)
     }
 
-    /// An id that no node has had.
+    /// Returns an id that no node has had before.
     pub(super) fn allocate_id(&self) -> NodeId {
         NodeId(self.next_id.fetch_add(1, Ordering::Relaxed))
     }
@@ -57,7 +57,7 @@ impl Nodes {
         self.records.write().push(record);
     }
 
-    /// The node has left for good.
+    /// Drops a node that has been removed from the cluster, and releases its ports and disk.
     pub(super) fn remove(&self, node: NodeId) {
         let mut records = self.records.write();
         for record in records.iter().filter(|record| record.node() == node) {
@@ -67,17 +67,17 @@ impl Nodes {
         records.retain(|record| record.node() != node);
     }
 
-    /// The states of the nodes that run and are awake.
+    /// Returns the states of the nodes that are running and not frozen.
     pub(super) fn live_states(&self) -> Vec<Arc<NodeState>> {
         self.all().iter().filter_map(|record| record.live_state()).collect()
     }
 
-    /// The newest metadata that a running node has applied.
+    /// Returns the newest metadata image that a live node has applied, or `None` if no node is live.
     pub(super) fn latest_image(&self) -> Option<Arc<MetaImage>> {
         self.live_states().iter().map(|state| state.image()).max_by_key(|image| image.offset)
     }
 
-    /// The key and the replicas of a partition.
+    /// Returns the key and the replicas of a partition.
     pub(super) fn find_partition(
         &self,
         topic: &str,
@@ -96,13 +96,13 @@ impl Nodes {
     }
 }
 
-/// The states of the nodes that run and are awake, seen from a shard.
+/// Returns the states of the live nodes, like [`Nodes::live_states`], for code that runs on a shard.
 pub(super) fn live_states_on_shard(shard: &Shard) -> Vec<Arc<NodeState>> {
     let live_nodes = shard.hosted_nodes().into_iter().filter(|hosted| !hosted.scope.is_frozen());
     live_nodes.map(|hosted| Arc::clone(&hosted.state)).collect()
 }
 
-/// The leader of the newest epoch that any of the nodes knows of.
+/// Returns the partition's leader with the highest leader epoch that any of these nodes knows.
 pub(super) fn known_leader(states: &[Arc<NodeState>], key: PartitionKey) -> Option<NodeId> {
     let known = states.iter().filter_map(|state| state.view(|view| view.leader(key)));
     known.max_by_key(|(_, epoch)| *epoch).map(|(leader, _)| leader)

@@ -1,4 +1,4 @@
-//! What a cluster is asked to be.
+//! The options of an embedded cluster, with their defaults and validation.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -15,32 +15,32 @@ use crate::network::kafka_listeners::kafka_listeners;
 use crate::shard::profile::Profile;
 use crate::system::data_dir::Durability;
 
-/// How nodes of one process talk to each other.
+/// How the nodes of an embedded cluster exchange messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Transport {
-    /// Through queues of the process.
+    /// Through in-memory queues.
     #[default]
     InProcess,
-    /// Over TCP on the loopback interface, as between machines.
+    /// Over TCP on the loopback interface, with the protocol that separate servers use.
     Tcp,
 }
 
-/// What becomes of bytes that were written and not synced, when a node crashes.
+/// What happens to bytes that were written but not synced when a node crashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Unsynced {
-    /// They are lost.
+    /// All unsynced bytes are lost.
     #[default]
     Drop,
-    /// Some are lost, some half written.
+    /// Some unsynced bytes are lost, and some writes are left incomplete.
     Torn,
-    /// They survive, as after the death of a process alone.
+    /// All unsynced bytes survive, as when only the process dies.
     Keep,
 }
 
 /// Options of [`Cluster::start`](super::Cluster::start).
 #[derive(Debug, Clone)]
 pub struct ClusterOptions {
-    /// How many nodes; ids count up from `first_node_id`.
+    /// The number of nodes. Their ids count up from `first_node_id`.
     pub nodes: usize,
     /// The first node's id; 0 is allowed.
     pub first_node_id: i32,
@@ -48,41 +48,44 @@ pub struct ClusterOptions {
     pub racks: Option<Vec<String>>,
     /// One Kafka port per node; `None` lets the system choose.
     pub ports: Option<Vec<u16>>,
-    /// Address to bind and to advertise.
+    /// The address to bind and to advertise.
     pub host: String,
-    /// Where the nodes' files go, one folder per node; `None` keeps everything in memory.
+    /// The directory that gets one data directory per node; `None` keeps all data in memory.
     pub data_dir: Option<PathBuf>,
-    /// When an acknowledged record is safe.
+    /// Whether records are synced before they are acknowledged.
     pub durability: Durability,
-    /// How the nodes talk to each other.
     pub transport: Transport,
-    /// Threads that carry the partitions; all nodes share them.
+    /// The number of shard threads, which all nodes share.
     pub shards: usize,
-    /// How the address that every node has talks; `None` in the clear, with anybody.
+    /// The security protocol of each node's default listener; `None` for plaintext without authentication.
     pub security: Option<SecurityProtocol>,
-    /// Passwords by user.
+    /// SASL passwords by user name.
     pub users: BTreeMap<String, Secret>,
-    /// Access control entries. With any, or an empty list, an authorizer decides; without a list everything is allowed.
+    /// The initial ACLs. Any list, even an empty one, enables the authorizer. With `None`, the authorizer is
+    /// off unless `config` names one.
     pub acls: Option<Vec<AclEntry>>,
-    /// Kafka broker configuration by its Kafka names, and chronik's own keys.
+    /// Broker configuration, with Kafka's keys and chronik's own keys.
     pub config: BTreeMap<String, String>,
     /// Names the cluster in log lines and thread names; `None` for `cluster-1`, `cluster-2`, and so on.
     pub name: Option<String>,
-    /// Seed of elections and lossy links; `None` draws one (see [`Cluster::seed`](super::Cluster::seed)).
+    /// The random seed for elections and lossy links; `None` picks one (see
+    /// [`Cluster::seed`](super::Cluster::seed)).
     pub seed: Option<u64>,
-    /// Timers.
+    /// The Raft timers and the peer timeout.
     pub profile: Profile,
     /// Whether followers serve fetches.
     pub fetch_from_followers: bool,
-    /// Longest wait at the read gate, in milliseconds.
+    /// The longest wait at the read gate, in milliseconds.
     pub gate_cap_ms: u64,
-    /// Switches the read gate off, so that a test can show that it fails without it.
+    /// Whether reads pass the read gate. A test sets it to `false` to show that it fails without the gate.
     pub read_gate: bool,
-    /// Whether it keeps a timeline of what happens.
+    /// Whether the cluster records a timeline of events.
     pub timeline: bool,
-    /// Port of the web UI, metrics and health of all nodes, 0 for any; `None` for no such listener.
+    /// The HTTP port for the web UI, metrics and health checks of all nodes. 0 picks a free port, and `None`
+    /// disables the listener.
     pub http: Option<u16>,
-    /// The state to go on from, in memory. `nodes` is its number of nodes; their ids and racks are its own.
+    /// A snapshot to start from, which requires an in-memory cluster. `nodes` must be the snapshot's node
+    /// count; node ids and racks are taken from the snapshot.
     pub snapshot: Option<Arc<Snapshot>>,
 }
 
@@ -115,8 +118,9 @@ impl Default for ClusterOptions {
     }
 }
 
-/// Broker configuration that a cluster in a test process has unless it is told otherwise: nobody waits for others who
-/// might come, sessions may be as short as a test likes, and the topics of coordinators are small.
+/// Broker defaults that suit tests: the first rebalance of a group is not delayed, session timeouts and
+/// heartbeat intervals may be as short as 1 ms, heartbeats are frequent, and the coordinators' topics have
+/// few partitions.
 const IN_PROCESS_DEFAULTS: [(&str, &str); 15] = [
     ("group.initial.rebalance.delay.ms", "0"),
     ("group.min.session.timeout.ms", "1"),
@@ -135,7 +139,7 @@ const IN_PROCESS_DEFAULTS: [(&str, &str); 15] = [
     ("transaction.state.log.num.partitions", "4"),
 ];
 
-/// Fills in what the configuration leaves to the defaults of a cluster in a test process.
+/// Adds the `IN_PROCESS_DEFAULTS` for the keys that `config` does not set.
 pub(crate) fn with_in_process_defaults(mut config: BTreeMap<String, String>) -> BTreeMap<String, String> {
     for (name, value) in IN_PROCESS_DEFAULTS {
         config.entry(name.to_owned()).or_insert_with(|| value.to_owned());
@@ -143,17 +147,17 @@ pub(crate) fn with_in_process_defaults(mut config: BTreeMap<String, String>) -> 
     config
 }
 
-/// A node that joins a running cluster.
+/// The options of a node that joins a running cluster.
 #[derive(Debug, Clone, Default)]
 pub struct NewNode {
-    /// Its rack; `None` for one of its own.
+    /// `None` gives the node a rack of its own.
     pub rack: Option<String>,
-    /// Its Kafka port; `None` lets the system choose.
+    /// The port of the default Kafka listener; `None` lets the system choose.
     pub port: Option<u16>,
 }
 
 impl ClusterOptions {
-    /// The nodes that the cluster begins with.
+    /// Returns the ids of the nodes with which the cluster is bootstrapped.
     pub(crate) fn initial_members(&self) -> Vec<chronik_wire::types::NodeId> {
         (0..self.nodes as i32)
             .map(|number| chronik_wire::types::NodeId(self.first_node_id + number))
@@ -193,7 +197,8 @@ impl ClusterOptions {
         self.profile.validate().map_err(|error| ClusterError::InvalidOption(error.to_string()))
     }
 
-    /// The port of a listener counts up from the first node's: two listeners need room between them for all nodes.
+    /// Checks that the port ranges of the named listeners do not overlap. A listener with a fixed port uses
+    /// one consecutive port per node.
     fn validate_listener_ports(&self) -> Result<(), ClusterError> {
         let invalid = |text: String| Err(ClusterError::InvalidOption(text));
         let listeners = kafka_listeners(&self.config).map_err(ClusterError::InvalidOption)?;

@@ -1,6 +1,8 @@
-//! Which partitions can make progress, given the nodes that are running and the links that are cut.
+//! Determines which partitions can make progress, given the nodes that are running and the links that are
+//! cut.
 //!
-//! Calls that wait for the cluster use this to skip a partition without a quorum, instead of waiting for a timeout.
+//! Calls that wait for the cluster use this to skip a partition without a quorum, instead of waiting for a
+//! timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,14 +18,16 @@ use crate::{launch, limits};
 
 /// The state of the nodes and links at one moment.
 pub(super) struct Quorums {
-    /// The newest metadata that a running node has applied.
+    /// The newest metadata image that a live node has applied.
     pub(super) image: Arc<MetaImage>,
-    /// The nodes that run, are not frozen, and whose votes count.
+    /// The live nodes that have a vote.
     voters: BTreeMap<NodeId, Arc<NodeState>>,
     severed_links: BTreeSet<(NodeId, NodeId)>,
 }
 
 impl Quorums {
+    /// Captures the current state of the nodes and links.
+    ///
     /// # Errors
     /// [`ClusterError::NoLiveNode`] if every node is down or frozen.
     pub(super) fn capture(runner: &NodeRunner) -> Result<Quorums, ClusterError> {
@@ -40,7 +44,8 @@ impl Quorums {
         Ok(Quorums { image, voters, severed_links })
     }
 
-    /// The replicas of a partition that can exchange messages with `node`, including the replica on `node` itself.
+    /// Returns the replicas of a partition that can exchange messages with `node`, including the replica on
+    /// `node` itself.
     pub(super) fn reachable_from(&self, node: NodeId, key: PartitionKey) -> Vec<NodeId> {
         let is_reachable = |other: &NodeId| {
             [node, *other].iter().all(|end| self.voters.contains_key(end))
@@ -50,7 +55,8 @@ impl Quorums {
         self.replicas(key).iter().copied().filter(is_reachable).collect()
     }
 
-    /// The replicas that reach a majority of the partition's replicas. Empty if the partition has no quorum.
+    /// Returns the replicas that reach a majority of the partition's replicas. Empty if the partition has no
+    /// quorum.
     pub(super) fn possible_leaders(&self, key: PartitionKey) -> Vec<NodeId> {
         let replicas = self.replicas(key);
         let has_quorum = |node: &NodeId| 2 * self.reachable_from(*node, key).len() > replicas.len();
@@ -73,7 +79,7 @@ impl Quorums {
         })
     }
 
-    /// The active coordinator of a partition, unless it is on a node that has lost its quorum.
+    /// Returns the active coordinator of a partition, unless it is on a node that has lost its quorum.
     pub(super) fn coordinator(&self, key: PartitionKey) -> Option<LocalCoordinator> {
         let mut leaders = self.possible_leaders(key).into_iter();
         leaders.find_map(|node| LocalCoordinator::active_on(&self.voters[&node], key))
@@ -84,8 +90,10 @@ impl Quorums {
     }
 }
 
-/// Calls `check` with the current quorums until it returns a value; `None` if `deadline` passes first. It polls,
-/// because what it waits for happens on all shards and on the threads that compact logs.
+/// Calls `check` with the current quorums until it returns a value. Returns `None` if `deadline` passes
+/// first.
+///
+/// Polling is necessary because the awaited work happens on all shards and on the threads that compact logs.
 pub(super) fn poll<T>(
     runner: &NodeRunner,
     deadline: Instant,
@@ -102,7 +110,8 @@ pub(super) fn poll<T>(
     }
 }
 
-/// Awaits a call to a coordinator on shard 0. `None` if it has no result by `deadline`.
+/// Runs a call to a coordinator on shard 0 and waits for it. Returns `None` if it has no result by
+/// `deadline`.
 pub(super) fn await_call<T: Send + 'static>(
     runner: &NodeRunner,
     deadline: Instant,

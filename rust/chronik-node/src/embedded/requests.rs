@@ -1,4 +1,5 @@
-//! Kafka requests that a cluster sends to itself, past its listeners: whoever holds the cluster may do everything.
+//! Executes Kafka requests on behalf of the cluster handle. They bypass the listeners, so authentication and
+//! ACLs do not apply.
 
 use std::rc::Rc;
 
@@ -17,7 +18,8 @@ use crate::shard::hosted::HostedNode;
 
 const LENGTH_BYTES: usize = 4;
 
-/// Has a running broker execute a Kafka request as if a client had sent it.
+/// Executes a Kafka request on a live broker and waits for the response. `what` describes the request in
+/// errors.
 pub(super) fn execute_request<R: Request>(
     shards: &Shards,
     request: &R,
@@ -51,7 +53,7 @@ pub(super) fn execute_request<R: Request>(
     Ok(response)
 }
 
-/// The controller if it is awake, else anybody who is.
+/// Selects the controller if it is live, and otherwise the first live node.
 fn select_node(shard: &Shard) -> Option<Rc<HostedNode>> {
     let controller = known_leader(&live_states_on_shard(shard), PartitionKey::META);
     let live_nodes: Vec<Rc<HostedNode>> =

@@ -1,4 +1,4 @@
-//! Runs nodes on the shards: starts, ends, freezes and thaws them.
+//! Starts, stops, freezes and thaws the nodes of an embedded cluster on their shards.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -28,26 +28,27 @@ use crate::system::random::os_random_u64;
 pub(super) enum StopMode {
     /// The process exits after an orderly shutdown.
     Stop,
-    /// The process dies: what the operating system has taken survives.
+    /// The process dies. Unsynced bytes survive in the page cache.
     Kill,
-    /// The machine dies: unsynced bytes go the given way.
+    /// The machine crashes. The argument decides what happens to unsynced bytes.
     Crash(Unsynced),
-    /// The machine is lost with its disk.
+    /// The machine is lost together with its disk.
     Wipe,
 }
 
-/// Runs the nodes of a cluster.
 pub(super) struct NodeRunner {
     pub(super) shards: Arc<Shards>,
     pub(super) nodes: Arc<Nodes>,
     pub(super) links: Arc<NodeLinks>,
-    /// Nodes of two clusters of one process must not mistake each other after a port changed hands.
+    /// Identifies the cluster in peer handshakes, so that the nodes of two clusters in one process do not
+    /// accept each other when a port is reused.
     pub(super) cluster_key: u128,
     pub(super) admission: Arc<ConnectionLimiter>,
 }
 
 impl NodeRunner {
-    /// First start of all nodes: replicas, peers, brokers, the controller, and only then the listeners.
+    /// Starts all nodes of a new cluster: first their replicas and peer connections, then their brokers. The
+    /// listeners open last, after a controller has been elected.
     pub(super) fn start_all(&self, ports: Vec<HeldPorts>) -> Result<(), ClusterError> {
         let listeners = self.host_nodes(&self.nodes.all(), ports)?;
         self.start_brokers(self.nodes.ids())?;
@@ -56,8 +57,8 @@ impl NodeRunner {
         nodes.try_for_each(|(node, listeners)| self.open_listeners(node, listeners))
     }
 
-    /// Starts nodes that are down, all at one instant, on their disks and addresses. Returns when they accept clients
-    /// and, if a majority runs and no link is faulty, know each other.
+    /// Starts several nodes that are down at the same instant, with their disks and addresses. Returns when
+    /// they accept clients and, if [`NodeRunner::can_all_nodes_join`], know each other.
     pub(super) fn start_together(&self, records: &[Arc<NodeRecord>]) -> Result<(), ClusterError> {
         let held = records.iter().map(|record| take_held_ports(record)).collect::<Result<Vec<_>, _>>()?;
         let listeners = self.host_nodes(records, held)?;
@@ -71,8 +72,8 @@ impl NodeRunner {
         ids.into_iter().zip(listeners).try_for_each(|(node, listeners)| self.open_listeners(node, listeners))
     }
 
-    /// Starts a node again, with its disk and its ports. Returns when it accepts clients and, if a majority runs and no
-    /// link is faulty, the others know it.
+    /// Restarts a node with its disk and its ports. Returns when it accepts clients and, if
+    /// [`NodeRunner::can_all_nodes_join`], the other nodes have seen the restart.
     pub(super) fn restart(&self, node: NodeId) -> Result<(), ClusterError> {
         let record = self.nodes.get(node)?;
         let held = take_held_ports(&record)?;
@@ -87,7 +88,8 @@ impl NodeRunner {
         }
     }
 
-    /// Whether every running node can be expected to hear of every other.
+    /// Whether every running node can be expected to register and to reach all others: a majority of the
+    /// nodes are live voters, no node is frozen, and no link has a fault.
     pub(super) fn can_all_nodes_join(&self) -> bool {
         let records = self.nodes.all();
         let is_live_voter =
@@ -99,7 +101,7 @@ impl NodeRunner {
         2 * voters > records.len() && !frozen && !self.links.has_faults()
     }
 
-    /// Ends all nodes at one instant. Returns those that ran.
+    /// Kills all nodes at the same instant. Returns the nodes that were running.
     pub(super) fn stop_all(&self) -> Result<Vec<Arc<NodeRecord>>, ClusterError> {
         let is_running = |record: &Arc<NodeRecord>| matches!(*record.run_state(), RunState::Running { .. });
         let running: Vec<Arc<NodeRecord>> = self.nodes.all().into_iter().filter(is_running).collect();
@@ -142,14 +144,15 @@ impl NodeRunner {
         record.log_info(text);
         record.record_status(NodeStatus::Down, text);
         let wiped = if matches!(mode, StopMode::Wipe) { record.wipe_disk() } else { Ok(()) };
-        // If somebody snatched a port in between, the restart will say so.
+        // If another socket has taken one of the ports in the meantime, the restart reports the error.
         *run_state = RunState::Down(record.addresses.rebind().ok());
         drop(run_state);
         self.notify_peers_of_stop(node)?;
         wiped
     }
 
-    /// A dead process resets its connections, so the others know at once, unless the link to them is cut.
+    /// Notifies the other nodes that `node` has stopped, except across cut links. This simulates the
+    /// connection resets by which peers detect the death of a process immediately.
     fn notify_peers_of_stop(&self, node: NodeId) -> Result<(), ClusterError> {
         self.shards.call(0, "the other nodes to be notified", move |shard| {
             for hosted in shard.hosted_nodes() {
@@ -189,10 +192,11 @@ impl NodeRunner {
         Ok(())
     }
 
-    /// Hosts nodes on all shards, each with an incarnation of its own. Returns their listeners, bound and not open.
+    /// Adds a new incarnation of each node to every shard. Returns the nodes' listeners, which are bound but
+    /// not yet open.
     ///
-    /// All begin at one instant of their shard: the replica that campaigns at once finds the others there. Shard 0
-    /// comes last: with it the metadata group and the peers begin to move.
+    /// A shard adds all nodes in one step, so that a replica that campaigns immediately finds the other
+    /// replicas. Shard 0 is last, because it starts the metadata group and the peer connections.
     pub(super) fn host_nodes(
         &self,
         records: &[Arc<NodeRecord>],
@@ -203,7 +207,7 @@ impl NodeRunner {
         let mut listeners = Vec::with_capacity(records.len());
         for (record, held) in records.iter().zip(held) {
             let mut setup = record.setup.clone();
-            // The handle of an earlier incarnation may have died with it.
+            // A simulated kill or crash may have invalidated the previous incarnation's disk handle.
             setup.disk = record.disk.handle();
             setup.contacts = self.nodes.ids();
             let plan = setup.plan(self.shards.ports());
@@ -240,7 +244,7 @@ impl NodeRunner {
             contacts: BTreeMap::new(),
             join_addresses: Vec::new(),
             inactivity_timeout: record.setup.profile.peer_inactivity_timeout(),
-            // A node that leaves is stopped by whoever removes it.
+            // Nothing watches this signal, because `Cluster::remove_node` stops a removed node itself.
             removed: tokio::sync::watch::Sender::new(false),
         })
     }
@@ -258,7 +262,7 @@ impl NodeRunner {
             .map_err(|source| NodeError::System { what: "a listening socket", source }.into())
     }
 
-    /// The time in which logs are read does not count towards the limit.
+    /// Waits until all nodes have joined the cluster. Time spent loading logs does not count towards `limit`.
     pub(super) fn await_joined(&self, limit: Duration) -> Result<(), ClusterError> {
         let mut remaining = limit;
         loop {
@@ -280,7 +284,8 @@ impl NodeRunner {
         }
     }
 
-    /// Waits as long as it takes: how long logs are read depends on their size and on the disk.
+    /// Waits until no live node is loading logs. There is no timeout, because the duration depends on the
+    /// size of the logs and the speed of the disk.
     fn await_logs_loaded(&self) -> Result<(), ClusterError> {
         let logs_loaded = |shard: &Shard| (!launch::is_any_node_loading_logs(shard)).then_some(());
         while self.shards.wait_for(limits::START_LOG_INTERVAL, logs_loaded)?.is_none() {}
@@ -288,7 +293,7 @@ impl NodeRunner {
     }
 }
 
-/// The ports of a node that is down.
+/// Takes the reserved ports of a node that is down, or binds its addresses again if none are reserved.
 fn take_held_ports(record: &NodeRecord) -> Result<HeldPorts, ClusterError> {
     let held = match &mut *record.run_state() {
         RunState::Running { .. } => return Err(ClusterError::AlreadyRunning { node: record.node() }),

@@ -1,4 +1,5 @@
-//! What a snapshot holds: enough to put a cluster back, or to make another one that goes on from there.
+//! The contents of a cluster snapshot: everything that is needed to restore the cluster, or to start a new
+//! cluster from the same state.
 
 use std::collections::BTreeMap;
 
@@ -6,18 +7,18 @@ use chronik_log::DiskImage;
 use chronik_metadata::config_catalogue;
 use chronik_wire::types::NodeId;
 
-/// What a cluster's disks held at one instant, and which nodes ran.
+/// The contents of a cluster's disks at one instant, and which nodes were running.
 #[derive(Debug)]
 pub struct Snapshot {
-    /// The first of the nodes that the cluster was bootstrapped with, and how many they were.
+    /// The first node id and the number of nodes with which the cluster was bootstrapped.
     pub(super) initial_members: (i32, usize),
-    /// The id of the next node that joins.
+    /// The id for the next node that joins.
     pub(super) next_node_id: i32,
-    /// The broker clock.
+    /// The broker time, in milliseconds since the Unix epoch.
     pub(super) wall_ms: i64,
-    /// The first producer id that was never given out.
+    /// The first producer id that has never been allocated.
     pub(super) next_producer_id: i64,
-    /// What the cluster was started with, as far as it [`is_portable`].
+    /// The cluster's configuration, reduced to the settings for which [`is_portable`] holds.
     pub(super) config: BTreeMap<String, String>,
     pub(super) nodes: BTreeMap<NodeId, NodeImage>,
 }
@@ -29,8 +30,9 @@ pub(super) struct NodeImage {
     pub(super) was_running: bool,
 }
 
-/// Parts of the names of settings that are about a machine or about how clients connect, and the one that would
-/// let retention drop what has aged in the file as soon as it is opened.
+/// Substrings of the keys that a snapshot omits. Most of them concern the machine or how clients connect.
+/// `log.retention.check.` is omitted because it could make retention delete old data as soon as the file is
+/// opened.
 const NON_PORTABLE_KEY_PARTS: [&str; 14] = [
     "log.retention.check.",
     "listener",
@@ -48,8 +50,8 @@ const NON_PORTABLE_KEY_PARTS: [&str; 14] = [
     "chronik.test.",
 ];
 
-/// Whether a setting goes with a snapshot. A file is handed around: it gets no secret of the configuration, and whoever
-/// opens it gets no address or path from it.
+/// Whether a setting is stored in a snapshot. Snapshot files are shared, so they must not contain secrets
+/// from the configuration, and must not supply addresses or paths to the process that opens them.
 pub(super) fn is_portable(name: &str) -> bool {
     !config_catalogue::is_secret(name) && !NON_PORTABLE_KEY_PARTS.iter().any(|part| name.contains(part))
 }

@@ -1,5 +1,5 @@
-//! The shards of a cluster, as its handle asks them: each call hands its work over and waits for the answer, for a
-//! bounded time.
+//! Blocking calls from the cluster handle to the shard threads. Each call sends a closure to a shard and
+//! waits for its result with a timeout. The `what` parameters describe the awaited work in the timeout error.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -24,12 +24,12 @@ impl Shards {
         Shards { ports: (0..count).map(|_| ShardPort::new()).collect() }
     }
 
-    /// What nodes and shards reach each other by.
+    /// Returns the ports through which events are sent to each shard.
     pub(super) fn ports(&self) -> &Arc<[Arc<ShardPort>]> {
         &self.ports
     }
 
-    /// Runs `work` on shard `index` and waits for its answer.
+    /// Runs `work` on shard `index` and waits for its result.
     pub(super) fn call<R: Send + 'static>(
         &self,
         index: usize,
@@ -39,7 +39,8 @@ impl Shards {
         receive_result(what, limits::CONTROL_TIMEOUT, &self.ports[index].call(work))
     }
 
-    /// The same on shard 0, with work that may itself take as long as `limit`.
+    /// Runs `work` on shard 0 and waits for its result. `work` may take up to `limit` in addition to the
+    /// usual timeout.
     pub(super) fn call_with_timeout<R: Send + 'static>(
         &self,
         limit: Duration,
@@ -49,7 +50,7 @@ impl Shards {
         receive_result(what, limit + limits::CONTROL_TIMEOUT, &self.ports[0].call(work))
     }
 
-    /// Runs `work` on all shards at once and waits for all.
+    /// Runs `work` on all shards concurrently and waits for all results.
     pub(super) fn call_all<R: Send + 'static>(
         &self,
         what: &str,
@@ -59,7 +60,7 @@ impl Shards {
         receivers.iter().map(|receiver| receive_result(what, limits::CONTROL_TIMEOUT, receiver)).collect()
     }
 
-    /// The same with work that has no answer.
+    /// Runs a synchronous function on all shards and waits until all have finished.
     pub(super) fn run_on_all(
         &self,
         work: impl Fn(&Rc<Shard>) + Clone + Send + 'static,
@@ -71,7 +72,8 @@ impl Shards {
         Ok(())
     }
 
-    /// Waits until `check` finds something on shard 0, where the nodes' views of each other are kept.
+    /// Waits until `check` returns a value on shard 0, which maintains the nodes' views of each other.
+    /// Returns `None` after `limit`.
     pub(super) fn wait_for<R: Send + 'static>(
         &self,
         limit: Duration,
@@ -82,7 +84,7 @@ impl Shards {
         })
     }
 
-    /// Waits until `condition` holds at a running node.
+    /// Waits until `condition` holds for the broker of any live node.
     pub(super) fn await_broker(
         &self,
         what: &str,

@@ -1,4 +1,5 @@
-//! A snapshot as one file; docs/data-format.md has the layout. A file of any version opens in every later release.
+//! Saves a snapshot to a single file and reads it back; docs/data-format.md describes the layout. Every later
+//! release must be able to read every version of the format.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -16,23 +17,25 @@ use crate::limits;
 use crate::system::random::os_random_u64;
 
 const MAGIC: &[u8] = b"chronik snapshot\0";
-/// The version that is written. It interleaves blocks of the files that several nodes have under one name.
+/// The current format version. It interleaves the blocks of files that have the same name on several nodes,
+/// so that the replicas' copies compress well.
 const VERSION: u8 = 2;
-/// The version that stores each file in one piece, so that large copies are too far apart to be compressed together.
+/// The previous format version. It stores each file contiguously, so copies of large files are too far apart
+/// to be compressed together.
 const VERSION_WHOLE_FILES: u8 = 1;
-/// 128 MiB: equal bytes within this distance are stored once.
+/// The base-2 logarithm of the Zstandard window, 128 MiB. Repeated data within this distance is stored once.
 const WINDOW_LOG: u32 = 27;
-/// Bytes of one file that are written before the same range of the next node's copy.
+/// The number of bytes of one file that are written before the same range of the next node's copy.
 const BLOCK_BYTES: usize = 1 << 20;
 const _: () = assert!(limits::NODES_MAX * BLOCK_BYTES < 1 << WINDOW_LOG);
 /// The longest header of a Zstandard frame (RFC 8878, section 3.1.1).
 const FRAME_HEADER_BYTES_MAX: u64 = 18;
 
-/// Why the content is none of a snapshot.
+/// Why the contents of a snapshot file cannot be encoded or decoded.
 type FormatError = Box<dyn std::error::Error + Send + Sync>;
 
 impl Snapshot {
-    /// Writes it to a file, which is there whole or not at all.
+    /// Writes the snapshot to a file atomically, through a temporary file.
     ///
     /// # Errors
     /// The file cannot be written, or would be too large to open.
@@ -42,7 +45,7 @@ impl Snapshot {
         let saved =
             write_file(self, temporary_path.as_ref()).and_then(|()| fs::rename(&temporary_path, path));
         saved.map_err(|source| {
-            // It may never have been made.
+            // The temporary file may not have been created.
             let _ = fs::remove_file(&temporary_path);
             ClusterError::SnapshotFile { action: "write", path: path.display().to_string(), source }
         })
@@ -51,7 +54,7 @@ impl Snapshot {
     /// Reads a file that [`Snapshot::save`] has written.
     ///
     /// # Errors
-    /// It cannot be read, is no such file, is of a later release, or is damaged.
+    /// The file cannot be read, is not a snapshot, has a newer format version, is too large, or is corrupt.
     pub fn read(path: &Path) -> Result<Snapshot, ClusterError> {
         let invalid = |problem: &str| ClusterError::InvalidOption(format!("{} {problem}", path.display()));
         let mut header = Vec::new();
@@ -109,7 +112,7 @@ fn decompress(file: File) -> Result<Bytes, FormatError> {
     Ok(content.into())
 }
 
-/// Why a snapshot of so many bytes cannot be saved or opened.
+/// Why a snapshot of the given size in bytes cannot be saved or opened.
 #[derive(Debug, thiserror::Error)]
 enum TooLarge {
     #[error(

@@ -1,9 +1,14 @@
-//! The whole state of a cluster in memory, taken and put back: what a test leaves behind need not reach the next one.
+//! Takes and restores snapshots of an in-memory cluster, so that a test can start from a known state.
 //!
-//! A snapshot is what all disks hold at one instant. All nodes stand still while it is taken: states of different
-//! instants would not be a cluster, since one node may have acted on what another had not promised yet. To put it back
-//! is a start: every node goes down, its disk is exchanged, and those that ran when the snapshot was taken start on it
-//! together, on their old addresses.
+//! A snapshot holds the contents of all disks at one instant. All nodes are paused while it is taken. Disks
+//! from different instants would be inconsistent: one node could have acted on a vote or an acknowledgement
+//! that is missing from another node's disk.
+//!
+//! A restore works like a restart:
+//!
+//! 1. All nodes are killed.
+//! 2. The contents of each disk are replaced with those in the snapshot.
+//! 3. The nodes that were running at the time of the snapshot start together, on their current addresses.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,8 +22,9 @@ use super::options::ClusterOptions;
 use super::saved_state::{NodeImage, Snapshot, is_portable};
 use super::shards::Shards;
 
-/// In an opened cluster, retention runs only when a test advances the clock, and only with limits that were set
-/// explicitly. `BrokerConfig::ages_from_ms` keeps the age of the file out of those limits.
+/// The defaults of a cluster that starts from a snapshot. Retention then runs only when a test advances the
+/// clock, and only with limits that were set explicitly. `BrokerConfig::ages_from_ms` keeps the age of the
+/// snapshot file from counting towards those limits.
 const OPENED_SNAPSHOT_DEFAULTS: [(&str, &str); 3] = [
     ("log.retention.check.interval.ms", "31536000000"),
     ("log.retention.hours", "2147483647"),
@@ -26,10 +32,10 @@ const OPENED_SNAPSHOT_DEFAULTS: [(&str, &str); 3] = [
 ];
 
 impl Snapshot {
-    /// Takes the state of all nodes.
+    /// Takes a snapshot of all nodes.
     ///
     /// # Errors
-    /// The cluster keeps its data in files.
+    /// The cluster has a data directory.
     pub(super) fn take(
         options: &ClusterOptions,
         context: &ClusterContext,
@@ -59,12 +65,12 @@ impl Snapshot {
         })
     }
 
-    /// How many nodes it has.
     pub fn node_count(&self) -> usize {
         self.nodes.len()
     }
 
-    /// Makes options those of a cluster that goes on from here. Their own configuration wins.
+    /// Adjusts `options` for a cluster that starts from this snapshot: sets the node ids and racks, and adds
+    /// the saved configuration. Keys that `options` already sets take precedence.
     pub(super) fn apply_to_options(&self, options: &mut ClusterOptions) {
         (options.first_node_id, options.nodes) = self.initial_members;
         options.racks = Some(self.nodes.values().map(|image| image.rack.clone()).collect());
@@ -74,8 +80,7 @@ impl Snapshot {
         }
     }
 
-    /// # Errors
-    /// It is of other nodes than these.
+    /// Checks that the snapshot has exactly the nodes in `cluster_nodes`.
     pub(super) fn check_nodes(&self, cluster_nodes: &[NodeId]) -> Result<(), ClusterError> {
         let snapshot_nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
         if snapshot_nodes == cluster_nodes {
@@ -87,7 +92,8 @@ impl Snapshot {
         })
     }
 
-    /// Puts a node that is down back to it. Whether it ran then.
+    /// Restores the disk of a node that is down. Returns whether the node was running when the snapshot was
+    /// taken.
     pub(super) fn restore_node(&self, record: &NodeRecord) -> Result<bool, ClusterError> {
         let Some(image) = self.nodes.get(&record.node()) else { return Ok(false) };
         record.disk.restore(&image.disk)?;
@@ -96,7 +102,7 @@ impl Snapshot {
     }
 }
 
-/// Lets every node stand still between two messages, or go on. Nodes that are frozen on request stay so.
+/// Pauses all nodes between two messages, or resumes them. Nodes that the test has frozen stay frozen.
 fn set_all_paused(paused: bool, nodes: &Nodes, shards: &Shards) -> Result<(), ClusterError> {
     let is_frozen =
         |record: &&Arc<NodeRecord>| matches!(*record.run_state(), RunState::Running { frozen: true, .. });

@@ -23,14 +23,16 @@ impl Cluster {
     pub fn advance(&self, by_ms: i64) -> Result<(), ClusterError> {
         let has_faults = self.links.has_faults();
         let limit = if has_faults { limits::SETTLE_WITH_FAULTS_TIMEOUT } else { limits::SETTLE_TIMEOUT };
-        // A coordinator grants full timeouts when it starts, so one that started after the jump would expire nothing.
+        // A coordinator restarts all timeouts when it becomes active, so one that became active after the
+        // clock moved would expire nothing.
         match await_coordinators(&self.runner, Instant::now() + limit) {
             Ok(_) | Err(ClusterError::NoLiveNode) => {}
             Err(error) => return Err(error),
         }
         self.context.clock.advance(by_ms);
         let wall_ms = self.context.clock.wall_ms();
-        // Includes the leaders that are skipped below: what they propose takes effect if they keep their leadership.
+        // This includes the leaders without a quorum, which the wait below skips. Their proposals take effect
+        // if they keep their leadership.
         self.shards.run_on_all(move |shard| {
             for hosted in shard.hosted_nodes() {
                 hosted.run_retention(wall_ms);
@@ -55,8 +57,9 @@ fn await_coordinators(runner: &NodeRunner, deadline: Instant) -> Result<Option<(
     })
 }
 
-/// Returns the step that had not finished by `deadline`, if any. Transactions come first, because an open transaction
-/// holds back both the expiry of its offsets and compaction.
+/// Runs the work that is due at `wall_ms`, and returns the step that had not finished by `deadline`, if any.
+/// Transactions come first, because an open transaction holds back both the expiry of its offsets and
+/// compaction.
 fn run_due_work(
     runner: &NodeRunner,
     wall_ms: i64,
@@ -76,7 +79,8 @@ fn run_due_work(
     Ok(log_cleanup::run_due(runner, wall_ms, deadline)?.is_none().then_some("retention and compaction"))
 }
 
-/// Waits only for the aborts that the first response lists, so that a producer that keeps aborting does not prolong it.
+/// Waits until the coordinator of `key` has aborted its timed-out transactions. Only the aborts in the first
+/// response are awaited, so that a producer that keeps aborting does not prolong the wait.
 fn await_timeout_aborts(
     runner: &NodeRunner,
     key: PartitionKey,
@@ -106,7 +110,8 @@ fn can_complete(transaction: &AbortingTransaction, quorums: &Quorums) -> bool {
     })
 }
 
-/// A coordinator ends expired sessions before it handles any call, so one call covers both.
+/// Makes the coordinator of `key` expire sessions and offsets. A coordinator ends expired sessions before it
+/// handles any call, so one call covers both.
 fn expire_sessions_and_offsets(
     runner: &NodeRunner,
     key: PartitionKey,

@@ -1,4 +1,5 @@
-//! Topics: created, deleted and moved through a running broker, by the same code that serves Kafka clients.
+//! Creates and deletes topics through the handlers that serve Kafka clients, and transfers and awaits
+//! partition leadership.
 
 use std::time::Instant;
 
@@ -21,7 +22,7 @@ use crate::limits;
 const CREATE_VERSION: i16 = 7;
 const DELETE_VERSION: i16 = 5;
 
-/// Creates a topic.
+/// Creates a topic. `None` selects the broker's default.
 pub(super) fn create(
     shards: &Shards,
     name: &str,
@@ -55,7 +56,6 @@ pub(super) fn create(
     }
 }
 
-/// Deletes a topic.
 pub(super) fn delete(shards: &Shards, name: &str) -> Result<(), ClusterError> {
     let deletion = DeleteTopicsRequest {
         topic_names: vec![name.to_owned()],
@@ -74,7 +74,7 @@ pub(super) fn delete(shards: &Shards, name: &str) -> Result<(), ClusterError> {
     }
 }
 
-/// Makes a replica the leader of a partition. Returns when every awake node says so.
+/// Makes a replica the leader of a partition. Returns when every live node reports it as the leader.
 pub(super) fn transfer_leader(
     shards: &Shards,
     nodes: &Nodes,
@@ -98,7 +98,7 @@ pub(super) fn transfer_leader(
         if from != to {
             request_transfer(shards, key, from, to)?;
         }
-        // A transfer may be given up, for one when the target lags; then it is asked for again.
+        // The leader may abort a transfer, for example when the target lags. The loop then requests it again.
         let moved = shards.wait_for(limits::TRANSFER_RETRY_INTERVAL, move |shard| {
             let states = live_states_on_shard(shard);
             let all_agree =
@@ -126,19 +126,20 @@ fn request_transfer(
     let index = Hosts::shard_of(key, shards.ports().len());
     shards.call(index, "a leader transfer", move |shard| {
         if let Some(hosted) = shard.hosted(from) {
-            // A refusal means that leadership has moved meanwhile; the caller looks again.
+            // An error means that the leadership has moved in the meantime. The caller checks again.
             let _ = hosted.host.borrow_mut().transfer_leader(key, to);
         }
         launch::ready(())
     })
 }
 
-/// What is waited for while a partition has no leader.
+/// Describes the election of a partition's leader, for a timeout error.
 pub(super) fn describe_election(topic: &str, partition: i32) -> String {
     format!("the election of a leader for partition {partition} of {topic:?}")
 }
 
-/// The leader of a partition; waits for one during an election.
+/// Returns the leader of a partition, and waits for an election that is in progress. `election` describes the
+/// wait in the timeout error.
 pub(super) fn await_leader(
     shards: &Shards,
     nodes: &Nodes,

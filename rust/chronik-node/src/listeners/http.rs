@@ -1,5 +1,7 @@
-//! The HTTP listeners of a server or a cluster, on a thread of their own: what a page or a scrape costs is not taken
-//! from a shard, and they answer while shards open logs.
+//! The HTTP listeners of a server or an embedded cluster.
+//!
+//! Each listener runs on its own thread, so that web UI requests and metrics scrapes do not block a shard's
+//! event loop, and so that the listener responds while the shards are still opening their logs.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -25,13 +27,13 @@ use crate::system::clock::Clock;
 use crate::telemetry::stats::NodeCounters;
 use crate::tls::TlsContext;
 
-/// A node that runs in this process.
+/// The handles through which an HTTP listener inspects a node that runs in this process.
 #[derive(Clone)]
 pub(crate) struct RunningNode {
     pub(crate) state: Arc<NodeState>,
     pub(crate) counters: NodeCounters,
     pub(crate) clock: Clock,
-    /// Its first shard.
+    /// The port of the node's first shard, on which work that needs the broker runs.
     pub(crate) port: Arc<ShardPort>,
     pub(crate) tls: Vec<Arc<TlsContext>>,
 }
@@ -67,7 +69,7 @@ impl LocalNode for RunningNode {
     }
 }
 
-/// One listener and its thread. Ends, and is waited for, on drop.
+/// An HTTP listener and its thread. Dropping it stops the listener and joins the thread.
 pub(crate) struct HttpListener {
     url: String,
     shutdown: Option<oneshot::Sender<()>>,
@@ -75,8 +77,10 @@ pub(crate) struct HttpListener {
 }
 
 impl HttpListener {
-    /// Serves on a port, secured as the ordinary Kafka listener is. `hosts` are the names by which it may be called,
-    /// the one to show first.
+    /// Starts serving HTTP on `port`, with the TLS and SASL settings of the ordinary Kafka listener.
+    ///
+    /// `hosts` are the host names that clients may use to address the listener. The first one is used in its
+    /// URL.
     pub(crate) fn start(
         port: BoundPort,
         offer: Endpoints,
@@ -103,7 +107,7 @@ impl HttpListener {
             for listener in listeners {
                 tasks.spawn_local(accept(listener, Rc::clone(&site), Arc::clone(&security)));
             }
-            // Nothing is ever sent: the owner's end is the signal.
+            // No value is ever sent. The future completes when `HttpListener` drops the sender.
             let _ = tasks.block_on(&runtime, shutdown_receiver);
         };
         let thread = std::thread::Builder::new().name("chronik-http".to_owned()).spawn(work)?;
@@ -119,7 +123,7 @@ impl Drop for HttpListener {
     fn drop(&mut self) {
         self.shutdown = None;
         if let Some(thread) = self.thread.take() {
-            // A request that panics ends its own task only.
+            // A panic in a request ends only that request's task, so the join result can be ignored.
             let _ = thread.join();
         }
     }
@@ -146,7 +150,8 @@ async fn accept(listener: ListeningPort, site: Rc<Site>, security: Arc<ListenerS
             continue;
         };
         open.retain(|(_, handle)| !handle.is_finished());
-        // Clients that say nothing must not keep a health check waiting until the node is taken for dead.
+        // At the connection limit, evict the oldest connection once it has had its minimum time. Otherwise
+        // idle clients could delay a health check until the node is considered dead.
         if open.len() >= limits::HTTP_CONNECTIONS_MAX
             && let Some((accepted_at, mut oldest)) = open.pop_front()
             && timeout_at(accepted_at + limits::HTTP_CONNECTION_TIME_MIN, &mut oldest).await.is_err()
@@ -160,7 +165,7 @@ async fn accept(listener: ListeningPort, site: Rc<Site>, security: Arc<ListenerS
 }
 
 async fn serve(mut stream: TcpStream, client: SocketAddr, site: &Site, security: &ListenerSecurity) {
-    // Without it the answer only comes later.
+    // A failure to set TCP_NODELAY only delays the response.
     let _ = stream.set_nodelay(true);
     let Some(tls) = &security.tls else { return site.serve(&mut stream, client.ip(), None).await };
     match tls.accept(stream).await {

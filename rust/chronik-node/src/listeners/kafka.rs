@@ -1,4 +1,5 @@
-//! A node's listeners for clients: accepts, admits, and deals connections out to the shards.
+//! The accept loop of a node's Kafka listeners. It applies the connection limits and distributes the accepted
+//! connections over the shards, round robin.
 
 use std::io;
 use std::net::SocketAddr;
@@ -28,7 +29,7 @@ use crate::telemetry::stats::IoCounters;
 
 static NEXT_CONNECTION_ID: AtomicU64 = AtomicU64::new(1);
 
-/// A client that has been let in.
+/// An admitted connection that is being handed over to another shard.
 struct AcceptedClient {
     stream: std::net::TcpStream,
     connection: Connection,
@@ -36,7 +37,7 @@ struct AcceptedClient {
     permit: ConnectionPermit,
 }
 
-/// Accepts clients for as long as the node runs.
+/// Accepts client connections on `listener` until the node stops.
 pub(crate) async fn accept(
     shard: Rc<Shard>,
     node: NodeId,
@@ -72,6 +73,7 @@ pub(crate) async fn accept(
     }
 }
 
+/// Configures an admitted socket and starts serving it on the next shard in round-robin order.
 fn dispatch_connection(
     shard: &Rc<Shard>,
     node: NodeId,
@@ -82,7 +84,8 @@ fn dispatch_connection(
 ) -> Result<(), String> {
     let connection_limits = PerConnectionLimits::from(&connection_settings(shard, node));
     stream.set_nodelay(true).map_err(|error| error.to_string())?;
-    // As in Kafka. Where idle connections are never closed, nothing else ends that of a client that vanished.
+    // Enable TCP keepalive, as Kafka does. If the idle timeout is disabled, nothing else closes the
+    // connection of a client that has disappeared.
     SockRef::from(&stream).set_keepalive(true).map_err(|error| error.to_string())?;
     let id = NEXT_CONNECTION_ID.fetch_add(1, Ordering::Relaxed);
     let mut connection = Connection::new(id, address, *kind == ListenerKind::Pinned);
@@ -118,12 +121,13 @@ fn dispatch_connection(
     Ok(())
 }
 
-/// What a node lets clients do with their connections, at this moment.
+/// Returns the node's current connection settings, or the defaults if the node is not running.
 fn connection_settings(shard: &Shard, node: NodeId) -> ConnectionSettings {
     shard.hosted(node).map(|hosted| hosted.state.settings().connections).unwrap_or_default()
 }
 
-/// Serves a client on this shard.
+/// Spawns the task that serves a client connection on this shard, starting with the TLS handshake if the
+/// listener uses TLS.
 fn spawn_connection(
     hosted: &Rc<HostedNode>,
     stream: TcpStream,
@@ -153,7 +157,8 @@ fn spawn_connection(
                     let service = service(certificate_principal.as_deref());
                     let end_reason =
                         connection::serve(&mut stream, service, counters, budget, connection_limits).await;
-                    // A client that is not told takes the end for an attack.
+                    // Send the TLS close_notify alert. Without it, the client treats the closed socket as a
+                    // truncation attack.
                     let _ = tokio::time::timeout(limits::TLS_SHUTDOWN_TIMEOUT, stream.shutdown()).await;
                     end_reason
                 }
@@ -171,7 +176,7 @@ fn spawn_connection(
     hosted.connections.add(id, |registration| hosted.scope.spawn_abortable(serve(registration)));
 }
 
-/// Counts a connection for as long as it is open.
+/// Keeps a connection counted in the `connections_open` gauge until it is dropped.
 struct OpenConnectionGuard(Arc<IoCounters>);
 
 impl OpenConnectionGuard {
@@ -187,7 +192,7 @@ impl Drop for OpenConnectionGuard {
     }
 }
 
-/// Requests of one connection, executed by the node's broker.
+/// Passes the requests of one connection to the node's broker.
 struct BrokerService<'a> {
     broker: Rc<Broker>,
     connection: Rc<Connection>,
@@ -210,7 +215,8 @@ impl Service for BrokerService<'_> {
     }
 }
 
-/// An error that concerns the client at the head of the queue only; the next one may be fine.
+/// Whether an `accept` error affects only the connection at the head of the queue, so that the loop can
+/// continue without a pause.
 fn is_per_connection_error(error: &io::Error) -> bool {
     use io::ErrorKind;
     matches!(
@@ -222,7 +228,7 @@ fn is_per_connection_error(error: &io::Error) -> bool {
     )
 }
 
-/// Says the same thing at most once a second.
+/// Limits a warning to one log line per second, and counts the lines suppressed in between.
 #[derive(Default)]
 struct RateLimitedWarning {
     last: Option<tokio::time::Instant>,

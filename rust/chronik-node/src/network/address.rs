@@ -1,43 +1,44 @@
-//! Addresses as configurations write them: `host:port`, `[v6]:port`, or a host alone where a port is known otherwise.
+//! Parses the addresses in a configuration: `host:port`, `[v6]:port`, or a bare host if the port comes from
+//! another setting.
 //!
-//! Nothing here resolves a name or opens a socket.
+//! This module does not resolve names or open sockets.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 
 use thiserror::Error;
 
-/// A host, not yet resolved, and a port.
+/// An unresolved host and a port.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HostPort {
-    /// A name or an address; IPv6 without its brackets.
+    /// A host name or an IP address. IPv6 addresses are stored without brackets.
     pub host: String,
-    /// 0 asks the system to choose, where that makes sense.
+    /// The port. When binding, 0 lets the operating system choose one.
     pub port: u16,
 }
 
-/// Why a text is no address.
+/// The reason why a string is not a valid address. Each variant holds the string.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum AddressError {
-    /// Nothing before the colon.
+    /// The host is empty.
     #[error("\"{0}\" has no host; expected host:port")]
     NoHost(String),
-    /// Nothing after it, or no colon at all.
+    /// The port is missing or empty.
     #[error("\"{0}\" has no port; expected host:port")]
     NoPort(String),
-    /// Something that is no port after it.
+    /// The port is not a number from 0 to 65535.
     #[error("\"{0}\" has an invalid port; expected a number from 0 to 65535")]
     BadPort(String),
-    /// An IPv6 address that leaves open where the port begins.
+    /// An IPv6 address lacks its brackets, or the brackets do not enclose a valid IPv6 address.
     #[error("\"{0}\" has too many colons; put an IPv6 address in brackets, as in [::1]:9092")]
     BadBrackets(String),
-    /// A protocol that has to be asked for elsewhere.
+    /// The address has a protocol prefix other than `PLAINTEXT://`.
     #[error(
         "\"{0}\" specifies a protocol other than PLAINTEXT; use host:port here, and configure other \
          protocols with the `listeners` setting"
     )]
     Protocol(String),
-    /// A character no host name has.
+    /// The host contains a character that is not valid in a host name.
     #[error("\"{0}\" contains a character that is not valid in a host name; expected host:port")]
     BadHost(String),
 }
@@ -51,24 +52,25 @@ impl HostPort {
         }
     }
 
-    /// Whether only this machine can reach it.
+    /// Whether the host is `localhost` or a loopback address.
     pub fn is_loopback(&self) -> bool {
         is_loopback(&self.host)
     }
 
-    /// Whether it stands for every interface.
+    /// Whether the host is the wildcard address (`0.0.0.0` or `::`).
     pub fn is_unspecified(&self) -> bool {
         self.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
     }
 
-    /// Whether two listeners with these addresses would be in each other's way.
+    /// Whether listeners on this address and on `other` would compete for the same port.
     pub fn collides_with(&self, other: &HostPort) -> bool {
         self.port != 0
             && self.port == other.port
             && (self.is_unspecified() || other.is_unspecified() || self.normalized() == other.normalized())
     }
 
-    /// The form in which two spellings of one address are equal.
+    /// Returns the address in a form suitable for comparison: the host is lowercased, and `localhost` becomes
+    /// `127.0.0.1`.
     pub fn normalized(&self) -> (String, u16) {
         (listen_host(&self.host).to_lowercase(), self.port)
     }
@@ -84,7 +86,8 @@ impl fmt::Display for HostPort {
     }
 }
 
-/// A host with or without a port: `node1`, `node1:9092`, `::1`, `[::1]`, `[::1]:9092`.
+/// Splits an address into its host and optional port. Accepts `node1`, `node1:9092`, `::1`, `[::1]` and
+/// `[::1]:9092`.
 pub fn split(text: &str) -> Result<(String, Option<u16>), AddressError> {
     let text = strip_protocol(text.trim())?;
     if text.parse::<Ipv6Addr>().is_ok() {
@@ -123,7 +126,7 @@ pub fn split(text: &str) -> Result<(String, Option<u16>), AddressError> {
     Ok((host.to_owned(), port))
 }
 
-/// Kafka's own configuration writes a listener as `PLAINTEXT://host:port`.
+/// Removes the optional `PLAINTEXT://` prefix that Kafka configurations use, and rejects any other protocol.
 fn strip_protocol(text: &str) -> Result<&str, AddressError> {
     match text.split_once("://") {
         Some((protocol, address)) if protocol.eq_ignore_ascii_case("PLAINTEXT") => Ok(address),
@@ -132,7 +135,8 @@ fn strip_protocol(text: &str) -> Result<&str, AddressError> {
     }
 }
 
-/// Splits a list element at its colons, leaving a bracketed IPv6 host whole: `[::1]:9092:5001` gives three parts.
+/// Splits an element of an address list at its colons, keeping a bracketed IPv6 host intact. For example,
+/// `[::1]:9092:5001` has three parts.
 pub fn split_parts(text: &str) -> Vec<&str> {
     let text = strip_protocol(text.trim()).unwrap_or(text);
     match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
@@ -147,14 +151,14 @@ pub fn split_parts(text: &str) -> Vec<&str> {
     }
 }
 
-/// Whether a host means this machine and no other.
+/// Whether `host` is `localhost` or a loopback address.
 pub fn is_loopback(host: &str) -> bool {
     host.eq_ignore_ascii_case("localhost")
         || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
-/// The host to listen on for a host as clients are told it. `localhost` may resolve to `::1` first, where clients that
-/// only try `127.0.0.1` would find nobody.
+/// Returns the host to bind for an advertised host. `localhost` becomes `127.0.0.1`, because it may resolve
+/// to `::1` first, and clients that try only `127.0.0.1` could then not connect.
 pub fn listen_host(host: &str) -> &str {
     if host.eq_ignore_ascii_case("localhost") { "127.0.0.1" } else { host }
 }

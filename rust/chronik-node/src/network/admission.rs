@@ -1,4 +1,8 @@
-//! Who may connect: limits per address and per process, so that a flood leaves descriptors for peers and files.
+//! Limits client connections per IP address, per node and per process, so that a flood of connections leaves
+//! enough file descriptors for peer connections and log files.
+//!
+//! A connection over the per-address or per-process limit is rejected. At the per-node limit
+//! (`max.connections`), a new connection waits until another one closes.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -13,24 +17,25 @@ use tokio::sync::Notify;
 use crate::limits;
 use crate::system::descriptors;
 
-/// Client connections of this process, over all nodes: descriptors are the process's, not a node's.
+/// The number of open client connections over all nodes in this process. It is global because the descriptor
+/// limit applies to the process.
 static PROCESS_CONNECTIONS: AtomicUsize = AtomicUsize::new(0);
 
-/// Where the clients of a node run.
+/// Where a node's clients run, which determines whether they share its descriptor limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ClientLocation {
-    /// In processes of their own.
+    /// The clients run in other processes, as with a standalone server.
     OtherProcesses,
-    /// Mostly in this very process.
+    /// Most clients run in this process, as with an embedded cluster.
     ThisProcess,
 }
 
-/// The client connections of the nodes that one process starts together.
+/// Counts and limits the client connections of nodes that were started together in one process.
 #[derive(Debug)]
 pub(crate) struct ConnectionLimiter {
     process_max: usize,
     clients: Mutex<HashMap<NodeId, NodeConnectionCounts>>,
-    /// Rung when a client leaves.
+    /// Notified when a connection closes.
     freed: Notify,
 }
 
@@ -40,24 +45,19 @@ struct NodeConnectionCounts {
     per_address: HashMap<IpAddr, usize>,
 }
 
-/// Why a client was turned away.
+/// The limit that caused a connection to be rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ConnectionLimitError {
-    /// The process has no room.
+    /// The process has reached its connection limit.
     #[error("this process has reached its limit of {max} connections")]
-    Process {
-        /// How many there may be.
-        max: usize,
-    },
-    /// The address has no room.
+    Process { max: usize },
+    /// The client's IP address has reached its limit on this node.
     #[error("this address has reached its limit of {max} connections (max.connections.per.ip)")]
-    Address {
-        /// How many there may be.
-        max: usize,
-    },
+    Address { max: usize },
 }
 
-/// A connection's place. Given back on drop.
+/// The permission to keep one connection open. The connection counts toward the limits until the permit is
+/// dropped.
 #[derive(Debug)]
 pub(crate) struct ConnectionPermit {
     admission: Arc<ConnectionLimiter>,
@@ -66,8 +66,10 @@ pub(crate) struct ConnectionPermit {
 }
 
 impl ConnectionLimiter {
-    /// Room for as many connections as the descriptors of this process allow, beside the logs' if they are `has_log_files`.
-    /// In a test process the clients live there too and need as many descriptors again.
+    /// Raises the process's descriptor limit and derives the connection limit from it.
+    ///
+    /// If `has_log_files` is true, a share of the descriptors is reserved for log files. If the clients run
+    /// in this process, each connection uses two descriptors, so the connection limit is halved.
     pub(crate) fn new(clients: ClientLocation, has_log_files: bool) -> Arc<ConnectionLimiter> {
         let descriptors = descriptors::raise_limit(match clients {
             ClientLocation::OtherProcesses => u64::MAX,
@@ -87,8 +89,8 @@ impl ConnectionLimiter {
         Arc::new(ConnectionLimiter { process_max, clients: Mutex::default(), freed: Notify::new() })
     }
 
-    /// A place for a client. Waits as long as the node has as many connections as it may: whoever comes then is served
-    /// when another goes.
+    /// Returns a permit for a connection from `address`. While the node is at `max.connections`, waits until
+    /// a connection closes or the setting is raised.
     pub(crate) async fn admit(
         self: &Arc<Self>,
         node: NodeId,
@@ -104,7 +106,8 @@ impl ConnectionLimiter {
         }
     }
 
-    /// A place, or why there is none for this client; `None` while the node is full.
+    /// Returns a permit or the limit that rejects the connection, without waiting. Returns `None` if the node
+    /// is at `max.connections`.
     fn try_admit(
         self: &Arc<Self>,
         node: NodeId,

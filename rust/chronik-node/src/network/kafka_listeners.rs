@@ -1,7 +1,8 @@
-//! `listeners` and `advertised.listeners`: listeners of a node that each have an address of their own to tell clients.
+//! Parses the `listeners` and `advertised.listeners` settings.
 //!
-//! Programs in containers and tools on the host reach the same broker under different addresses. Whoever comes through
-//! a listener is told the addresses that the brokers have for that listener.
+//! A node can have several listeners, each with its own advertised address, for example one for clients in
+//! containers and one for tools on the host. As in Kafka, a client receives the broker addresses that belong
+//! to the listener through which it connected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -11,39 +12,41 @@ use chronik_broker::security::SecurityProtocol;
 
 use crate::network::address::HostPort;
 
-/// Which of a node's addresses a listener serves.
+/// Identifies one of a node's Kafka listeners.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ListenerKind {
-    /// The ordinary one.
+    /// The main listener, which every node has.
     Ordinary,
-    /// The one behind which every read is served by this node.
+    /// The listener of the pinned address: this node serves every read that arrives through it.
     Pinned,
-    /// One of several, whose clients are told addresses of their own.
+    /// One of several entries of `listeners`. Its clients receive the addresses advertised under this name.
     Named(Arc<str>),
 }
 
-/// What listens on every interface.
+/// The wildcard address, which is bound if a listener has no host.
 const ALL_INTERFACES: &str = "0.0.0.0";
 
 /// One entry of `listeners`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KafkaListener {
-    /// The name before `://`.
+    /// The name before `://`, in upper case.
     pub name: String,
-    /// How it talks.
+    /// The listener's security protocol.
     pub protocol: SecurityProtocol,
-    /// Where it is bound.
+    /// The address to bind.
     pub bind: HostPort,
-    /// What its clients are told, with port 0 for the bound one; `None` if `advertised.listeners` does not name it.
+    /// The address advertised to clients, where port 0 stands for the bound port. `None` if the listener is
+    /// not in `advertised.listeners`.
     pub advertised: Option<HostPort>,
-    /// Whether it is a pinned address: all reads through it are served by this node.
+    /// Whether the listener is a pinned address, so that this node serves every read that arrives through it.
     pub is_pinned: bool,
 }
 
-/// The listeners of a configuration, in order, but for those of Kafka's controllers. Empty if it has none.
+/// Returns the configured listeners in order, without Kafka's controller listeners. The result is empty if
+/// `listeners` is not set.
 ///
 /// # Errors
-/// What is wrong with them, and how to mend it.
+/// A listener setting is invalid. The message names the problem and the remedy.
 pub fn kafka_listeners(config: &BTreeMap<String, String>) -> Result<Vec<KafkaListener>, String> {
     let mut advertised = advertised_listeners(config)?;
     let mut listeners = Vec::new();
@@ -69,7 +72,7 @@ pub fn kafka_listeners(config: &BTreeMap<String, String>) -> Result<Vec<KafkaLis
         return Err(format!("chronik.pinned.listeners: {name} is not defined in listeners; add it there"));
     }
     match advertised.first() {
-        // Alone it is about the listener that is there without being named.
+        // If `listeners` is not set, a single advertised address applies to the default listener.
         Some((name, _)) if !listeners.is_empty() || advertised.len() > 1 => Err(format!(
             "advertised.listeners: {name} is not defined in listeners; use the same names in both"
         )),
@@ -81,7 +84,8 @@ pub fn kafka_listeners(config: &BTreeMap<String, String>) -> Result<Vec<KafkaLis
     }
 }
 
-/// How a listener talks, by `listener.security.protocol.map` or by its name.
+/// Returns a listener's security protocol, from `listener.security.protocol.map` or else from the listener's
+/// name.
 fn protocol_of(config: &BTreeMap<String, String>, name: &str) -> Result<SecurityProtocol, String> {
     const MAP: &str = "listener.security.protocol.map";
     let controller_names = controller_listener_names(config);
@@ -111,9 +115,11 @@ fn protocol_of(config: &BTreeMap<String, String>, name: &str) -> Result<Security
     }
     match SecurityProtocol::from_name(name) {
         Some(protocol) => Ok(protocol),
-        // A name of its own has talked in the clear since before there was another way.
+        // For compatibility, an unmapped custom name means PLAINTEXT, provided that the configuration has no
+        // sign of TLS or SASL.
         None if is_all_plaintext => Ok(SecurityProtocol::Plaintext),
-        // It may be a misspelt name of one that is to ask for a login.
+        // The name may be a misspelling of a listener that requires authentication, so do not default to
+        // PLAINTEXT.
         None => Err(format!(
             "{MAP}: no security protocol is defined for listener {name}; add {name}:PLAINTEXT or \
                  another protocol"
@@ -121,7 +127,7 @@ fn protocol_of(config: &BTreeMap<String, String>, name: &str) -> Result<Security
     }
 }
 
-/// The names of listeners that only Kafka's controllers have.
+/// Returns the names in `controller.listener.names`, in upper case.
 pub(crate) fn controller_listener_names(config: &BTreeMap<String, String>) -> BTreeSet<String> {
     listener_names(config, "controller.listener.names")
 }
@@ -130,10 +136,10 @@ fn listener_names(config: &BTreeMap<String, String>, key: &str) -> BTreeSet<Stri
     split_list(config.get(key).map_or("", String::as_str)).map(str::to_uppercase).collect()
 }
 
-/// What `advertised.listeners` says of a node whose `listeners` are not set.
+/// Returns the address in `advertised.listeners` if `listeners` is not set, and `None` otherwise.
 ///
 /// # Errors
-/// It is no list of listeners.
+/// `advertised.listeners` is malformed or contains an unroutable host.
 pub fn advertised_without_listeners(config: &BTreeMap<String, String>) -> Result<Option<HostPort>, String> {
     if config.contains_key("listeners") {
         return Ok(None);
@@ -141,12 +147,12 @@ pub fn advertised_without_listeners(config: &BTreeMap<String, String>) -> Result
     Ok(advertised_listeners(config)?.into_iter().next().map(|(_, address)| address))
 }
 
-/// Whether a host is no address that a client can use.
+/// Whether `host` is empty or the wildcard address, so that clients cannot connect to it.
 pub(crate) fn is_unroutable(host: &str) -> bool {
     host.is_empty() || host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
 
-/// What clients are told, by listener; port 0 where none is named.
+/// Returns the name and advertised address of each listener. The port is 0 if the entry has none.
 fn advertised_listeners(config: &BTreeMap<String, String>) -> Result<Vec<(String, HostPort)>, String> {
     let to_advertised = |ListenerEntry { name, host, port }: ListenerEntry| {
         if is_unroutable(&host) {
@@ -164,14 +170,15 @@ fn split_list(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|part| !part.is_empty())
 }
 
-/// `NAME://host:port`.
+/// One `NAME://host:port` entry of a listener setting.
 struct ListenerEntry {
     name: String,
     host: String,
     port: Option<u16>,
 }
 
-/// The parts of a list, without the listeners of Kafka's controllers: nodes of chronik talk through others.
+/// Parses the listener list in the setting `key`. Kafka's controller listeners are skipped, because chronik
+/// nodes communicate through their Raft listeners.
 fn parse_entries(config: &BTreeMap<String, String>, key: &str) -> Result<Vec<ListenerEntry>, String> {
     let controller_names = controller_listener_names(config);
     let mut names = BTreeSet::new();
@@ -189,7 +196,8 @@ fn parse_entries(config: &BTreeMap<String, String>, key: &str) -> Result<Vec<Lis
         if name.is_empty() || host.contains(['/', ' ']) {
             return Err(invalid("is not a valid address"));
         }
-        // As in Kafka, so that a map or a prefix in other letters is about the same listener.
+        // Listener names are case-insensitive, as in Kafka, so that the protocol map and the `listener.name.`
+        // prefixes match in any case.
         let name = name.to_uppercase();
         if !names.insert(name.clone()) {
             return Err(format!("{key}: {name} is listed twice; give each listener a unique name"));

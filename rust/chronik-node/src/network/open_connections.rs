@@ -1,4 +1,4 @@
-//! The client connections of one node on one shard, so that a test can close them.
+//! Tracks the client connections of one node on one shard, so that a test can close them.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use chronik_wire::header::RequestHeader;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
-/// The open connections by id. Admission bounds their number.
+/// The open connections by ID. The connection limits bound their number.
 pub(crate) struct OpenConnections {
     open: RefCell<BTreeMap<u64, Rc<ConnectionEntry>>>,
     closed: Notify,
@@ -21,7 +21,7 @@ pub(crate) struct OpenConnections {
 
 #[derive(Default)]
 struct ConnectionEntry {
-    /// From the first request with a readable header.
+    /// The client ID of the first request that had a valid header.
     client_id: OnceCell<Option<String>>,
     task: OnceCell<AbortHandle>,
 }
@@ -34,12 +34,12 @@ pub(crate) struct Registration {
 }
 
 impl OpenConnections {
-    /// No connections yet. Client ids are reported to `interceptions`.
+    /// Creates an empty registry that reports client IDs to `interceptions`.
     pub(crate) fn new(interceptions: Arc<Interceptions>) -> Rc<OpenConnections> {
         Rc::new(OpenConnections { open: RefCell::default(), closed: Notify::new(), interceptions })
     }
 
-    /// Lists a connection. `spawn` starts the task that serves it.
+    /// Registers a connection. `spawn` starts the task that serves it.
     pub(crate) fn add(self: &Rc<Self>, id: u64, spawn: impl FnOnce(Registration) -> AbortHandle) {
         let entry = Rc::<ConnectionEntry>::default();
         self.open.borrow_mut().insert(id, Rc::clone(&entry));
@@ -47,10 +47,11 @@ impl OpenConnections {
         entry.task.get_or_init(|| task);
     }
 
-    /// Closes the connections of one client, or all, and returns their number once their sockets are closed.
+    /// Closes the connections with the given client ID, or all connections for `None`. Returns their number
+    /// once their sockets are closed.
     ///
-    /// Aborting the task drops the socket and the requests in flight, whatever the task waits for: a TLS handshake, a
-    /// long poll, or the end of a freeze.
+    /// Aborting a task drops its socket and its in-flight requests, even if the task is waiting for a TLS
+    /// handshake, a long poll or the end of a freeze.
     pub(crate) async fn close(&self, client_id: Option<&str>) -> usize {
         let mut aborted = Vec::new();
         for (id, entry) in self.open.borrow().iter() {
@@ -75,7 +76,7 @@ impl OpenConnections {
 }
 
 impl Registration {
-    /// Learns the client id of the connection from a request, unless it is already known.
+    /// Records the connection's client ID from a request header, unless it is already known.
     pub(crate) fn record_client_id(&self, frame: &Bytes) {
         if self.entry.client_id.get().is_some() {
             return;

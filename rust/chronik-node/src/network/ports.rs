@@ -1,7 +1,7 @@
-//! Listening sockets: bound before anything else starts, and kept reserved while a node is down.
+//! Listening sockets. They are bound before anything else starts, and stay reserved while a node is down.
 //!
-//! A killed node's port must refuse connections, as a dead process does, and still be there for the restart. A bound
-//! socket that does not listen does both.
+//! The port of a killed node must refuse connections, like that of a dead process, and must still be
+//! available when the node restarts. A socket that is bound but not listening does both.
 
 use std::io;
 use std::net::{Shutdown, SocketAddr, ToSocketAddrs};
@@ -12,36 +12,37 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::limits;
 use crate::system::fork::PortClaim;
 
-/// A bound port that does not answer yet, at one address or at several.
+/// A port that is bound on one or more IP addresses but is not listening yet.
 pub(crate) struct BoundPort {
     sockets: Vec<(Socket, PortClaim)>,
     address: SocketAddr,
 }
 
-/// An address that accepts connections.
+/// A socket that listens for connections on one address.
 pub(crate) struct ListeningPort {
     listener: TcpListener,
     _claim: PortClaim,
 }
 
 impl ListeningPort {
-    /// The next connection.
+    /// Waits for the next connection.
     pub(crate) async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         self.listener.accept().await
     }
 }
 
 impl Drop for ListeningPort {
-    /// A child made by `fork` a moment ago may not have closed its copy yet, which must not keep the port taken.
+    /// Shuts the socket down before closing it. A recently forked child may still hold a copy of the
+    /// descriptor, which would otherwise keep the port in use.
     fn drop(&mut self) {
-        // Where a system refuses this, the port is free as soon as the child runs.
+        // On systems where this fails, the port is freed as soon as the child runs and closes its copy.
         let _ = SockRef::from(&self.listener).shutdown(Shutdown::Both);
     }
 }
 
 impl BoundPort {
-    /// Binds `host:port`; port 0 lets the system choose. A name is bound at every address it stands for that this
-    /// machine has, so that those who call find somebody whichever they try first.
+    /// Binds `host:port`, where port 0 lets the operating system choose. A host name is bound on every local
+    /// address that it resolves to, so that clients can connect whichever address they try first.
     pub(crate) fn bind(host: &str, port: u16) -> io::Result<BoundPort> {
         let mut addresses: Vec<SocketAddr> = Vec::new();
         for address in (host, port).to_socket_addrs()? {
@@ -59,12 +60,13 @@ impl BoundPort {
         Ok(BoundPort { sockets: vec![bound], address })
     }
 
-    /// Binds those of these addresses, which have one port, that this machine has.
+    /// Binds one port on those of `addresses` that are local to this machine.
     fn bind_all(addresses: &[SocketAddr]) -> io::Result<BoundPort> {
         let mut attempt = 1;
         loop {
             match try_bind_all(addresses) {
-                // The port that was free at one address is somebody's at another.
+                // The ephemeral port chosen for the first address is in use on another one. Retry with a new
+                // port.
                 Err(error)
                     if is_address_in_use(&error)
                         && is_ephemeral(addresses)
@@ -77,12 +79,12 @@ impl BoundPort {
         }
     }
 
-    /// The first address, with the port the system chose.
+    /// Returns the first bound address, with the actual port number.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Binds `host:port` at the first of its addresses that this machine has.
+    /// Binds `host:port` on the first local address that the host resolves to.
     pub(crate) fn bind_first(host: &str, port: u16) -> io::Result<BoundPort> {
         let mut failure = io::Error::from(io::ErrorKind::AddrNotAvailable);
         for address in (host, port).to_socket_addrs()? {
@@ -94,7 +96,7 @@ impl BoundPort {
         Err(failure)
     }
 
-    /// Begins to accept connections, at each address with a listener of its own.
+    /// Starts listening, and returns one listener per bound address.
     pub(crate) fn listen(self) -> io::Result<Vec<ListeningPort>> {
         let listen = |(socket, claim): (Socket, PortClaim)| {
             socket.listen(limits::ACCEPT_BACKLOG)?;
@@ -117,9 +119,10 @@ fn try_bind_all(addresses: &[SocketAddr]) -> io::Result<BoundPort> {
                 let bound = bound.get_or_insert(BoundPort { sockets: Vec::new(), address });
                 bound.sockets.push((socket, claim));
             }
-            // Half of a name would be another program's.
+            // Fail rather than bind partially: clients of this host name could otherwise reach another
+            // process.
             Err(error) if is_address_in_use(&error) => return Err(error),
-            // A machine without IPv6 has names with IPv6 addresses all the same.
+            // Skip an unusable address. A name can resolve to IPv6 addresses on a machine without IPv6.
             Err(error) => failure = error,
         }
     }
@@ -127,10 +130,12 @@ fn try_bind_all(addresses: &[SocketAddr]) -> io::Result<BoundPort> {
 }
 
 fn bind(address: SocketAddr) -> io::Result<(Socket, PortClaim)> {
-    // The socket is made within the claim, too: a child of a fork in between would keep it.
+    // Create the socket under the claim's lock too. A child forked between creation and claim would keep the
+    // socket open.
     PortClaim::bind(|| {
         let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-        // Connections of an earlier incarnation may linger in TIME_WAIT; they must not keep a restart from its port.
+        // Connections of a previous incarnation may still be in TIME_WAIT, and must not prevent a restarted
+        // node from binding its port.
         #[cfg(unix)]
         socket.set_reuse_address(true)?;
         socket.bind(&address.into())?;
@@ -143,7 +148,7 @@ fn is_address_in_use(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::AddrInUse
 }
 
-/// Whether the system chooses the port.
+/// Whether the operating system chooses the port (port 0).
 fn is_ephemeral(addresses: &[SocketAddr]) -> bool {
     addresses.iter().all(|address| address.port() == 0)
 }
@@ -191,7 +196,7 @@ mod tests {
     fn host_name_is_bound_on_all_of_its_local_addresses() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
-            // The first is reserved for documentation: no machine has it.
+            // The first address is reserved for documentation (RFC 5737), so no machine has it.
             let name = ["192.0.2.1:0", "127.0.0.1:0", "127.0.0.2:0"].map(|address| address.parse().unwrap());
             let bound = BoundPort::bind_all(&name).unwrap();
             let port = bound.address().port();
@@ -202,7 +207,7 @@ mod tests {
                 assert_eq!(listener.accept().await.unwrap().1, client.local_addr().unwrap());
             }
             assert_eq!(listeners.len(), 2);
-            // Somebody else has one of them: it is not bound by half.
+            // If the port is in use on one of the addresses, the whole bind fails.
             let taken = [3, 2].map(|last| SocketAddr::from(([127, 0, 0, last], port)));
             let error_kind = BoundPort::bind_all(&taken).err().map(|error| error.kind());
             assert_eq!(error_kind, Some(io::ErrorKind::AddrInUse));

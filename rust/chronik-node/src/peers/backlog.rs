@@ -1,5 +1,7 @@
-//! What arrived for a frozen node. After the thaw it is taken a little at a time, mixed with new work, as a process
-//! that was stopped finds its sockets full and its clients calling.
+//! Buffers the peer messages that arrive for a frozen node.
+//!
+//! After the thaw, the node processes the backlog gradually, interleaved with new client requests. This
+//! imitates a suspended process that resumes with full socket buffers and waiting clients.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,7 +10,7 @@ use chronik_wire::types::NodeId;
 
 use crate::limits;
 
-/// Messages waiting for a node, in order per sender.
+/// A bounded buffer of messages for one node, in FIFO order per sender.
 #[derive(Default)]
 pub(crate) struct Backlog {
     by_sender: BTreeMap<NodeId, VecDeque<PeerMessage>>,
@@ -16,12 +18,13 @@ pub(crate) struct Backlog {
 }
 
 impl Backlog {
-    /// Queues a message. When full the oldest of the same sender makes room; false if one was lost.
+    /// Queues a message. If the backlog is full, drops the oldest message of the same sender. Returns false
+    /// if a message was dropped.
     pub(crate) fn push(&mut self, from: NodeId, message: PeerMessage) -> bool {
         let full = self.length >= limits::BACKLOG_MESSAGES_MAX;
         let queue = self.by_sender.entry(from).or_default();
         if full {
-            // Without an older one of its own the new message is the one lost.
+            // If this sender has no older message, drop the new one.
             if queue.pop_front().is_none() {
                 return false;
             }
@@ -32,12 +35,11 @@ impl Backlog {
         !full
     }
 
-    /// True when nothing waits.
     pub(crate) fn is_empty(&self) -> bool {
         self.length == 0
     }
 
-    /// The oldest message of every sender.
+    /// Removes and returns the oldest message of each sender.
     pub(crate) fn take_round(&mut self) -> Vec<(NodeId, PeerMessage)> {
         let mut round = Vec::with_capacity(self.by_sender.len());
         self.by_sender.retain(|from, queue| {

@@ -1,4 +1,5 @@
-//! Messages under way on delayed links. What is under way arrives, whatever happens to the link meanwhile.
+//! Holds the messages in flight on links with an injected delay. A message in flight is delivered even if its
+//! link is cut in the meantime.
 
 use std::collections::BTreeMap;
 
@@ -7,17 +8,15 @@ use chronik_wire::types::NodeId;
 
 use crate::limits;
 
-/// A message under way.
+/// A message in flight on a delayed link.
 pub(crate) struct DelayedMessage {
-    /// Who sent it.
     pub(crate) from: NodeId,
-    /// Who gets it.
     pub(crate) to: NodeId,
-    /// The message.
     pub(crate) message: PeerMessage,
 }
 
-/// All messages under way, by arrival. Messages of one link keep their order.
+/// All delayed messages, ordered by arrival time. The messages of one link stay in the order in which they
+/// were sent.
 #[derive(Default)]
 pub(crate) struct DelayQueue {
     by_arrival: BTreeMap<(u64, u64), DelayedMessage>,
@@ -25,7 +24,7 @@ pub(crate) struct DelayQueue {
     next_sequence: u64,
 }
 
-/// One link's messages under way.
+/// The number of messages in flight on one link, and the arrival time of the last one.
 #[derive(Default)]
 struct InFlightOnLink {
     count: usize,
@@ -33,7 +32,8 @@ struct InFlightOnLink {
 }
 
 impl DelayQueue {
-    /// Sends a message on its way. False, and the message is lost, when too many are under way.
+    /// Schedules a message to arrive after `delay_ms`, but not before earlier messages on its link. Drops the
+    /// message and returns false if the queue is full.
     pub(crate) fn push(&mut self, now_ms: u64, delay_ms: u64, delayed_message: DelayedMessage) -> bool {
         if self.by_arrival.len() >= limits::DELAYED_MESSAGES_MAX {
             return false;
@@ -47,17 +47,18 @@ impl DelayQueue {
         true
     }
 
-    /// Whether a link still has messages under way; later ones must queue behind them, delayed or not.
+    /// Whether the link has messages in flight. Later messages must then queue behind them, even if the delay
+    /// has been removed.
     pub(crate) fn has_in_flight(&self, from: NodeId, to: NodeId) -> bool {
         !self.links.is_empty() && self.links.contains_key(&(from, to))
     }
 
-    /// When the next message arrives.
+    /// Returns the arrival time of the next message, in monotonic milliseconds.
     pub(crate) fn next_arrival(&self) -> Option<u64> {
         self.by_arrival.first_key_value().map(|((arrival, _), _)| *arrival)
     }
 
-    /// The next message that has arrived by now.
+    /// Removes and returns the next message whose arrival time is at or before `now_ms`.
     pub(crate) fn pop(&mut self, now_ms: u64) -> Option<DelayedMessage> {
         let first = self.by_arrival.first_entry()?;
         if first.key().0 > now_ms {

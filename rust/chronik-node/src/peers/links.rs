@@ -1,11 +1,12 @@
-//! Faults of the links between nodes, per direction. Applied where a message is sent, alike for both transports.
+//! Injected faults on the links between nodes, per direction. Faults are applied when a message is sent, so
+//! they behave the same with the in-process and the TCP transport.
 
 use std::collections::BTreeMap;
 
 use chronik_splitmix::SplitMix;
 use chronik_wire::types::NodeId;
 
-/// What is wrong with one direction of a link.
+/// The faults of one direction of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 struct LinkFault {
     cut: bool,
@@ -13,14 +14,14 @@ struct LinkFault {
     drop_ratio: f64,
 }
 
-/// What becomes of one message.
+/// The effect of a link's faults on one message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LinkDecision {
-    /// It goes.
+    /// The message is sent normally.
     Pass,
-    /// It is lost.
+    /// The message is dropped.
     Drop,
-    /// It travels that long; a cut that comes later does not stop it.
+    /// The message is delivered after this many milliseconds, even if the link is cut in the meantime.
     Delay(u64),
 }
 
@@ -32,12 +33,12 @@ pub(crate) struct Links {
 }
 
 impl Links {
-    /// Links without faults; `seed` decides which messages a lossy link loses.
+    /// Creates links without faults. `seed` determines which messages a lossy link drops.
     pub(crate) fn new(seed: u64) -> Links {
         Links { faults: BTreeMap::new(), random: SplitMix::new(seed) }
     }
 
-    /// What becomes of a message from `from` to `to`.
+    /// Decides whether the next message from `from` to `to` is sent, dropped or delayed.
     pub(crate) fn decide(&mut self, from: NodeId, to: NodeId) -> LinkDecision {
         if self.faults.is_empty() {
             return LinkDecision::Pass;
@@ -52,7 +53,7 @@ impl Links {
         }
     }
 
-    /// Nothing gets from `from` to `to` any more.
+    /// Drops all further messages from `from` to `to`.
     pub(crate) fn cut(&mut self, from: NodeId, to: NodeId) {
         self.update_fault(from, to, |fault| fault.cut = true);
     }
@@ -62,7 +63,7 @@ impl Links {
         self.faults.get(&(from, to)).is_some_and(|fault| fault.cut)
     }
 
-    /// The links, as sender and receiver, that deliver no message at all.
+    /// Returns the links that drop every message, as pairs of sender and receiver.
     pub(crate) fn severed(&self) -> impl Iterator<Item = (NodeId, NodeId)> + '_ {
         self.faults.iter().filter(|(_, fault)| fault.cut || fault.drop_ratio >= 1.0).map(|(link, _)| *link)
     }
@@ -72,17 +73,17 @@ impl Links {
         !self.faults.is_empty()
     }
 
-    /// Messages from `from` to `to` travel `delay_ms`; 0 ends the delay.
+    /// Delays messages from `from` to `to` by `delay_ms`. A value of 0 removes the delay.
     pub(crate) fn set_delay(&mut self, from: NodeId, to: NodeId, delay_ms: u64) {
         self.update_fault(from, to, |fault| fault.delay_ms = delay_ms);
     }
 
-    /// A message from `from` to `to` is lost with this probability; 0 ends the loss.
+    /// Drops messages from `from` to `to` with the probability `ratio`. A value of 0 removes the loss.
     pub(crate) fn set_drop_ratio(&mut self, from: NodeId, to: NodeId, ratio: f64) {
         self.update_fault(from, to, |fault| fault.drop_ratio = ratio);
     }
 
-    /// All links are well again.
+    /// Removes all faults from all links.
     pub(crate) fn clear_faults(&mut self) {
         self.faults.clear();
     }

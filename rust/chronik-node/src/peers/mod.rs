@@ -1,16 +1,17 @@
-//! The ways between nodes: links with their faults, queues inside the process, connections between processes.
+//! Communication between nodes: injected link faults, in-process message queues, and TCP connections between
+//! processes.
 
 pub(crate) mod backlog;
 pub(crate) mod delayed;
 pub(crate) mod links;
 pub(crate) mod tcp;
 
-/// When a message leaves for a node in another process.
+/// Determines when a message is written to a peer's TCP connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SendMode {
-    /// As soon as the connection takes it.
+    /// The message is written as soon as the connection is writable.
     Immediate,
-    /// No acknowledgement waits for it: under load it shares a write with what follows, after
-    /// [`PEER_APPEND_LINGER`](crate::limits::PEER_APPEND_LINGER) at the latest.
+    /// No acknowledgement depends on the message, so under load it may wait for up to
+    /// [`PEER_APPEND_LINGER`](crate::limits::PEER_APPEND_LINGER) to share a write with later messages.
     Linger,
 }

@@ -1,8 +1,9 @@
-//! Checks that a configuration is as secure as it looks.
+//! Detects security settings that would silently have no effect.
 //!
-//! The catalogue checks each setting alone. Here the settings are compared with the listeners: a setting that nothing
-//! reads is an error if ignoring it would leave encryption, authentication or authorization off, and a warning
-//! otherwise. `summary` reports what protects each port.
+//! The catalogue validates each setting in isolation. This module compares the settings with the listeners: a
+//! setting that nothing reads is an error if ignoring it would leave encryption, authentication or
+//! authorization off, and a warning otherwise. `summary` reports what protects each port.
+//!
 //! Tests: tests/server/test_security_review.py.
 
 mod prefixes;
@@ -21,7 +22,7 @@ pub use self::summary::{PortSecurity, SecuritySummary, check_security};
 /// Reviews the configuration of a server, without reading files. Returns the warnings.
 ///
 /// # Errors
-/// One line for each setting that would leave a protection off.
+/// One message for each setting that would leave a protection off.
 pub fn review_security(
     config: &BTreeMap<String, String>,
     has_raft_listener: bool,
@@ -33,8 +34,9 @@ pub fn review_security(
     review.finish()
 }
 
-/// Reviews the configuration of an in-process cluster whose own listener uses `protocol`. Tests share settings between
-/// clusters with different protocols, so an unused setting without a listener prefix is accepted.
+/// Reviews the configuration of an embedded cluster whose default listener uses `protocol`. Tests share
+/// settings between clusters with different protocols, so an unused setting without a listener prefix is
+/// accepted.
 pub(crate) fn review_test_cluster(
     config: &BTreeMap<String, String>,
     protocol: Option<SecurityProtocol>,

@@ -1,4 +1,4 @@
-//! Settings whose listener or mechanism prefix keeps them from being read.
+//! Finds settings that are never read because of their listener prefix or mechanism prefix.
 
 use chronik_metadata::config_catalogue::{ConfigEffect, SettingName, broker_key, is_security_critical};
 
@@ -26,7 +26,8 @@ impl SecurityReview<'_> {
             } else if let Some(reason) = self.unused_prefix_reason(parsed) {
                 self.report_unused(name, is_security_critical(name, value), &reason);
             } else if parsed.key == JAAS && parsed.mechanism.is_none() {
-                // Users that are not read cannot authenticate, so nothing is left open.
+                // This is only a warning: users that are ignored cannot authenticate, so no protection is
+                // lost.
                 self.report_unused(
                     name,
                     false,
@@ -36,6 +37,8 @@ impl SecurityReview<'_> {
         }
     }
 
+    /// Returns why a setting with a listener prefix is never read, or `None` if it is read or has no such
+    /// prefix.
     fn unused_prefix_reason(
         &self,
         SettingName { listener, mechanism, key }: SettingName<'_>,

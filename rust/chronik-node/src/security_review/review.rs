@@ -1,4 +1,5 @@
-//! A configuration under review, and the findings so far.
+//! The state of a security review: the configuration, its listeners, and the errors and warnings found so
+//! far.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +13,15 @@ pub(super) const AUTHORIZER: &str = "authorizer.class.name";
 pub(super) const SUPER_USERS: &str = "super.users";
 pub(super) const ANONYMOUS_SUPER_USER: &str = "chronik.anonymous.super.user";
 
-/// Whether unauthenticated clients bypass ACLs. By default they do only in a configuration without any other security,
-/// where ACLs that an early release stored but did not enforce would otherwise lock every client out.
+/// Whether unauthenticated clients bypass ACLs. They do so only in a configuration without TLS, SASL or super
+/// users, unless `chronik.anonymous.super.user` is false. Otherwise, ACLs that an early release stored but
+/// did not enforce would lock every client out after an upgrade.
 pub(crate) fn anonymous_is_super_user(config: &BTreeMap<String, String>, uses_tls_or_sasl: bool) -> bool {
     let is_allowed = config.get(ANONYMOUS_SUPER_USER).is_none_or(|text| text.eq_ignore_ascii_case("true"));
     is_allowed && !uses_tls_or_sasl && config.get(SUPER_USERS).is_none_or(|users| users.trim().is_empty())
 }
 
-/// A Kafka listener, reduced to what its security depends on.
+/// The properties of a Kafka listener that its security depends on.
 pub(super) struct ReviewedListener {
     pub(super) name: String,
     pub(super) protocol: SecurityProtocol,
@@ -41,7 +43,8 @@ pub(super) struct SecurityReview<'a> {
 }
 
 impl<'a> SecurityReview<'a> {
-    /// `unnamed` is the protocol of a listener that exists in addition to those in `listeners`.
+    /// Starts a review. `unnamed` is the protocol of a listener that exists in addition to those in the
+    /// `listeners` setting.
     pub(super) fn new(
         config: &'a BTreeMap<String, String>,
         unnamed: Option<SecurityProtocol>,
@@ -64,7 +67,7 @@ impl<'a> SecurityReview<'a> {
         })
     }
 
-    /// The value of a setting, unless it is unset or empty.
+    /// Returns the trimmed value of a setting, or `None` if it is unset or empty.
     pub(super) fn value(&self, name: &str) -> Option<&'a str> {
         self.config.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
     }
@@ -73,12 +76,12 @@ impl<'a> SecurityReview<'a> {
         self.value(name).map(|text| text.eq_ignore_ascii_case("true"))
     }
 
-    /// Whether a way of authenticating peers is required, or `None` if it is not configured.
+    /// Returns whether peers must authenticate with the shared secret, or `None` if no secret is configured.
     pub(super) fn peer_secret_required(&self) -> Option<bool> {
         self.value("chronik.raft.secret").map(|_| self.flag("chronik.raft.secret.required").unwrap_or(true))
     }
 
-    /// As [`SecurityReview::peer_secret_required`], for mutual TLS.
+    /// Returns whether peers must use mutual TLS, or `None` if TLS is not configured for the Raft port.
     pub(super) fn peer_tls_required(&self) -> Option<bool> {
         let is_required = self.flag("chronik.raft.ssl.required").unwrap_or(true);
         self.value("chronik.raft.ssl.keystore.location").map(|_| is_required)
@@ -90,7 +93,8 @@ impl<'a> SecurityReview<'a> {
         anonymous_is_super_user(self.config, is_secured)
     }
 
-    /// Rejects the switch where it cannot take effect, because the clients that rely on it would be locked out.
+    /// Rejects `chronik.anonymous.super.user=true` where it cannot take effect, because the clients that rely
+    /// on it would be locked out.
     pub(super) fn check_anonymous_super_user(&mut self) {
         if self.flag(ANONYMOUS_SUPER_USER) == Some(true) && !self.anonymous_is_implicit_super_user() {
             self.errors.push(format!(
@@ -100,7 +104,7 @@ impl<'a> SecurityReview<'a> {
         }
     }
 
-    /// Records that nothing reads a setting.
+    /// Records an error or a warning that nothing reads the setting `name`.
     pub(super) fn report_unused(&mut self, name: &str, is_error: bool, reason: &str) {
         if is_error {
             self.errors.push(format!("{name} would have no effect: {reason}"));

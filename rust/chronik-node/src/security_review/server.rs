@@ -1,4 +1,5 @@
-//! The checks that apply only to a server: settings for a feature that no listener uses, and open ports.
+//! The checks that apply only to a server: settings for a feature that no listener uses, the authorizer, and
+//! an unauthenticated Raft port.
 
 use chronik_broker::security::{SecurityProtocol, get_listener_override, resolve_listener_option};
 use chronik_metadata::config_catalogue::{SettingName, is_security_critical};
@@ -7,10 +8,11 @@ use super::review::{ANONYMOUS_SUPER_USER, AUTHORIZER, ReviewedListener, SUPER_US
 use crate::tls::ClientAuth;
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
-/// The settings with which an administrator asks for TLS or SASL. Others, such as a trust store, only refine them.
+/// The settings with which an administrator enables TLS or SASL, so ignoring them is an error. Others, such
+/// as a trust store, only refine them.
 const ENABLING_SETTINGS: [&str; 4] =
     [CLIENT_AUTH, "ssl.keystore.key", "ssl.keystore.location", "sasl.enabled.mechanisms"];
-/// The settings that matter only where a listener asks for client certificates.
+/// The settings that matter only on a listener that requests client certificates.
 const CLIENT_CERTIFICATE_SETTINGS: [&str; 5] = [
     "chronik.ssl.crl",
     "chronik.ssl.crl.location",
@@ -58,7 +60,8 @@ impl SecurityReview<'_> {
         }
     }
 
-    /// Warns about a listener's own settings for client certificates or a mechanism that it does not use.
+    /// Warns about a listener's own settings for client certificates or for a SASL mechanism, if the listener
+    /// does not use that feature.
     fn check_unused_on_listener(&mut self) {
         let config = self.config;
         for (name, _) in config.iter().filter(|(_, value)| !value.is_empty()) {
@@ -68,7 +71,8 @@ impl SecurityReview<'_> {
         }
     }
 
-    /// `check_prefixes` reports a prefix that names no listener, or a listener with the wrong protocol.
+    /// Returns why the listener in a setting's prefix does not use the setting. A prefix that names no
+    /// listener, or a listener with the wrong protocol, is left to `check_prefixes`.
     fn unused_on_listener_reason(&self, setting: SettingName<'_>) -> Option<String> {
         let prefix = setting.listener?;
         let ReviewedListener { name, protocol, client_auth } =
@@ -98,7 +102,8 @@ impl SecurityReview<'_> {
         })
     }
 
-    /// A SASL_SSL listener ignores `ssl.client.auth` without its prefix (KIP-684).
+    /// Reports an `ssl.client.auth` without a listener prefix, which a SASL_SSL listener ignores (KIP-684).
+    /// It is an error unless an SSL listener uses the setting.
     fn check_client_auth(&mut self) {
         if self.value(CLIENT_AUTH).is_none_or(|value| value == "none") {
             return;

@@ -1,4 +1,4 @@
-//! What protects each port of a server, for `--check`.
+//! Describes what protects each port of a server, for the output of `--check`.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +13,14 @@ use crate::tls::ClientAuth;
 
 const NONE: &str = "none";
 
-/// The protection of one port, in words.
+/// A human-readable description of the protection of one port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PortSecurity {
     /// How traffic is encrypted.
     pub encryption: String,
-    /// How callers prove who they are.
+    /// How clients or peers authenticate.
     pub authentication: String,
-    /// What limits their requests.
+    /// How their requests are authorized.
     pub authorization: String,
 }
 
@@ -29,16 +29,16 @@ pub struct PortSecurity {
 pub struct SecuritySummary {
     /// The Kafka listeners with their names, in the order of `listeners`. There is at least one.
     pub listeners: Vec<(String, PortSecurity)>,
-    /// The Raft listener.
     pub raft: PortSecurity,
     /// Warnings about certificates that have expired or expire soon.
     pub warnings: Vec<String>,
 }
 
-/// Reads the certificates, keys and users that a configuration names, as a start would.
+/// Loads the certificates, keys and users that a configuration names, as a starting server would, and
+/// summarizes the protection of each port.
 ///
 /// # Errors
-/// The first error, in one line without a secret.
+/// The first error, as one line that contains no secret.
 pub fn check_security(config: &BTreeMap<String, String>) -> Result<SecuritySummary, String> {
     let (config, _) = check_broker_config(config).map_err(|errors| errors.join("; "))?;
     let clients = ClientSecurity::read(&config, None, &kafka_listeners(&config)?)?;
@@ -109,7 +109,8 @@ impl SecurityReview<'_> {
     }
 }
 
-/// `is_required` is `None` for a protection that is not configured.
+/// Returns the name of a protection, marked as optional unless it is required. `is_required` is `None` for a
+/// protection that is not configured.
 fn describe_protection(protection: &str, is_required: Option<bool>) -> Option<String> {
     is_required.map(
         |is_required| if is_required { protection.to_owned() } else { format!("{protection} (optional)") },

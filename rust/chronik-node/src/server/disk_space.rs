@@ -1,5 +1,7 @@
-//! The space left on a node's volume: says when it runs out and when it is back, and sets some aside for the time when
-//! other programs have taken the rest. Without it the cluster could not write down that a topic is deleted.
+//! Monitors the free space on a node's volume, and logs when the disk becomes full and when it recovers.
+//!
+//! The monitor also preallocates some space for the case that other programs fill the volume. Without that
+//! space, the cluster could not even record the deletion of a topic.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,21 +11,22 @@ use chronik_replica::limits::{DISK_RESERVE_BYTES, PREALLOCATED_RESERVE_BYTES};
 
 use crate::limits::SPACE_CHECK_INTERVAL;
 
-/// Free bytes from which on space is set aside: records are still taken then.
+/// The free space at or above which the monitor preallocates. It is high enough that the node still accepts
+/// records afterwards.
 const RESERVE_THRESHOLD_BYTES: u64 = DISK_RESERVE_BYTES + 2 * PREALLOCATED_RESERVE_BYTES;
 
-/// A node's volume.
+/// Checks the free space on the volume of a node's data directory.
 pub(super) struct DiskSpaceMonitor {
     folder: PathBuf,
     disk: Arc<dyn Disk>,
-    /// Clients' records are refused.
+    /// Whether free space is so low that Produce requests are rejected.
     is_low: bool,
-    /// No space could be set aside the last time, and the log has said so.
+    /// Whether the last preallocation failed. The failure is logged only once.
     reserve_failed: bool,
 }
 
 impl DiskSpaceMonitor {
-    /// Looks at the volume of `folder` for the first time.
+    /// Creates a monitor for the volume of `folder` and runs the first check.
     pub(super) fn open(folder: &Path, disk: Arc<dyn Disk>) -> DiskSpaceMonitor {
         let mut space =
             DiskSpaceMonitor { folder: folder.to_owned(), disk, is_low: false, reserve_failed: false };
@@ -31,7 +34,7 @@ impl DiskSpaceMonitor {
         space
     }
 
-    /// Looks again and again.
+    /// Checks the free space periodically until the task is dropped.
     pub(super) async fn run(mut self) {
         loop {
             tokio::time::sleep(SPACE_CHECK_INTERVAL).await;
@@ -40,7 +43,7 @@ impl DiskSpaceMonitor {
     }
 
     fn check(&mut self) {
-        // A volume that cannot be asked is left to the writes, which name the real error.
+        // If the free space cannot be queried, skip the check. A failing write will report the actual error.
         let Ok(Some(free_bytes)) = self.disk.available_bytes() else { return };
         if is_space_low(free_bytes, self.is_low) != self.is_low {
             self.is_low = !self.is_low;
@@ -72,7 +75,8 @@ impl DiskSpaceMonitor {
     }
 }
 
-/// Goes by a little more than the bound where things become better, so that nothing flutters.
+/// Whether the disk counts as full. Leaving that state requires more free space than entering it, so that the
+/// state does not flap.
 fn is_space_low(free_bytes: u64, was_low: bool) -> bool {
     free_bytes < DISK_RESERVE_BYTES + if was_low { PREALLOCATED_RESERVE_BYTES } else { 0 }
 }

@@ -1,4 +1,4 @@
-//! The HTTP listeners that a server's options ask for.
+//! Starts the HTTP listeners of a standalone server.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::listeners::http::{HttpListener, RunningNode};
 use crate::network::address::HostPort;
 use crate::network::ports::BoundPort;
 
-/// Starts them, before the node's logs are opened.
+/// Starts the web UI and metrics listeners that `options` enables. Called before the node opens its logs.
 pub(super) fn start_listeners(
     options: &NodeOptions,
     security: &ClientSecurity,
@@ -38,7 +38,8 @@ pub(super) fn start_listeners(
                 tracing::info!("node {id} serves metrics at {}/metrics", listener.url());
                 listeners.push(listener);
             }
-            // Earlier releases ignored the setting, and nodes that share its value have to go on starting.
+            // Only warn. Earlier releases ignored this setting, so nodes on one host may share the same port
+            // and must still be able to start.
             Err(error) => tracing::warn!("node {id} cannot serve metrics on port {port}: {error}"),
         }
     }

@@ -1,7 +1,9 @@
-//! What has to be known of the cluster before a node can start: the nodes it was bootstrapped with, and where to begin.
+//! Determines what a node must know about its cluster before it can start: the initial members, and which
+//! nodes to contact.
 //!
-//! A node that was there before has the list on its disk. One that joins asks the nodes it was told of until one
-//! answers. Anyone else bootstraps the cluster together with its configured peers.
+//! There are three cases. A node that has run before reads the initial members from its disk. A joining node
+//! queries its join addresses until one responds. Any other node bootstraps a new cluster together with its
+//! configured peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,16 +21,18 @@ use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
 use crate::peers::tcp::{ANY_NODE, Handshake, PeerSecurity, hash_identifier};
 use crate::system::random::os_random_u64;
 
-/// Whom a node begins with.
+/// What a node knows about the members of its cluster at startup.
 pub(super) struct StartupMembership {
-    /// The nodes that the cluster was, or is to be, bootstrapped with, in order.
+    /// The nodes with which the cluster was or will be bootstrapped, sorted by ID.
     pub(super) initial_members: Vec<NodeId>,
-    /// Nodes of a running cluster and where they are called.
+    /// Nodes of the running cluster and the addresses of their peer listeners.
     pub(super) contacts: BTreeMap<NodeId, String>,
 }
 
-/// Finds out whom this node begins with. A disk that is new gets its id here, and one that joins a cluster is told of
-/// the disks the cluster was bootstrapped with: it can never bootstrap another one.
+/// Determines the initial members and the contacts of this node, and assigns a directory ID to a new disk.
+///
+/// A joining node stores the cluster's initial members on its disk, so that the disk can never bootstrap
+/// another cluster.
 pub(super) fn resolve_membership(
     options: &NodeOptions,
     disk: &Arc<dyn Disk>,
@@ -67,7 +71,8 @@ pub(super) fn resolve_membership(
     Ok(StartupMembership { initial_members: initial_members.into_keys().collect(), contacts })
 }
 
-/// Asks every address in turn until somebody says who belongs to the cluster.
+/// Sends a join request to each join address in turn, and retries until a node responds or the join times
+/// out. Returns the initial members and the addresses of the other nodes.
 fn discover_cluster(
     options: &NodeOptions,
     own_address: String,
@@ -104,7 +109,8 @@ fn discover_cluster(
     }
 }
 
-/// What somebody says of itself who is not a peer yet. Its incarnation is that of no node.
+/// Returns the handshake for an admin request. It has no target node, and incarnation 0, which no running
+/// node has.
 pub(super) fn admin_handshake(from: NodeId, cluster_name: &str, address: String) -> Handshake {
     Handshake {
         cluster_key: hash_identifier(cluster_name),

@@ -13,18 +13,19 @@ use crate::network::address::HostPort;
 use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
 use crate::peers::tcp::{ANY_NODE, Handshake, PeerSecurity};
 
-/// One node of a cluster, as an operator's machine sees it.
+/// The release and cluster level of one node, as reported by its handshake.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeRelease {
-    /// The node.
+    /// The node's ID.
     pub node: NodeId,
-    /// Its Raft address.
+    /// The address of the node's Raft listener.
     pub address: String,
-    /// What it supports and has stored, or why it is not reachable.
+    /// The levels that the node's binary supports and those stored on its disk, or the reason why the node is
+    /// unreachable.
     pub levels: Result<(LevelSupport, StoredLevels), String>,
 }
 
-/// Connects to the Raft listeners of a running cluster.
+/// Reads and raises the cluster level through the Raft listeners of a running cluster.
 pub struct LevelClient {
     addresses: Vec<String>,
     handshake: Handshake,
@@ -33,7 +34,7 @@ pub struct LevelClient {
 }
 
 impl LevelClient {
-    /// A client for the cluster that has a Raft listener at one of `addresses`.
+    /// Creates a client for the cluster that has a Raft listener at one of `addresses`.
     ///
     /// # Errors
     /// The TLS or secret settings in `config` are invalid.
@@ -50,7 +51,7 @@ impl LevelClient {
         })
     }
 
-    /// All nodes of the cluster, in order of their ids.
+    /// Returns the release and level of every node in the cluster, sorted by node ID.
     ///
     /// # Errors
     /// No node responds.

@@ -1,4 +1,4 @@
-//! One node per process, its peers elsewhere: what `chronik-server` runs.
+//! A standalone node, whose peers run in other processes. This is what `chronik-server` runs.
 
 mod disk_space;
 mod http;
@@ -46,7 +46,7 @@ use crate::system::random::os_random_u64;
 use crate::telemetry::logs::NodeLog;
 use crate::telemetry::stats::NodeCounters;
 
-/// A running node.
+/// A handle to a running standalone node. Dropping it stops the node.
 pub struct NodeServer {
     node: NodeId,
     kafka: HostPort,
@@ -68,18 +68,18 @@ impl std::fmt::Debug for NodeServer {
     }
 }
 
-/// What is bound before anything is started.
+/// The node's Kafka and Raft ports, which are bound before anything else starts.
 struct BoundPorts {
     listeners: BoundListeners,
     raft: Option<BoundPort>,
 }
 
 impl NodeServer {
-    /// Starts the node. Returns when it accepts clients; opening its logs and finding its peers may take longer
-    /// ([`NodeServer::wait_ready`]).
+    /// Starts the node and returns once it accepts client connections. Opening its logs and connecting to its
+    /// peers may take longer; see [`NodeServer::wait_ready`].
     pub fn start(options: NodeOptions) -> Result<NodeServer, NodeError> {
         options.validate()?;
-        // Raises the limit of descriptors before logs are opened.
+        // This also raises the file descriptor limit, so it must run before any log is opened.
         let admission = ConnectionLimiter::new(ClientLocation::OtherProcesses, options.data_dir.is_some());
         let (config, warnings) =
             config_catalogue::check_broker_config(&options.config).map_err(NodeError::InvalidConfig)?;
@@ -217,7 +217,8 @@ impl NodeServer {
         admission: Arc<ConnectionLimiter>,
     ) -> Result<(), NodeError> {
         let mut peers = bound.raft.map(|port| PeerSetup { plan: peers_config, port });
-        // Shard 0 comes last: with it the metadata group and the peers begin to move.
+        // Start shard 0 last. It runs the metadata group and the peer connections, which hand work to the
+        // other shards.
         for (index, port) in self.ports.iter().enumerate().rev() {
             let plan = plan.clone();
             let peers = if index == 0 { peers.take() } else { None };
@@ -239,7 +240,8 @@ impl NodeServer {
             .map_err(|source| NodeError::System { what: "a listening socket", source })
     }
 
-    /// Waits as long as it takes: how long the log of the metadata is read depends on its size and on the disk.
+    /// Waits for the result of a startup step, and logs periodically while it waits. There is no timeout,
+    /// because the time to read the metadata log depends on its size and on the disk.
     fn wait_for_startup_step<R>(&self, result: &Receiver<R>) -> Result<R, NodeError> {
         loop {
             match result.recv_timeout(limits::START_LOG_INTERVAL) {
@@ -252,7 +254,8 @@ impl NodeServer {
         }
     }
 
-    /// Says in the log how far the node is with opening its logs. False if it is not at that.
+    /// Logs how many replicas the node has opened so far. Returns false, without logging, if the node is not
+    /// currently loading logs from disk.
     pub fn log_loading_progress(&self) -> bool {
         let background_tasks = &self.state.background_tasks;
         let Some((open, all)) =
@@ -264,13 +267,13 @@ impl NodeServer {
         true
     }
 
-    /// Whom the cluster's access control entries restrict; `None` if there are none.
+    /// Describes which clients the cluster's ACLs restrict. Returns `None` if there are no ACLs.
     pub fn describe_access(&self) -> Option<String> {
         self.state.access.describe()
     }
 
-    /// Waits until this node has opened its logs, is registered and knows a controller. False when that takes longer
-    /// than `limit`.
+    /// Waits until this node has opened its logs, has registered and knows the controller. Returns false if
+    /// that takes longer than `limit`.
     pub fn wait_ready(&self, limit: Duration) -> Result<bool, NodeError> {
         let receiver = self.ports[0].call(move |shard| {
             Box::pin(async move {
@@ -283,8 +286,9 @@ impl NodeServer {
         receiver.recv_timeout(limit + limits::CONTROL_TIMEOUT).map_err(|_| NodeError::Stopped)
     }
 
-    /// Stops in order: leadership is handed over where somebody can take it, what was written gets its index files,
-    /// then connections end, then everything. A second call does nothing.
+    /// Shuts the node down gracefully. It transfers leaderships where another node can take over, writes
+    /// missing index files, and then closes all connections and stops all threads. A second call does
+    /// nothing.
     pub fn stop(&self) -> Result<(), NodeError> {
         self.transfer_leaderships();
         self.index_logs();
@@ -299,7 +303,7 @@ impl NodeServer {
     }
 
     fn index_logs(&self) {
-        // Without a data directory there is no next start to prepare.
+        // An in-memory node has no logs to reopen, so it needs no index files.
         if self.lock.lock().is_none() {
             return;
         }
@@ -309,7 +313,7 @@ impl NodeServer {
         });
     }
 
-    /// Lets every shard do something, and waits for each.
+    /// Runs `work` on all shards concurrently, and waits up to `limit` for each.
     fn run_on_all_shards(
         &self,
         limit: Duration,
@@ -336,45 +340,47 @@ impl NodeServer {
         if all_stopped { Ok(()) } else { Err(NodeError::StillRunning { limit_ms: limit.as_millis() as u64 }) }
     }
 
-    /// This node.
+    /// Returns this node's ID.
     pub fn node(&self) -> NodeId {
         self.node
     }
 
-    /// The cluster level at which this node runs.
+    /// Returns the cluster level at which this node runs.
     pub fn level(&self) -> Level {
         self.state.membership.level()
     }
 
-    /// The address that Metadata gives to clients.
+    /// Returns the address that Metadata responses advertise to clients.
     pub fn kafka_address(&self) -> &HostPort {
         &self.kafka
     }
 
-    /// The pinned address, if there is one.
+    /// Returns the pinned address, if the node has one.
     pub fn pinned_address(&self) -> Option<&HostPort> {
         self.pinned.as_ref()
     }
 
-    /// The address for peers, if there are any.
+    /// Returns the address advertised to peers, if the node has a Raft listener.
     pub fn raft_address(&self) -> Option<&HostPort> {
         self.raft.as_ref()
     }
 
-    /// Waits until the cluster says that it has removed this node. The node should stop then.
+    /// Waits until a peer reports that this node has been removed from the cluster. The caller should then
+    /// stop the node.
     pub async fn wait_removed(&self) {
         let mut removed = self.removed.subscribe();
-        // The sender is this node's own.
+        // This cannot fail, because `self` owns the sender.
         let _ = removed.wait_for(|removed| *removed).await;
     }
 
-    /// Waits until the node has to be stopped and started again: its peers turned out to be a cluster already, and it
-    /// had begun to found one with them.
+    /// Waits until the node must be restarted. That happens if it started to bootstrap a cluster with its
+    /// peers, and then found that they had already formed one without it.
     pub async fn wait_restart_required(&self) {
         self.state.membership.await_restart_required().await;
     }
 
-    /// The nodes that belong to this one's cluster and that it cannot reach, since it has no Raft listener.
+    /// Returns the other members of the cluster if this node has no Raft listener and therefore cannot reach
+    /// them. Otherwise returns an empty list.
     pub fn unreachable_members(&self) -> Vec<NodeId> {
         match self.raft {
             Some(_) => Vec::new(),
@@ -382,12 +388,12 @@ impl NodeServer {
         }
     }
 
-    /// Configuration names that are accepted and change nothing, one line each.
+    /// Returns one warning for each configuration key that is accepted but has no effect.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }
 
-    /// The node's counters by name.
+    /// Returns the node's counters by name.
     pub fn stats(&self) -> BTreeMap<String, u64> {
         self.counters.snapshot()
     }
@@ -401,8 +407,8 @@ impl Drop for NodeServer {
     }
 }
 
-/// Binds every port. Also what clients of the `named` listeners are told, but for the first: it is the ordinary one,
-/// which the options describe.
+/// Binds the Kafka, pinned and Raft ports. Also returns the advertised endpoints of the `named` listeners,
+/// except for the first one: that is the ordinary listener, which `options` describes.
 fn bind_all(
     options: &NodeOptions,
     named: Vec<KafkaListener>,
@@ -456,7 +462,7 @@ fn advertised_endpoint(options: &NodeOptions, bound: &BoundPorts) -> Endpoint {
     }
 }
 
-/// Where the peers are told to call this node.
+/// Returns the Raft address that this node advertises to its peers.
 fn raft_address(options: &NodeOptions, bound_port: u16) -> HostPort {
     let advertised_address = options.raft_advertised.as_ref().or(options.raft.as_ref());
     let host =

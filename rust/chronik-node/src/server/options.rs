@@ -1,4 +1,4 @@
-//! What a server is asked to be.
+//! The options of a standalone node, and their validation.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -11,55 +11,58 @@ use crate::network::address::HostPort;
 use crate::shard::profile::Profile;
 use crate::system::data_dir::Durability;
 
-/// Options of [`NodeServer::start`].
+/// The options of [`NodeServer::start`](super::NodeServer::start).
 #[derive(Debug, Clone)]
 pub struct NodeOptions {
-    /// This node.
+    /// This node's ID.
     pub node: NodeId,
-    /// Where Kafka clients are accepted.
+    /// The bind address of the Kafka listener.
     pub kafka: HostPort,
-    /// What Metadata tells clients; `None` for the bound address. A port of 0 means the bound one.
+    /// The address that Metadata responses advertise to clients, or `None` for the bound address. Port 0
+    /// stands for the bound port.
     pub advertised: Option<HostPort>,
-    /// Port of the pinned listener, on the host of `kafka`; `None` for no such listener.
+    /// The port of the pinned listener, which binds the same host as `kafka`. `None` disables it.
     pub pinned_port: Option<u16>,
-    /// Where the web UI, metrics and health are served; `None` for nowhere.
+    /// The bind address for the web UI, metrics and health checks. `None` disables the listener.
     pub http: Option<HostPort>,
-    /// Port for metrics and health alone, on the host of `kafka`; `None` for no such listener.
+    /// The port of a listener that serves only metrics and health checks, and binds the same host as `kafka`.
+    /// `None` disables it.
     pub metrics_port: Option<u16>,
-    /// Names by which these two may be called, beside the node's own.
+    /// Host names that clients may use for the two HTTP listeners, in addition to the node's own.
     pub http_hosts: Vec<String>,
-    /// Where the peers of this node call it; `None` for a node without peers.
+    /// The bind address of the Raft listener, or `None` for a node without peers.
     pub raft: Option<HostPort>,
-    /// Where the peers are told to call this node; `None` for the bound address. A port of 0 means the bound one.
+    /// The Raft address advertised to peers, or `None` for the bound address. Port 0 stands for the bound
+    /// port.
     pub raft_advertised: Option<HostPort>,
-    /// Other nodes and where they are called. A cluster begins with all of them and this node as its voters; a node
-    /// that knows its cluster already, or joins one, takes them for addresses alone.
+    /// The other nodes and their Raft addresses. A new cluster is bootstrapped with these nodes and this one
+    /// as its voters. A node that already belongs to a cluster, or that joins one, uses only the addresses.
     pub peers: BTreeMap<NodeId, HostPort>,
-    /// Peer listeners of a running cluster that this node joins. It may have been there before, on this disk or on one
-    /// that is lost. Empty for a node that begins with its peers.
+    /// The Raft addresses of a running cluster to join. The node may have been a member before, with this
+    /// disk or with one that was lost. Empty for a node that bootstraps a cluster with its peers.
     pub join: Vec<HostPort>,
-    /// Rack of this node.
+    /// This node's rack (`broker.rack`).
     pub rack: Option<String>,
-    /// Where the files go; `None` keeps everything in memory.
+    /// The data directory. `None` keeps all data in memory.
     pub data_dir: Option<PathBuf>,
-    /// When an acknowledged record is safe.
+    /// Whether records are synced to disk before they are acknowledged.
     pub durability: Durability,
-    /// Threads that carry partitions; `None` for one per core.
+    /// The number of shard threads, or `None` for one per core.
     pub shards: Option<usize>,
-    /// Kafka broker configuration by its Kafka names, replication defaults included.
+    /// Broker settings under their Kafka names, including the replication defaults.
     pub config: BTreeMap<String, String>,
-    /// Timers.
+    /// The Raft and heartbeat timers.
     pub profile: Profile,
     /// Whether this node serves fetches as a follower.
     pub fetch_from_followers: bool,
-    /// Longest wait at the read gate, in milliseconds.
+    /// The maximum time that a request waits at the read gate, in milliseconds.
     pub gate_cap_ms: u64,
-    /// Name of the cluster: nodes with different names refuse each other.
+    /// The cluster name. Nodes with different names reject each other's connections.
     pub cluster_name: String,
 }
 
 impl NodeOptions {
-    /// A node of its own with everything by default, on system-chosen ports of the loopback interface, in memory.
+    /// Returns the default options: a single in-memory node that listens on an ephemeral loopback port.
     pub fn new(node: NodeId) -> NodeOptions {
         NodeOptions {
             node,

@@ -42,8 +42,8 @@ impl<'a> RemovalClient<'a> {
         Ok(client)
     }
 
-    /// Removes the node, and logs warnings and progress. Returns when the node is no longer a member, however long its
-    /// replicas take to move; its process is then told to exit.
+    /// Removes the node, and logs warnings and progress. Returns when the node is no longer a member, however
+    /// long its replicas take to move. The cluster then notifies the node's process, which exits.
     ///
     /// # Errors
     /// The cluster rejects the removal, the removal is cancelled, or no other node responds.

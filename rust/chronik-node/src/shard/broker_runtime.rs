@@ -1,4 +1,5 @@
-//! What the broker is lent: tokio's timers, the clocks, randomness, and a place for its futures among the node's tasks.
+//! Implements the broker's [`Runtime`] with tokio timers, the system clocks, OS randomness and the node's
+//! task scope.
 
 use std::rc::Rc;
 
@@ -16,7 +17,7 @@ pub(crate) struct BrokerRuntime {
 }
 
 impl BrokerRuntime {
-    /// The runtime of a node that has started.
+    /// Creates a runtime whose tasks run in `scope`.
     pub(crate) fn new(clock: Clock, scope: Rc<TaskScope>) -> Rc<BrokerRuntime> {
         Rc::new(BrokerRuntime { clock, scope })
     }
@@ -42,7 +43,7 @@ impl Runtime for BrokerRuntime {
     fn clock_advanced(&self) -> LocalFuture<()> {
         let mut offset = self.clock.subscribe();
         Box::pin(async move {
-            // Without the clock nobody can put it forward any more.
+            // The clock has been dropped, so it will never be advanced again.
             if offset.changed().await.is_err() {
                 std::future::pending().await
             }
@@ -66,7 +67,8 @@ impl Runtime for BrokerRuntime {
     }
 
     fn run_blocking(&self, work: Box<dyn FnOnce() + Send>) -> LocalFuture<()> {
-        // A read that panics is done again and says why.
+        // Ignore a panic. The caller sees that the work has no result, and a failed prefetch is repeated by
+        // the actual read, which reports the error.
         Box::pin(async { drop(tokio::task::spawn_blocking(work).await) })
     }
 }

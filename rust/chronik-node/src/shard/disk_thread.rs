@@ -1,4 +1,5 @@
-//! The thread that waits for a node's disk, so that its shard need not. One job at a time, in order.
+//! The thread that syncs a node's logs to disk, so that the shard does not block on `fsync`. It runs one job
+//! at a time, in submission order.
 
 use std::iter;
 use std::sync::Arc;
@@ -14,17 +15,17 @@ use super::port::{ShardEvent, ShardPort};
 use crate::limits;
 use crate::telemetry::stats::IoCounters;
 
-/// Logs that are worth a thread: to start one takes about as long as a sync.
+/// The minimum number of logs per sync thread. Starting a thread takes about as long as one sync.
 const LOGS_PER_THREAD: usize = 2;
 
-/// A node's disk thread. Ends, and is waited for, on drop.
+/// A handle to a node's disk thread. Dropping it stops and joins the thread.
 pub(crate) struct DiskThread {
     jobs: Option<SyncSender<SyncJob>>,
     thread: Option<JoinHandle<()>>,
     report_sender: ReportSender,
 }
 
-/// Where reports go.
+/// Sends the results of sync jobs back to the shard.
 #[derive(Clone)]
 struct ReportSender {
     node: NodeId,
@@ -62,8 +63,9 @@ impl DiskThread {
         Ok(DiskThread { jobs: Some(jobs), thread: Some(thread), report_sender })
     }
 
-    /// Hands over a job. The host has one under way at a time, so the queue never fills. A job that is not taken is
-    /// reported as failed: its replicas stop, and leadership moves.
+    /// Submits a job. The host has at most one job in flight, so the queue should never fill. A job that
+    /// cannot be queued is reported as failed, which stops its replicas and moves their leadership to other
+    /// nodes.
     pub(crate) fn submit(&self, job: SyncJob) {
         let Some(jobs) = &self.jobs else { return };
         let (job, reason) = match jobs.try_send(job) {
@@ -75,7 +77,7 @@ impl DiskThread {
     }
 }
 
-/// Syncs the logs of a job on up to `threads_max` threads, this one among them.
+/// Syncs the logs of a job on up to `threads_max` threads, including the current one.
 fn run_sync_job(job: SyncJob, threads_max: usize) -> SyncReport {
     let id = job.id();
     let logs = job.into_logs();
@@ -85,10 +87,10 @@ fn run_sync_job(job: SyncJob, threads_max: usize) -> SyncReport {
     let work = || iter::from_fn(next).map(LogSync::run).collect::<Vec<_>>();
     let synced = thread::scope(|scope| {
         let spawn = |_| thread::Builder::new().name("chronik-sync".to_owned()).spawn_scoped(scope, work).ok();
-        // Where the system gives no thread, the others do its part.
+        // If a thread cannot be spawned, the remaining threads do its share of the work.
         let helpers: Vec<_> = (1..threads).map_while(spawn).collect();
         let mut synced = work();
-        // What a log's sync panics with is in its result.
+        // `LogSync::run` returns a panic as an error, so these joins do not fail.
         synced.extend(helpers.into_iter().filter_map(|helper| helper.join().ok()).flatten());
         synced
     });
@@ -99,7 +101,8 @@ impl Drop for DiskThread {
     fn drop(&mut self) {
         self.jobs = None;
         if let Some(thread) = self.thread.take() {
-            // A job under way is finished first. No panic comes out of it.
+            // The thread first finishes the job in progress. Jobs catch their own panics, so the result can
+            // be ignored.
             let _ = thread.join();
         }
     }

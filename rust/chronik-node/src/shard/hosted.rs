@@ -1,4 +1,5 @@
-//! One node on one shard: its host, its broker, its tasks, and what waits for it while it is frozen.
+//! The part of a node that runs on one shard: its host, its broker, its tasks, and the messages that wait
+//! while it is frozen.
 
 use std::cell::{Cell, RefCell};
 use std::collections::btree_map::{BTreeMap, Entry};
@@ -26,59 +27,55 @@ use crate::system::clock::Clock;
 use crate::telemetry::logs::NodeLog;
 use crate::telemetry::stats::NodeCounters;
 
-/// Everything a shard needs to host a node. The same for all shards of the node.
+/// Everything that a shard needs to host a node. All shards of the node receive the same plan.
 #[derive(Clone)]
 pub(crate) struct NodePlan {
     /// The state that the node's shards share.
     pub(crate) node: Arc<NodeState>,
-    /// What its listeners ask of clients.
+    /// The TLS and SASL settings of the node's client listeners.
     pub(crate) security: Arc<ClientSecurity>,
-    /// Timers and durability of its replicas.
+    /// The timer and durability settings of the node's replicas.
     pub(crate) host: HostConfig,
-    /// Bytes of requests that it holds on one shard.
+    /// The request memory budget per shard, in bytes.
     pub(crate) request_bytes_max: usize,
-    /// Its disk.
     pub(crate) disk: Arc<dyn Disk>,
-    /// Its counters.
     pub(crate) counters: NodeCounters,
-    /// Its log lines.
+    /// The destination of the node's log lines.
     pub(crate) log: Arc<NodeLog>,
-    /// All shards of the process.
+    /// The ports of all shards of the process, by index.
     pub(crate) shards: Arc<[Arc<ShardPort>]>,
 }
 
-/// A node could not be hosted.
+/// The reason why a node could not be started on a shard.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HostingError {
-    /// Its replicas could not be opened.
+    /// The node's replicas could not be opened.
     #[error(transparent)]
     Replica(#[from] ReplicaError),
-    /// The system gave no thread.
+    /// The disk thread could not be spawned.
     #[error("cannot start the disk thread: {0}")]
     Thread(#[from] std::io::Error),
 }
 
 /// A running node on one shard.
 pub(crate) struct HostedNode {
-    /// The node.
     pub(crate) node: NodeId,
-    /// Every task of it on this shard.
+    /// All tasks of the node on this shard.
     pub(crate) scope: Rc<TaskScope>,
-    /// Its replicas of this shard.
+    /// The node's replicas on this shard.
     pub(crate) host: Rc<RefCell<Host>>,
-    /// Its broker of this shard.
+    /// The node's broker instance for this shard.
     pub(crate) broker: Rc<Broker>,
-    /// What its shards share.
+    /// The state that the node's shards share.
     pub(crate) state: Arc<NodeState>,
-    /// Its counters.
     pub(crate) counters: NodeCounters,
-    /// What its listeners ask of clients.
+    /// The TLS and SASL settings of the node's client listeners.
     pub(crate) security: Arc<ClientSecurity>,
-    /// Memory for requests.
+    /// The memory budget for client requests on this shard.
     pub(crate) budget: Rc<RequestBudget>,
-    /// The connections of clients that this shard serves.
+    /// The client connections that this shard serves.
     pub(crate) connections: Rc<OpenConnections>,
-    /// Connections to other processes; on shard 0 of a node with TCP peers.
+    /// The node's TCP peer connections. Set only on shard 0, and only if the node uses the TCP transport.
     pub(crate) peers: RefCell<Option<Rc<Peers>>>,
     shard: usize,
     incarnation: u64,
@@ -86,18 +83,18 @@ pub(crate) struct HostedNode {
     is_draining_backlog: Cell<bool>,
     disk_thread: Option<DiskThread>,
     compaction_due_ms: Cell<u64>,
-    /// Each is started with its first task.
+    /// One thread per kind of background log task, started when its first task is due.
     log_threads: RefCell<BTreeMap<LogTaskKind, LogThread>>,
     port: Arc<ShardPort>,
 }
 
 impl HostedNode {
-    /// Entries that the node's replicas have applied, on all its shards.
+    /// Returns the number of entries that the node's replicas have applied, over all shards.
     pub(super) fn entries_applied(&self) -> u64 {
         self.counters.replica.entries_applied.get()
     }
 
-    /// Opens the node's replicas of shard `shard`. Nothing runs yet.
+    /// Opens the node's replicas that belong to `shard`, without starting any tasks.
     pub(crate) fn open(plan: &NodePlan, shard: usize, clock: &Clock) -> Result<Rc<HostedNode>, HostingError> {
         let _scope = crate::telemetry::logs::LogScope::enter(&plan.log);
         let port = Arc::clone(&plan.shards[shard]);
@@ -146,12 +143,12 @@ impl HostedNode {
         }))
     }
 
-    /// The node's incarnation.
     pub(crate) fn incarnation(&self) -> u64 {
         self.incarnation
     }
 
-    /// Takes a message from another node, or keeps it while the node is frozen or still catching up.
+    /// Processes a message from another node. While the node is frozen or is still draining its backlog,
+    /// appends the message to the backlog instead.
     pub(crate) fn receive(&self, from: NodeId, message: PeerMessage) {
         if self.scope.is_frozen() || self.is_draining_backlog.get() {
             if !self.backlog.borrow_mut().push(from, message) {
@@ -171,7 +168,7 @@ impl HostedNode {
         }
     }
 
-    /// After a thaw: takes one message of every sender. True while some are left.
+    /// Processes one backlogged message per sender after a thaw. Returns true if more messages remain.
     pub(crate) fn drain_backlog_round(&self) -> bool {
         if !self.is_draining_backlog.get() {
             return false;
@@ -184,24 +181,26 @@ impl HostedNode {
         self.is_draining_backlog.get()
     }
 
-    /// Stops the node where it stands.
+    /// Suspends the node, as `SIGSTOP` suspends a process.
     pub(crate) fn freeze(&self) {
         self.scope.set_frozen(true);
     }
 
-    /// Lets it go on. Nobody is judged by the silence that was its own.
+    /// Resumes a frozen node. The last-contact times of live peers are reset, so that the freeze does not
+    /// make them appear dead.
     pub(crate) fn thaw(&self, now_ms: u64) {
         self.state.view(|view| view.reset_contact_times(now_ms));
         self.is_draining_backlog.set(!self.backlog.borrow().is_empty());
         self.scope.set_frozen(false);
     }
 
-    /// Messages for other nodes that are not about one replica.
+    /// Takes the outgoing node-level messages, which do not belong to a replica. Only shard 0 sends them.
     pub(crate) fn take_node_messages(&self) -> Vec<(NodeId, chronik_broker::NodeMessage)> {
         if self.shard == 0 { self.state.rpc.take_messages() } else { Vec::new() }
     }
 
-    /// One turn of the host, if it wants one.
+    /// Runs one turn of the host, and starts the sync job, cold reads and log tasks that result from it.
+    /// Returns `None` if the host has no pending work.
     pub(crate) fn turn(&self, now_ms: u64) -> Option<TurnOutput> {
         if !self.host.borrow().is_dirty() {
             return None;
@@ -219,7 +218,7 @@ impl HostedNode {
         Some(output)
     }
 
-    /// Hands the next work on logs to its threads, if there is any.
+    /// Submits the next pending log task of each kind to its thread.
     pub(crate) fn start_log_tasks(&self) {
         for kind in LogTaskKind::ALL {
             if self.host.borrow().has_pending_log_task(kind)
@@ -246,26 +245,26 @@ impl HostedNode {
         Ok(())
     }
 
-    /// A thread for work on logs has finished a task of this incarnation.
+    /// Handles the report of a log task that this incarnation started, and starts the next tasks.
     pub(crate) fn on_log_task_done(&self, report: LogTaskReport) {
         let _scope = self.scope.log_scope();
         self.broker.on_log_task_done(report);
         self.start_log_tasks();
     }
 
-    /// What is due because time passed: retention and compaction.
+    /// Applies retention and starts the log tasks that have become due.
     pub(crate) fn run_retention(&self, wall_ms: i64) {
         let _scope = self.scope.log_scope();
         self.host.borrow_mut().run_retention(wall_ms);
         self.start_log_tasks();
     }
 
-    /// When to look for something to compact again.
+    /// Returns the time of the next compaction check, in monotonic milliseconds.
     pub(super) fn compaction_due_ms(&self) -> u64 {
         self.compaction_due_ms.get()
     }
 
-    /// Looks for something to compact; next time `log.cleaner.backoff.ms` later.
+    /// Checks for logs to compact, and schedules the next check `log.cleaner.backoff.ms` later.
     pub(super) fn run_compaction(&self, now_ms: u64, wall_ms: i64) {
         let _scope = self.scope.log_scope();
         self.compaction_due_ms.set(now_ms.saturating_add(self.state.settings().compaction_backoff_ms.max(1)));
@@ -273,19 +272,20 @@ impl HostedNode {
         self.start_log_tasks();
     }
 
-    /// The disk thread has finished a job of this incarnation.
+    /// Handles the report of a sync job that this incarnation submitted.
     pub(crate) fn on_synced(&self, report: SyncReport) {
         let _scope = self.scope.log_scope();
         self.host.borrow_mut().on_synced(report);
     }
 
-    /// A tick of the host.
+    /// Advances the Raft timers of the host's replicas by one tick.
     pub(crate) fn tick(&self, now_ms: u64) {
         let _scope = self.scope.log_scope();
         self.host.borrow_mut().on_tick(now_ms);
     }
 
-    /// A heartbeat of the node; `is_late` if the shard itself was held up, which makes silence no evidence.
+    /// Checks the disk space and, on shard 0, runs the node heartbeat. `is_late` means that the shard itself
+    /// was stalled, so a lack of messages from peers is no evidence that they have failed.
     pub(crate) fn heartbeat(&self, now_ms: u64, is_late: bool) {
         let _scope = self.scope.log_scope();
         self.host.borrow_mut().check_disk_space(now_ms);
@@ -299,11 +299,11 @@ impl HostedNode {
     }
 }
 
-/// Reads on a thread of its own what a leader needs for a member that lags.
+/// Reads the entries that a leader needs for a lagging follower from disk, on a blocking thread.
 async fn run_cold_read(host: Rc<RefCell<Host>>, read: ColdRead) {
     let key = read.key();
-    // What cannot be read is asked for again; in the end the leader waits for the disk itself, and learns what is
-    // wrong.
+    // A failed read is requested again. Eventually the leader reads the entries synchronously, which surfaces
+    // the error.
     let _ = tokio::task::spawn_blocking(move || read.run()).await;
     host.borrow_mut().on_cold_read(key);
 }

@@ -1,5 +1,6 @@
-//! A thread that works on a node's logs while its shard serves; each kind of task has its own. One task at a time, a
-//! piece at a time, no faster than it may.
+//! A thread that runs background tasks on a node's logs, such as compaction and integrity checks, so that the
+//! shard keeps serving requests. Each kind of task has its own thread, which runs one task at a time in
+//! small, rate-limited steps.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel};
@@ -13,22 +14,22 @@ use chronik_wire::types::NodeId;
 use super::port::{ShardEvent, ShardPort};
 use crate::limits;
 
-/// A node's thread for work on logs. Ends, and is waited for, on drop; a task under way is given up after its present
-/// piece.
+/// A handle to a log task thread. Dropping it abandons the running task after its current step, and joins the
+/// thread.
 pub(crate) struct LogThread {
     tasks: Option<Sender<LogTask>>,
-    /// Dropped to end a task under way.
+    /// Dropped to cancel the running task.
     keep_running: Option<SyncSender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
-/// What the thread works with.
+/// The state that the thread owns.
 struct Worker {
     node: NodeId,
     incarnation: u64,
     port: Arc<ShardPort>,
     background_tasks: Arc<BackgroundTasks>,
-    /// Nothing ever comes here: it tells when the owner has gone.
+    /// Never receives a value. It disconnects when the `LogThread` is dropped.
     keep_running: Receiver<()>,
 }
 
@@ -55,18 +56,19 @@ impl LogThread {
         Ok(LogThread { tasks: Some(tasks), keep_running: Some(keep_running), thread: Some(thread) })
     }
 
-    /// Hands over a task. The host has one of a kind under way at a time; what waits before it is of replicas that have
-    /// gone since.
+    /// Submits a task. The host has at most one task of each kind in flight, so any task ahead of this one
+    /// belongs to a replica that has since been removed.
     pub(crate) fn submit(&self, task: LogTask) {
         if let Some(tasks) = &self.tasks {
-            // A thread that is gone takes nothing; the log stays as it is, which is as right.
+            // If the thread has exited, the task is dropped. That is safe, because the log is still valid
+            // without it.
             let _ = tasks.send(task);
         }
     }
 }
 
 impl Worker {
-    /// Runs a task to its end. False if the owner has gone meanwhile.
+    /// Runs a task to completion. Returns false if the `LogThread` was dropped in the meantime.
     fn run(&self, mut task: LogTask) -> bool {
         loop {
             let (started_at, moved_bytes) = (Instant::now(), task.processed_bytes());
@@ -98,8 +100,9 @@ impl Worker {
     }
 }
 
-/// How long the thread rests after a step. A check also leaves most of the time to others where the disk or the
-/// processor is too slow for its rate.
+/// Returns how long to pause after a step, to stay within the byte rate limit. An integrity check is also
+/// limited to a fraction of the time, which takes effect if the disk or CPU is too slow to reach the rate
+/// limit.
 fn throttle_pause(is_integrity_check: bool, moved_bytes: u64, elapsed: Duration) -> Duration {
     let duration_at_rate =
         |bytes_per_second: u64| Duration::from_secs_f64(moved_bytes as f64 / bytes_per_second as f64);
@@ -116,7 +119,7 @@ impl Drop for LogThread {
         self.tasks = None;
         self.keep_running = None;
         if let Some(thread) = self.thread.take() {
-            // No panic comes out of a task.
+            // Tasks catch their own panics, so the result can be ignored.
             let _ = thread.join();
         }
     }

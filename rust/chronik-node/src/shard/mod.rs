@@ -1,7 +1,8 @@
-//! A shard: one thread, one runtime, all partitions that live on it, of every node of the process.
+//! A shard is one thread with its own async runtime. It runs the partitions assigned to it, for every node in
+//! the process.
 //!
-//! Owns the nodes of this thread and the ways between them. Its turn (`turn.rs`) drives them; other threads reach it
-//! through its port.
+//! The shard owns its part of each node and routes the messages between nodes. Its event loop (`turn.rs`)
+//! drives the nodes, and other threads communicate with it through its [`ShardPort`].
 
 mod broker_runtime;
 mod disk_thread;
@@ -32,37 +33,35 @@ use crate::peers::links::{LinkDecision, Links};
 use crate::shard::profile::Profile;
 use crate::system::clock::Clock;
 
-/// How messages leave a node.
+/// How messages travel between nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PeerTransport {
-    /// Straight into the other node's queues: all nodes are in this process.
+    /// All nodes run in this process, and messages go directly into the receiver's queues.
     InProcess,
-    /// Over the node's peer connections.
+    /// Messages are sent over the node's TCP peer connections.
     Tcp,
 }
 
-/// What all shards of a process are told at their start.
+/// The startup configuration that all shards of a process share.
 #[derive(Clone)]
 pub(crate) struct ShardConfig {
-    /// Time.
     pub(crate) clock: Clock,
-    /// Timers.
+    /// The Raft and heartbeat timers.
     pub(crate) profile: Profile,
-    /// How messages leave a node.
     pub(crate) transport: PeerTransport,
-    /// Seed of the links' faults.
+    /// The seed for injected message loss.
     pub(crate) seed: u64,
-    /// All shards of the process, by index.
+    /// The ports of all shards of the process, by index.
     pub(crate) ports: Arc<[Arc<ShardPort>]>,
 }
 
-/// Something a test or a start waits for, looked at after every turn.
+/// A pending call of [`Shard::wait_for`], whose condition is checked after every turn.
 struct Waiter {
     is_satisfied: Box<dyn Fn(&Shard) -> bool>,
     done: oneshot::Sender<()>,
 }
 
-/// One shard, as its own thread sees it.
+/// The state of one shard. Only the shard's own thread accesses it.
 pub(crate) struct Shard {
     index: usize,
     config: ShardConfig,
@@ -72,7 +71,7 @@ pub(crate) struct Shard {
     delayed: RefCell<DelayQueue>,
     waiters: RefCell<Vec<Waiter>>,
     next_connection_shard: Cell<usize>,
-    /// The node with which the next turn begins.
+    /// The index of the node that runs first in the next turn.
     next_node: Cell<usize>,
 }
 
@@ -92,37 +91,35 @@ impl Shard {
         })
     }
 
-    /// This shard's number.
     pub(crate) fn index(&self) -> usize {
         self.index
     }
 
-    /// The way to this shard for other threads.
+    /// Returns the port through which other threads reach this shard.
     pub(crate) fn port(&self) -> &Arc<ShardPort> {
         &self.port
     }
 
-    /// Time.
     pub(crate) fn clock(&self) -> &Clock {
         &self.config.clock
     }
 
-    /// The links of this shard's messages.
+    /// Returns the link faults that apply to messages sent from this shard.
     pub(crate) fn links(&self) -> &RefCell<Links> {
         &self.links
     }
 
-    /// A node that runs here.
+    /// Returns the given node if it is running on this shard.
     pub(crate) fn hosted(&self, node: NodeId) -> Option<Rc<HostedNode>> {
         self.hosted_nodes.borrow().iter().find(|hosted| hosted.node == node).cloned()
     }
 
-    /// All nodes that run here, in order of their ids.
+    /// Returns all nodes running on this shard, sorted by ID.
     pub(crate) fn hosted_nodes(&self) -> Vec<Rc<HostedNode>> {
         self.hosted_nodes.borrow().clone()
     }
 
-    /// A node runs here from now on.
+    /// Adds a node to this shard and schedules a turn.
     pub(crate) fn add(&self, hosted: Rc<HostedNode>) {
         let mut hosted_nodes = self.hosted_nodes.borrow_mut();
         hosted_nodes.push(hosted);
@@ -130,7 +127,8 @@ impl Shard {
         self.port.wake();
     }
 
-    /// Ends a node here: from this call on it does nothing more, and when this returns all it owned is gone.
+    /// Stops a node on this shard immediately, and waits until all of its tasks have been dropped. Returns
+    /// false if the node was not running.
     pub(crate) async fn remove(&self, node: NodeId) -> bool {
         let Some(hosted) = self.hosted(node) else { return false };
         self.hosted_nodes.borrow_mut().retain(|other| other.node != node);
@@ -138,20 +136,20 @@ impl Shard {
         true
     }
 
-    /// Takes all nodes away at one instant. The caller ends their tasks.
+    /// Removes all nodes atomically and discards delayed messages. The caller must end the nodes' tasks.
     pub(crate) fn take_all(&self) -> Vec<Rc<HostedNode>> {
         // After a restore, a message of the discarded run would describe a state that its sender never had.
         *self.delayed.borrow_mut() = DelayQueue::default();
         self.hosted_nodes.take()
     }
 
-    /// The shard on which the next connection goes, round robin.
+    /// Returns the port of the shard that serves the next client connection, chosen round robin.
     pub(crate) fn next_connection_port(&self) -> Arc<ShardPort> {
         let next = self.next_connection_shard.replace(self.next_connection_shard.get().wrapping_add(1));
         Arc::clone(&self.config.ports[next % self.config.ports.len()])
     }
 
-    /// What `probe` finds, now or after the first turn after which it finds something; `None` when that takes longer
+    /// Calls `probe` now and after every turn until it returns a value. Returns `None` if that takes longer
     /// than `limit`.
     pub(crate) async fn wait_for<R: 'static>(
         &self,
@@ -170,12 +168,12 @@ impl Shard {
         let (done, receiver) = oneshot::channel();
         self.waiters.borrow_mut().push(Waiter { is_satisfied: Box::new(is_satisfied), done });
         self.port.wake();
-        // Either way the slot says what came of it.
+        // The slot holds the result whether or not the wait timed out.
         let _ = tokio::time::timeout(limit, receiver).await;
         slot.take()
     }
 
-    /// Sends a message on the link from `from`, with the link's faults.
+    /// Sends a message from `from` to `to`, applying the faults of that link.
     fn send(&self, from: &HostedNode, to: NodeId, message: PeerMessage, now_ms: u64) {
         from.counters.io.peer_messages_sent.add(1);
         let decision = self.links.borrow_mut().decide(from.node, to);
@@ -197,7 +195,9 @@ impl Shard {
         }
     }
 
-    /// Only on a connection is there something to gain by waiting.
+    /// Decides whether a message may linger to share a TCP write. That applies to empty appends, which only
+    /// carry the commit index, and to appends for a follower that the leader does not need in order to
+    /// commit.
     fn send_mode_for(&self, from: &HostedNode, to: NodeId, message: &PeerMessage) -> SendMode {
         let (PeerTransport::Tcp, PeerMessage::Replica(key, message)) = (self.config.transport, message)
         else {
@@ -212,7 +212,7 @@ impl Shard {
         }
     }
 
-    /// Hands a message over, its link being well or its journey done.
+    /// Passes a message to the transport, after link faults and delays have been applied.
     fn transmit(&self, from: NodeId, to: NodeId, message: PeerMessage, send_mode: SendMode) {
         match self.config.transport {
             PeerTransport::InProcess => self.deliver(from, to, message),
@@ -230,7 +230,8 @@ impl Shard {
         }
     }
 
-    /// Hands an event over to another shard. `node`, one of this process, counts it if it is lost.
+    /// Sends an event to another shard. If the event is dropped, the drop is counted for the local node
+    /// `node`.
     fn forward_to_shard(&self, shard: usize, node: NodeId, event: ShardEvent) {
         if !self.config.ports[shard].send(event)
             && let Some(hosted) = self.hosted_nodes.borrow().iter().find(|hosted| hosted.node == node)
@@ -239,7 +240,8 @@ impl Shard {
         }
     }
 
-    /// Gives a message to a node of this process, on the shard it concerns.
+    /// Delivers a message to a node in this process, on the shard that owns the message's partition.
+    /// Node-level messages go to shard 0.
     pub(crate) fn deliver(&self, from: NodeId, to: NodeId, message: PeerMessage) {
         let shard = match &message {
             PeerMessage::Replica(key, _) => Hosts::shard_of(*key, self.config.ports.len()),
@@ -249,7 +251,7 @@ impl Shard {
             return self.forward_to_shard(shard, to, ShardEvent::Deliver(from, to, message));
         }
         let hosted_nodes = self.hosted_nodes.borrow();
-        // A message for a node that is down is lost, as on a network.
+        // A message for a node that is down is dropped, as on a network.
         if let Some(hosted) = hosted_nodes.iter().find(|hosted| hosted.node == to) {
             hosted.receive(from, message);
         }

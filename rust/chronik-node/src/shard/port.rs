@@ -1,4 +1,4 @@
-//! How other threads reach a shard: a queue of events and a bell.
+//! The mailbox through which other threads reach a shard: an event queue and a wakeup signal.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -15,56 +15,53 @@ use super::Shard;
 use crate::limits;
 use crate::peers::SendMode;
 
-/// Anything that shall happen on a shard.
+/// A closure to run on a shard's thread.
 pub(crate) type ShardTask = Box<dyn FnOnce(&Rc<Shard>) + Send>;
 
 /// Work that arrives from another thread.
 pub(crate) enum ShardEvent {
     /// A node's disk thread has finished a job.
     Synced {
-        /// The node.
         node: NodeId,
-        /// Its incarnation: a job of an earlier one concerns nobody.
+        /// The incarnation that submitted the job. Reports for an earlier incarnation are ignored.
         incarnation: u64,
-        /// What became of the job.
         report: SyncReport,
     },
-    /// A node's thread for work on logs has finished a task.
+    /// One of a node's log threads has finished a task.
     LogTaskDone {
-        /// The node.
         node: NodeId,
-        /// Its incarnation.
+        /// The incarnation that submitted the task. Reports for an earlier incarnation are ignored.
         incarnation: u64,
-        /// What became of the task.
         report: LogTaskReport,
     },
-    /// Another shard of the node wants something done with this shard's host.
+    /// A task from another shard of the node, to run on this shard's host.
     HostTask(NodeId, HostTask),
-    /// A message for a replica of this shard, received elsewhere.
+    /// A message (sender, receiver, payload) that arrived on another shard and belongs to this one.
     Deliver(NodeId, NodeId, PeerMessage),
-    /// A message to another process, whose connection another shard holds.
+    /// An outgoing message (sender, receiver, payload) for shard 0, which owns the TCP peer connections.
     Transmit(NodeId, NodeId, PeerMessage, SendMode),
-    /// Anything else, from outside.
+    /// Any other work, such as a control call or the handover of a connection.
     Run(ShardTask),
 }
 
 impl ShardEvent {
-    /// Messages between nodes may get lost: who sends them expects it of a network.
+    /// Whether the event may be dropped under overload. Peer messages may, because their senders already
+    /// tolerate network loss.
     fn is_droppable(&self) -> bool {
         matches!(self, ShardEvent::Deliver(..) | ShardEvent::Transmit(..))
     }
 }
 
-/// The way to one shard for other threads.
+/// The thread-safe handle to one shard.
 pub(crate) struct ShardPort {
     wakeup: Notify,
-    /// `None` once the shard has ended.
+    /// The queued events, or `None` once the shard has stopped.
     events: Mutex<Option<Vec<ShardEvent>>>,
     has_events: AtomicBool,
 }
 
 impl ShardPort {
-    /// A shard that may not have started yet; events wait for it.
+    /// Creates an open port. Events can be queued before the shard has started.
     pub(crate) fn new() -> Arc<ShardPort> {
         Arc::new(ShardPort {
             wakeup: Notify::new(),
@@ -73,18 +70,18 @@ impl ShardPort {
         })
     }
 
-    /// Something of the shard wants a turn.
+    /// Wakes the shard, so that it runs a turn.
     pub(crate) fn wake(&self) {
         self.wakeup.notify_one();
     }
 
-    /// Completes when somebody has called `wake` since the last time.
+    /// Completes once `wake` has been called since the previous wait completed.
     pub(crate) async fn woken(&self) {
         self.wakeup.notified().await;
     }
 
-    /// Hands over an event. One for a shard that has ended is dropped, and so is a message between nodes that finds
-    /// [`limits::SHARD_EVENTS_MAX`] events waiting; then the answer is false.
+    /// Queues an event and wakes the shard. Drops the event and returns false if the shard has stopped, or if
+    /// it is a peer message and [`limits::SHARD_EVENTS_MAX`] events are already queued.
     pub(crate) fn send(&self, event: ShardEvent) -> bool {
         match &mut *self.events.lock() {
             Some(events) if events.len() >= limits::SHARD_EVENTS_MAX && event.is_droppable() => return false,
@@ -96,7 +93,7 @@ impl ShardPort {
         true
     }
 
-    /// Everything handed over since the last call.
+    /// Removes and returns all queued events.
     pub(crate) fn take_events(&self) -> Vec<ShardEvent> {
         if !self.has_events.swap(false, Ordering::AcqRel) {
             return Vec::new();
@@ -104,12 +101,13 @@ impl ShardPort {
         self.events.lock().as_mut().map(std::mem::take).unwrap_or_default()
     }
 
-    /// The shard has ended: what waits is dropped, and so is what still comes.
+    /// Marks the shard as stopped, and drops all queued and future events.
     pub(crate) fn close(&self) {
         *self.events.lock() = None;
     }
 
-    /// Runs `work` on the shard. The answer arrives at the receiver, which fails if the shard ends first.
+    /// Runs `work` on the shard and returns a receiver for its result. The receiver disconnects if the shard
+    /// stops first.
     pub(crate) fn call<R: Send + 'static>(
         &self,
         work: impl FnOnce(Rc<Shard>) -> LocalFuture<R> + Send + 'static,
@@ -118,7 +116,7 @@ impl ShardPort {
         self.send(ShardEvent::Run(Box::new(move |shard| {
             let future = work(Rc::clone(shard));
             tokio::task::spawn_local(async move {
-                // The caller may have given up; then nobody wants the answer.
+                // The caller may have stopped waiting.
                 let _ = sender.send(future.await);
             });
         })));
@@ -126,11 +124,10 @@ impl ShardPort {
     }
 }
 
-/// The way from a node's broker to the host that its `shard` holds.
+/// Sends tasks from a node's broker to the node's host on a given shard.
 pub(crate) struct HostSender {
-    /// The node.
     pub(crate) node: NodeId,
-    /// The shard.
+    /// The port of the target shard.
     pub(crate) port: Arc<ShardPort>,
 }
 

@@ -1,35 +1,36 @@
-//! Timers that belong together: ticks, elections, heartbeats. Named sets, checked as a whole.
+//! Timer profiles: named sets of tick, election and heartbeat intervals. The intervals depend on each other,
+//! so a profile is validated as a whole.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::limits;
 
-/// Kafka's default of `log.retention.validate.interval.ms`. Tests write records with old timestamps; they must not vanish
-/// sooner than with Kafka.
+/// Kafka's default for `log.retention.validate.interval.ms`. The test profile uses it too, because tests
+/// write records with old timestamps that must not be deleted sooner than in Kafka.
 const RETENTION_CHECK_MS: u64 = 300_000;
 
-/// Timers of a node.
+/// The timer intervals of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Profile {
-    /// Length of a Raft tick.
+    /// The length of a Raft tick.
     pub tick_ms: u64,
-    /// Shortest election timeout in ticks; the longest is twice that.
+    /// The minimum election timeout, in ticks. The maximum is twice as long.
     pub election_ticks: usize,
-    /// Ticks between heartbeats of an awake group.
+    /// The number of ticks between the Raft heartbeats of a group that is not hibernating.
     pub heartbeat_ticks: usize,
-    /// Ticks of quiet after which a group stops ticking.
+    /// The number of idle ticks after which a group hibernates.
     pub hibernate_after_ticks: usize,
-    /// Time between heartbeats of a pair of nodes.
+    /// The interval between the node-level heartbeats sent to each peer.
     pub peer_heartbeat_ms: u64,
-    /// Silence after which a peer counts as gone.
+    /// The time without contact after which a peer is considered dead.
     pub peer_timeout_ms: u64,
-    /// Time between looks at what retention may drop.
+    /// The interval between retention checks.
     pub retention_check_ms: u64,
 }
 
 impl Profile {
-    /// For clusters in a test process: a lost leader is replaced within half a second.
+    /// The profile for embedded test clusters. A failed leader is replaced within half a second.
     pub const TEST: Profile = Profile {
         tick_ms: 10,
         election_ticks: 15,
@@ -40,7 +41,7 @@ impl Profile {
         retention_check_ms: RETENTION_CHECK_MS,
     };
 
-    /// For nodes on machines of their own: a lost leader is replaced within two seconds.
+    /// The profile for standalone servers. A failed leader is replaced within two seconds.
     pub const SERVER: Profile = Profile {
         tick_ms: 50,
         election_ticks: 10,
@@ -51,7 +52,8 @@ impl Profile {
         retention_check_ms: RETENTION_CHECK_MS,
     };
 
-    /// Lets configuration keys that are timers win. The catalogue has checked their values.
+    /// Overrides the retention check interval with `log.retention.validate.interval.ms`, if it is set. The
+    /// configuration catalogue has already validated the value.
     pub(crate) fn with_config(mut self, config: &BTreeMap<String, String>) -> Profile {
         if let Some(interval_ms) =
             config.get("log.retention.check.interval.ms").and_then(|text| text.parse().ok())
@@ -61,12 +63,13 @@ impl Profile {
         self
     }
 
-    /// How long a connected peer may say nothing, or take nothing, before it is called anew.
+    /// Returns how long a connected peer may send nothing, or read nothing, before this node reconnects.
     pub(crate) fn peer_inactivity_timeout(&self) -> Duration {
         Duration::from_millis(self.peer_timeout_ms.saturating_mul(limits::PEER_INACTIVITY_TIMEOUT_FACTOR))
     }
 
-    /// Checks the products, in milliseconds: timeouts given in ticks have become elections after 50 ms before.
+    /// Validates the timers. Timeouts are checked in milliseconds, because a plausible number of ticks
+    /// combined with a short tick can give an election timeout that is far too short.
     pub fn validate(&self) -> Result<(), ProfileError> {
         let election_ms = self.tick_ms * self.election_ticks as u64;
         let heartbeat_ms = self.tick_ms * self.heartbeat_ticks as u64;
@@ -93,36 +96,36 @@ impl Profile {
     }
 }
 
-/// Timers that do not fit together.
+/// The reason why a timer profile is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ProfileError {
-    /// An interval of nothing.
+    /// An interval is 0.
     #[error("a timer interval is 0; every interval must be at least 1")]
     Zero,
-    /// The election timeout is out of reason.
+    /// The election timeout is outside the allowed range.
     #[error(
         "election timeout of {election_ms} ms (tick times election ticks) must be between 100 and 30000 ms"
     )]
     Election {
-        /// Tick times election ticks.
+        /// The tick length multiplied by `election_ticks`.
         election_ms: u64,
     },
-    /// Too few heartbeats in an election timeout.
+    /// The election timeout is shorter than three Raft heartbeats.
     #[error("election timeout of {election_ms} ms is too short for three heartbeats of {heartbeat_ms} ms")]
     Heartbeat {
-        /// Tick times election ticks.
+        /// The tick length multiplied by `election_ticks`.
         election_ms: u64,
-        /// Tick times heartbeat ticks.
+        /// The tick length multiplied by `heartbeat_ticks`.
         heartbeat_ms: u64,
     },
-    /// Too few heartbeats in a peer timeout.
+    /// The peer timeout is shorter than three node heartbeats.
     #[error(
         "peer timeout of {peer_timeout_ms} ms is too short for three heartbeats of {peer_heartbeat_ms} ms"
     )]
     PeerHeartbeat {
-        /// Silence after which a peer is gone.
+        /// The time without contact after which a peer is considered dead.
         peer_timeout_ms: u64,
-        /// Time between heartbeats.
+        /// The interval between node heartbeats.
         peer_heartbeat_ms: u64,
     },
 }

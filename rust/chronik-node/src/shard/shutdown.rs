@@ -1,4 +1,4 @@
-//! The steps of an orderly shutdown of one node. Each runs on every shard before the next one begins.
+//! The steps of a node's graceful shutdown. Each step runs on every shard before the next one begins.
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -37,6 +37,7 @@ pub(crate) fn index_logs(shard: Rc<Shard>, node: NodeId, deadline: Instant) -> L
     })
 }
 
+/// Returns `Some` once the node no longer leads any partition on this shard that has followers.
 fn check_leaderships_transferred(shard: &Shard, node: NodeId) -> Option<()> {
     let Some(hosted) = shard.hosted(node) else { return Some(()) };
     let host = hosted.host.borrow();

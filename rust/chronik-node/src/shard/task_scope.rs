@@ -1,8 +1,9 @@
-//! The tasks of a node on one shard: they run, are frozen and end together, and write the node's log lines.
+//! Groups the tasks of one node on one shard, so that they can be frozen and aborted together, and so that
+//! their log lines are attributed to the node.
 //!
-//! Every task of a node is wrapped in `ScopedTask`. While the node is frozen its tasks are not polled: sockets stay
-//! open, nothing is read, nothing is answered, timers pass unnoticed. Killing a node drops all of its tasks, and with
-//! them its sockets.
+//! Every task of a node is wrapped in `ScopedTask`. While the node is frozen, its tasks are not polled:
+//! sockets stay open, but no request is read, no response is written and no timer is handled. Killing a node
+//! drops all of its tasks, which closes its sockets.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -17,11 +18,11 @@ use tokio::task::AbortHandle;
 
 use crate::telemetry::logs::{LogScope, NodeLog};
 
-/// All tasks of one node on one shard, from start to kill.
+/// All tasks of one incarnation of a node on one shard.
 pub(crate) struct TaskScope {
     log: Arc<NodeLog>,
     frozen: Cell<bool>,
-    /// Raised by every freeze, so that a task leaves its waker once per freeze.
+    /// Incremented by every freeze, so that a task registers its waker only once per freeze.
     freeze_count: Cell<u64>,
     frozen_wakers: RefCell<Vec<Waker>>,
     tasks: RefCell<BTreeMap<u64, AbortHandle>>,
@@ -30,7 +31,6 @@ pub(crate) struct TaskScope {
 }
 
 impl TaskScope {
-    /// A scope without tasks.
     pub(crate) fn new(log: Arc<NodeLog>) -> Rc<TaskScope> {
         Rc::new(TaskScope {
             log,
@@ -43,12 +43,13 @@ impl TaskScope {
         })
     }
 
-    /// Runs `future` on this shard as part of the node.
+    /// Spawns `future` on this shard as a task of the node.
     pub(crate) fn spawn(self: &Rc<Self>, future: impl Future<Output = ()> + 'static) {
         self.spawn_abortable(future);
     }
 
-    /// As [`TaskScope::spawn`], with a handle that ends the task even while the node is frozen.
+    /// Spawns a task like [`TaskScope::spawn`], and returns a handle that aborts it even while the node is
+    /// frozen.
     pub(crate) fn spawn_abortable(
         self: &Rc<Self>,
         future: impl Future<Output = ()> + 'static,
@@ -60,12 +61,12 @@ impl TaskScope {
         handle.abort_handle()
     }
 
-    /// Log lines written while the guard lives are this node's.
+    /// Returns a guard that attributes log lines to this node until it is dropped.
     pub(crate) fn log_scope(&self) -> LogScope {
         LogScope::enter(&self.log)
     }
 
-    /// Stops or resumes all tasks.
+    /// Suspends or resumes all tasks.
     pub(crate) fn set_frozen(&self, frozen: bool) {
         if frozen && !self.frozen.get() {
             self.freeze_count.set(self.freeze_count.get() + 1);
@@ -78,12 +79,11 @@ impl TaskScope {
         }
     }
 
-    /// Whether the node is frozen.
     pub(crate) fn is_frozen(&self) -> bool {
         self.frozen.get()
     }
 
-    /// Ends every task and returns when all of them, and what they owned, are gone.
+    /// Aborts every task, and waits until all of them have been dropped.
     pub(crate) async fn end(&self) {
         loop {
             let ended = self.task_ended.notified();
@@ -98,7 +98,7 @@ impl TaskScope {
     }
 }
 
-/// A task of a node.
+/// Wraps a node's task, so that it is not polled during a freeze and runs in the node's log scope.
 struct ScopedTask {
     scope: Rc<TaskScope>,
     id: u64,

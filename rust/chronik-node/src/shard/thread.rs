@@ -1,4 +1,4 @@
-//! The thread of a shard: its runtime, its beginning, its end.
+//! Starts and stops the thread and the async runtime of a shard.
 
 use std::io;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use super::{Shard, ShardConfig};
 use crate::limits;
 
-/// A running shard, as the thread that started it sees it.
+/// A handle to a shard's thread, held by the thread that started it.
 pub(crate) struct ShardThread {
     stop: Option<oneshot::Sender<()>>,
     exited: Receiver<()>,
@@ -20,7 +20,8 @@ pub(crate) struct ShardThread {
 }
 
 impl ShardThread {
-    /// Starts shard `index` of the process part called `name`.
+    /// Starts shard `index` on a thread named `chronik-{name}-{index}`, and waits until its runtime has been
+    /// built.
     pub(crate) fn start(index: usize, name: &str, config: ShardConfig) -> io::Result<ShardThread> {
         let (stop, stopped) = oneshot::channel();
         let (startup_sender, startup_result) = sync_channel(1);
@@ -33,24 +34,25 @@ impl ShardThread {
         Ok(ShardThread { stop: Some(stop), exited, thread: Some(thread) })
     }
 
-    /// Ends every node of the shard and the shard itself. False if that took longer than `limit`; the thread is then
-    /// left to itself.
+    /// Stops all nodes of the shard and the shard itself. If that takes longer than `limit`, detaches the
+    /// thread and returns false.
     pub(crate) fn stop(&mut self, limit: Duration) -> bool {
         self.begin_stop();
         let Some(thread) = self.thread.take() else { return true };
-        // An error means that the sender is gone, and so the thread about to be.
+        // A disconnect means that the sender has been dropped, so the thread is about to exit and can be
+        // joined.
         if let Err(std::sync::mpsc::RecvTimeoutError::Timeout) = self.exited.recv_timeout(limit) {
             return false;
         }
-        // A panic of the shard has been reported by the panic hook.
+        // The panic hook has already reported any panic of the shard.
         let _ = thread.join();
         true
     }
 
-    /// Tells the shard to end, without waiting.
+    /// Signals the shard to stop, without waiting for it.
     pub(crate) fn begin_stop(&mut self) {
         if let Some(stop) = self.stop.take() {
-            // A shard that has ended already cannot be told.
+            // The send fails only if the shard has already stopped.
             let _ = stop.send(());
         }
     }
@@ -70,7 +72,7 @@ fn run(
         .build_local(LocalOptions::default());
     match runtime {
         Err(error) => {
-            // The starter waits for exactly this.
+            // `ShardThread::start` is waiting for this result.
             let _ = startup_sender.send(Err(error));
         }
         Ok(runtime) => {
@@ -79,20 +81,24 @@ fn run(
         }
     }
     port.close();
-    // Nobody listens when the owner gave up waiting.
+    // The receiver may be gone if the owner has stopped waiting.
     let _ = exit_sender.send(());
 }
 
-/// The turn is a task like any other and not the runtime's main future: so it queues behind the connections that were
-/// ready before it, and waking it from this thread costs no system call.
+/// Runs the shard until it is stopped.
+///
+/// The event loop is spawned as an ordinary task instead of being the runtime's main future. It is therefore
+/// scheduled after the connections that became ready before it, and waking it from this thread needs no
+/// system call.
 fn serve(runtime: &LocalRuntime, index: usize, config: ShardConfig, stopped: oneshot::Receiver<()>) {
     runtime.block_on(async {
         let shard = Shard::new(index, config);
         let mut event_loop = tokio::task::spawn_local(std::rc::Rc::clone(&shard).run());
         tokio::select! {
-            // A dropped sender means the same as a sent one: the owner is gone.
+            // A dropped sender also means stop, because the owner is gone.
             _ = stopped => {}
-            // A shard without its turn serves nobody: it ends, so that callers are told instead of left waiting.
+            // A shard cannot work without its event loop. Stop it, so that callers get an error instead of
+            // waiting indefinitely.
             ended = &mut event_loop => tracing::error!(
                 shard = index,
                 ?ended,

@@ -1,9 +1,12 @@
-//! The turn: the one task that drives every host of a shard.
+//! The shard's event loop: the single task that drives every host on the shard. One iteration is a turn.
 //!
-//! It runs behind everything that was ready to run before it: connections have been read and requests appended, then
-//! one pass takes a `ready()` of every dirty group, carries its messages, and goes round until nothing moves. In one
-//! process an append is so replicated, committed and applied at the leader in one poll of this task. Then the answers
-//! are written, and the followers hear of the commit.
+//! The task is scheduled after everything that was ready before it, so connections have already been read and
+//! their records appended. A turn then takes the Raft `ready()` of every dirty group, delivers the resulting
+//! messages, and repeats until no group makes progress.
+//!
+//! In an embedded cluster, an append is thus replicated, committed and applied on the leader within one poll
+//! of this task. The turn then yields so that the responses are written, and the followers process the new
+//! commit index afterwards.
 
 use std::pin::{Pin, pin};
 use std::rc::Rc;
@@ -18,19 +21,20 @@ use super::port::ShardEvent;
 use crate::limits;
 use crate::peers::SendMode;
 
-/// Far enough not to matter, near enough not to overflow.
+/// The sleep duration when no timer is due. It is long enough to cost nothing, and short enough not to
+/// overflow an `Instant`.
 const NEVER: Duration = Duration::from_secs(86_400);
 
-/// When the shard's timers are due next, in monotonic milliseconds.
+/// The next deadlines of the shard's timers, in monotonic milliseconds.
 struct NextTimers {
-    /// `None` while every group sleeps.
+    /// `None` while no group needs ticks, for example because all of them are hibernating.
     tick_ms: Option<u64>,
     peer_heartbeat_ms: u64,
     retention_ms: u64,
 }
 
 impl Shard {
-    /// Drives the shard for as long as it exists.
+    /// Runs the event loop until the task is aborted.
     pub(super) async fn run(self: Rc<Self>) {
         let now_ms = self.config.clock.now_ms();
         let mut timers = NextTimers {
@@ -49,15 +53,15 @@ impl Shard {
             self.handle_events();
             self.run_timers(&mut timers, now_ms);
             if !self.turn(now_ms) {
-                // Connections must not starve behind a busy shard.
+                // Work remains. Yield first, so that a busy shard does not starve its connections.
                 self.port.wake();
                 tokio::task::yield_now().await;
             }
             self.check_waiters();
             self.set_timer(&mut timers, timer.as_mut());
             if timer.deadline() <= Instant::now() {
-                // The turn took as long as the time to the next timer. Without this the timer would be there at once,
-                // and turn follow turn with nobody else served.
+                // The next timer became due during the turn. Without a yield, the loop would run turn after
+                // turn and starve the other tasks.
                 tokio::task::yield_now().await;
             }
         }
@@ -95,8 +99,8 @@ impl Shard {
         }
     }
 
-    /// Ticks, heartbeats, retention, compaction and delayed messages whose time has come. After a pause each comes
-    /// once, not as often as it was missed.
+    /// Runs the ticks, heartbeats, compaction and retention checks that are due, and transmits the delayed
+    /// messages that are due. After a stall, each timer fires once instead of once per missed interval.
     fn run_timers(&self, timers: &mut NextTimers, now_ms: u64) {
         let hosted_nodes = self.hosted_nodes.borrow();
         let running = || hosted_nodes.iter().filter(|hosted| !hosted.scope.is_frozen());
@@ -122,7 +126,8 @@ impl Shard {
         }
         drop(hosted_nodes);
         loop {
-            // Not in the loop's head: what arrives may send again, onto the same table.
+            // This is not a `while let`, so that the borrow ends here: handling the message may add to the
+            // same queue.
             let arrived = self.delayed.borrow_mut().pop(now_ms);
             let Some(delayed_message) = arrived else { break };
             self.transmit(
@@ -134,9 +139,11 @@ impl Shard {
         }
     }
 
-    /// Passes over all nodes until nothing moves. False if something is left to do: once a node has applied something,
-    /// answers are ready, and whoever has work then waits until they are written. That one comes first in the next
-    /// turn: a node that was always passed over would fall behind.
+    /// Runs passes over all nodes until none makes progress. Returns false if work remains.
+    ///
+    /// Once a node has applied entries, responses are ready, so the turn ends early to let them be written.
+    /// The node whose work was deferred runs first in the next turn, because a node that was always skipped
+    /// would fall behind.
     fn turn(&self, now_ms: u64) -> bool {
         let hosted_nodes = self.hosted_nodes.borrow();
         let first = self.next_node.take().min(hosted_nodes.len());
@@ -144,7 +151,8 @@ impl Shard {
         let running = || {
             order().map(|index| (index, &hosted_nodes[index])).filter(|(_, hosted)| !hosted.scope.is_frozen())
         };
-        // A thawed node takes a little of its backlog per turn, so that its clients get in between.
+        // A thawed node drains only part of its backlog per turn, so that client requests are interleaved
+        // with it.
         let mut backlogged = false;
         running().for_each(|(_, hosted)| backlogged |= hosted.drain_backlog_round());
         let mut has_responses = false;
@@ -166,7 +174,7 @@ impl Shard {
         false
     }
 
-    /// One node's part of a pass. True if it did anything.
+    /// Runs one node's host and sends its outgoing messages. Returns true if the node did any work.
     fn run_node_pass(&self, hosted: &HostedNode, now_ms: u64) -> bool {
         let mut made_progress = false;
         if let Some(output) = hosted.turn(now_ms) {
@@ -193,7 +201,7 @@ impl Shard {
                 continue;
             }
             if (waiter.is_satisfied)(self) {
-                // The waiter may have gone between the check and now.
+                // The waiter may have timed out since the check above.
                 let _ = waiter.done.send(());
             } else {
                 self.waiters.borrow_mut().push(waiter);
@@ -217,7 +225,7 @@ impl Shard {
                 (a, b) => a.or(b),
             }
         };
-        // Whoever listens for peers may get some.
+        // A single node with a peer listener also needs heartbeats, because other nodes may join it.
         let may_have_peers =
             |hosted: &Rc<HostedNode>| hosted.state.config.voters.len() > 1 || hosted.peers.borrow().is_some();
         if hosted_nodes.len() > 1 || hosted_nodes.iter().any(may_have_peers) {
@@ -239,7 +247,8 @@ impl Shard {
     }
 }
 
-/// When a timer is due after this time: in step if possible, one interval from now after a pause.
+/// Returns a timer's next deadline: one interval after the previous deadline, or one interval from now if
+/// that has already passed.
 fn next_due(due_ms: u64, interval_ms: u64, now_ms: u64) -> u64 {
     let on_schedule = due_ms + interval_ms;
     if on_schedule > now_ms { on_schedule } else { now_ms + interval_ms }

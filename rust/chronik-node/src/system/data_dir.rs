@@ -14,13 +14,14 @@ use super::fork::DirectoryClaim;
 use super::permissions::{create_private_directory, create_private_file};
 use crate::error::NodeError;
 
-/// When an acknowledged record is safe.
+/// Whether a record is synced to disk before it is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Durability {
-    /// Synced on a quorum before the acknowledgement. In memory the sync is instant, the order the same.
+    /// A quorum has synced the record before the acknowledgement. An in-memory disk syncs instantly, but in
+    /// the same order.
     #[default]
     Fsync,
-    /// Written on a quorum, left to the operating system to sync.
+    /// A quorum has written the record, and the operating system syncs it later.
     Os,
 }
 
@@ -33,7 +34,8 @@ impl fmt::Display for Durability {
     }
 }
 
-/// Keeps other nodes from a data directory, and children made by `fork` from keeping it.
+/// An exclusive lock on a data directory. It also registers the directory in `fork`, so that a forked child
+/// does not keep it locked.
 #[derive(Debug)]
 pub(crate) struct DataDirLock {
     file: File,
@@ -41,7 +43,8 @@ pub(crate) struct DataDirLock {
 }
 
 impl Drop for DataDirLock {
-    /// Closing the file would leave the lock to a child made by `fork` a moment ago, until it has closed its copy.
+    /// Unlocks explicitly. Merely closing the file would leave the lock held by a recently forked child until
+    /// that child has closed its copy of the descriptor.
     fn drop(&mut self) {
         let _ = rustix::fs::flock(&self.file, FlockOperation::Unlock);
     }
@@ -54,7 +57,8 @@ pub(crate) fn open_data_dir(directory: &Path) -> Result<(Arc<dyn Disk>, DataDirL
     let failed_at = |action: &'static str, path: &Path, source: io::Error| {
         failed(DiskError::from_io(action, path, source).to_string())
     };
-    // Before anything is written. Other errors of the identity are reported when the node opens it.
+    // Check the cluster level before anything is written. Other errors in the node's identity file are
+    // reported when the node opens it.
     if let Err(error @ LogError::UnsupportedLevel { .. }) = read_levels(&ReadOnlyDisk::new(directory)) {
         return Err(failed(error.to_string()));
     }

@@ -1,15 +1,17 @@
-//! How many files and connections this process may have open at once.
+//! Raises the limit on the file descriptors that this process may have open.
 
-/// What `select` can handle. A process with other people's code in it is not taken above: Python's `select.select`
-/// fails for a larger descriptor, and would get one only when 1,024 are open.
+/// The number of descriptors that `select` supports (`FD_SETSIZE`). An embedded cluster does not raise the
+/// limit above this, because it shares the process with other code, and Python's `select.select` fails for
+/// higher descriptor numbers.
 pub(crate) const SELECT_DESCRIPTORS_MAX: u64 = 1_024;
 
-/// What macOS lets a process ask for although it names no limit (`OPEN_MAX`).
+/// The highest limit that macOS grants, even when it reports the hard limit as unlimited (`OPEN_MAX`).
 #[cfg(unix)]
 const MACOS_OPEN_MAX: u64 = 10_240;
 
-/// Raises the limit to `requested`, or as far as the system allows without privileges, and returns what holds then. macOS
-/// begins with 256, most of Linux with 1,024, for the sake of programs that use `select`.
+/// Raises the soft limit to `requested`, or as far as the system allows without privileges, and returns the
+/// resulting limit. The default is 256 on macOS and 1,024 on most Linux systems, to protect programs that use
+/// `select`.
 #[cfg(unix)]
 pub(crate) fn raise_limit(requested: u64) -> u64 {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -26,7 +28,7 @@ pub(crate) fn raise_limit(requested: u64) -> u64 {
     current
 }
 
-/// There is no such limit.
+/// Returns `u64::MAX`, because other systems have no such limit.
 #[cfg(not(unix))]
 pub(crate) fn raise_limit(_requested: u64) -> u64 {
     u64::MAX

@@ -1,11 +1,13 @@
-//! What the child of a `fork` must let go of.
+//! Tracks the ports and directories whose descriptors the child of a `fork` must close.
 //!
-//! A child gets a copy of every descriptor and of no thread. Its copies would keep the ports of a cluster taken, and
-//! the folders locked, for as long as it lives. So ports and folders are claimed here, and the child asks which of its
-//! descriptors belong to a claim. Closing them is up to the caller. Only processes that run Python fork.
+//! A child inherits every descriptor, but none of the other threads. Its copies of the descriptors would keep
+//! a cluster's ports bound and its data directories locked for as long as the child lives. Nodes therefore
+//! register a **claim** for each port and directory, and the child checks which of its descriptors belong to
+//! a claim. The caller closes them. Only processes that run Python fork.
 //!
-//! Process-wide locks that the child uses are `std::sync::Mutex`, unlike all other blocking locks. Unlocking a contended
-//! `parking_lot` mutex can hand it to a waiting thread, and the parent's threads do not exist in the child.
+//! Process-wide locks that the child uses are `std::sync::Mutex`, unlike all other blocking locks. Unlocking
+//! a contended `parking_lot` mutex can hand it to a waiting thread, and the parent's threads do not exist in
+//! the child.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,7 +20,8 @@ use crate::telemetry::logs::{self, FeedGuard};
 static CLAIMS: Mutex<Claims> =
     Mutex::new(Claims { addresses: BTreeMap::new(), directories: BTreeMap::new() });
 
-/// Addresses and folders, each with the number of its claims: a node that restarts binds its port anew.
+/// The claimed addresses and directories. Each has a reference count, because a restarting node binds its
+/// port again and the claims can overlap.
 #[derive(Debug, Default)]
 pub struct Claims {
     addresses: BTreeMap<SocketAddr, usize>,
@@ -26,7 +29,8 @@ pub struct Claims {
 }
 
 impl Claims {
-    /// Whether a TCP socket with this local address is a node's: one that listens, or a connection it has accepted.
+    /// Whether a TCP socket with this local address belongs to a node, as a listener or as an accepted
+    /// connection.
     pub fn has_socket(&self, local: SocketAddr) -> bool {
         let covers_address = |claimed: &SocketAddr| {
             claimed.port() == local.port() && (claimed.ip().is_unspecified() || claimed.ip() == local.ip())
@@ -34,23 +38,24 @@ impl Claims {
         self.addresses.keys().any(covers_address)
     }
 
-    /// Whether a file is a node's.
+    /// Whether a file is inside a claimed directory.
     pub fn has_file(&self, path: &Path) -> bool {
         self.directories.keys().any(|directory| path.starts_with(directory))
     }
 
-    /// Whether there is nothing to let go of.
+    /// Whether nothing is claimed.
     pub fn is_empty(&self) -> bool {
         self.addresses.is_empty() && self.directories.is_empty()
     }
 }
 
-/// An address that is ours until this is dropped.
+/// Claims an address until it is dropped.
 #[derive(Debug)]
 pub(crate) struct PortClaim(SocketAddr);
 
 impl PortClaim {
-    /// Claims the address that `bind` binds what it returns to; no fork comes in between.
+    /// Calls `bind` and claims the address that it returns. The claims stay locked during the call, so no
+    /// fork can happen between the two steps.
     pub(crate) fn bind<T>(bind: impl FnOnce() -> io::Result<(T, SocketAddr)>) -> io::Result<(T, PortClaim)> {
         let mut claims = lock_claims();
         let (bound, address) = bind()?;
@@ -58,7 +63,7 @@ impl PortClaim {
         Ok((bound, PortClaim(address)))
     }
 
-    /// What was bound.
+    /// Returns the bound address.
     pub(crate) fn address(&self) -> SocketAddr {
         self.0
     }
@@ -70,14 +75,14 @@ impl Drop for PortClaim {
     }
 }
 
-/// A folder whose files are ours until this is dropped.
+/// Claims a directory and all files in it until it is dropped.
 #[derive(Debug)]
 pub(crate) struct DirectoryClaim(PathBuf);
 
 impl DirectoryClaim {
-    /// Claims an existing folder, before anything in it is opened.
+    /// Claims an existing directory. Call this before opening any file in it.
     pub(crate) fn new(directory: &Path) -> io::Result<DirectoryClaim> {
-        // As the system names it: that is how a descriptor is asked for its file.
+        // The system reports canonical paths when the child looks up the file of a descriptor.
         let directory = directory.canonicalize()?;
         *lock_claims().directories.entry(directory.clone()).or_default() += 1;
         Ok(DirectoryClaim(directory))
@@ -103,21 +108,23 @@ fn lock_claims() -> MutexGuard<'static, Claims> {
     CLAIMS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// While it lives no port is bound, no folder opened and no log line handed out. The thread that forks holds it over
-/// the fork: a lock that another thread held would stay locked in the child for ever.
+/// Blocks other threads from claiming ports or directories and from sending lines to the log feed. The
+/// forking thread holds it across the fork, because a lock that another thread held would stay locked in the
+/// child permanently.
 pub struct ForkGuard {
     _claims: MutexGuard<'static, Claims>,
     _feed: FeedGuard,
 }
 
-/// To be called right before a fork.
+/// Acquires the locks that the child needs. Call this immediately before a fork.
 pub fn lock_for_fork() -> ForkGuard {
     ForkGuard { _claims: lock_claims(), _feed: logs::lock_feed() }
 }
 
-/// For the child: what its parent had claimed. From then on nothing is claimed, and log lines go nowhere.
+/// Returns the parent's claims, for use in the child. Afterwards the child has no claims and no log feed.
 pub fn take_claims() -> Claims {
-    // Not dropped: the queue has locks of its own, which another thread may have held.
+    // Leak the sender instead of dropping it: the channel has internal locks, which another thread may have
+    // held during the fork.
     std::mem::forget(logs::lock_feed().take());
     std::mem::take(&mut *lock_claims())
 }

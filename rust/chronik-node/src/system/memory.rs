@@ -1,21 +1,21 @@
-//! How much memory a node may use for what it can do without: a share of what its machine or container has.
+//! Sizes a node's request buffers and log caches as a share of the memory of its machine or container.
 
 use std::path::{Path, PathBuf};
 use std::{fs, iter};
 
 use crate::limits;
 
-/// Bytes for each of the uses that a node bounds.
+/// The memory limits of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MemoryBudget {
-    /// Requests received and not yet answered. Beyond it no client socket is read.
+    /// The limit for requests that await a response. At this limit, no client socket is read.
     pub(crate) request_bytes: usize,
-    /// Recent entries of logs. Beyond it they are read from the disk.
+    /// The limit for cached recent log entries. Entries that do not fit are read from disk.
     pub(crate) tail_bytes: usize,
 }
 
 impl MemoryBudget {
-    /// The shares of a node that may use `limit_bytes`.
+    /// Returns the budget of a node that may use `limit_bytes` in total.
     fn from_limit(limit_bytes: u64) -> MemoryBudget {
         let limit_bytes = usize::try_from(limit_bytes).unwrap_or(usize::MAX);
         MemoryBudget {
@@ -25,14 +25,15 @@ impl MemoryBudget {
         }
     }
 
-    /// The shares of each node of this process, where there are so many.
+    /// Returns the budget of each node, if `nodes` nodes share this process's memory equally.
     pub(crate) fn per_node(nodes: usize) -> MemoryBudget {
         let process_bytes = read_memory_limit(Path::new("/")).unwrap_or(limits::MEMORY_BYTES_ASSUMED);
         MemoryBudget::from_limit(process_bytes / nodes.max(1) as u64)
     }
 }
 
-/// What the machine has, or less if a control group of this process allows less. `None` where the system does not say.
+/// Returns the machine's memory in bytes, or the lowest cgroup limit of this process if that is smaller.
+/// Returns `None` if the system reports neither. `root` is the root of the file system, which tests replace.
 fn read_memory_limit(root: &Path) -> Option<u64> {
     let physical_bytes = fs::read_to_string(root.join("proc/meminfo")).ok().and_then(|text| {
         let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
@@ -40,14 +41,15 @@ fn read_memory_limit(root: &Path) -> Option<u64> {
     });
     let groups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     let cgroup_limits = groups.lines().flat_map(|line| cgroup_limit_files(root, line)).filter_map(|file| {
-        // "max" where there is no limit; version 1 has a number beyond every machine.
+        // Without a limit, cgroup v2 has "max", which does not parse, and v1 has a number larger than any
+        // machine's memory.
         fs::read_to_string(file).ok()?.trim().parse::<u64>().ok()
     });
     cgroup_limits.chain(physical_bytes).min()
 }
 
-/// The files that limit the members of a control group, as one line of `/proc/self/cgroup` names it: its own and those
-/// of every group around it. In a container the path may be the one outside, of which only the root is there.
+/// Returns the memory limit files of the cgroup in one line of `/proc/self/cgroup`, and of all its ancestors.
+/// In a container, the line may give the host's path, of which only the root exists.
 fn cgroup_limit_files(root: &Path, line: &str) -> Vec<PathBuf> {
     let mut fields = line.splitn(3, ':').skip(1);
     let (Some(controllers), Some(group)) = (fields.next(), fields.next()) else { return Vec::new() };

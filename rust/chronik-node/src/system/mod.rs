@@ -1,5 +1,5 @@
-//! What a node takes from the operating system: time, randomness, memory and descriptor limits, its data
-//! directory, and `fork` handling.
+//! Access to the operating system: time, randomness, memory and descriptor limits, the data directory and its
+//! permissions, and `fork` handling.
 
 pub(crate) mod clock;
 pub(crate) mod data_dir;

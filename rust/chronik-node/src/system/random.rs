@@ -3,17 +3,18 @@
 use chronik_broker::security::SecretRandom;
 use ring::rand::{Random, SystemRandom};
 
-/// A value for a nonce, a salt or a token ID.
+/// Returns 16 random bytes for a nonce, a salt or a token ID.
 pub(crate) fn secret_random() -> SecretRandom {
     system_random::<16>().into()
 }
 
-/// A number for an ID or a seed.
+/// Returns a random number for an ID or a seed.
 pub(crate) fn os_random_u64() -> u64 {
     u64::from_ne_bytes(system_random().expose())
 }
 
-/// There is no safe fallback if the generator fails. The standard library's hash maps panic in that case too.
+/// Panics if the generator fails, because there is no safe fallback. The standard library's hash maps panic
+/// in that case too.
 fn system_random<const N: usize>() -> Random<[u8; N]> {
     ring::rand::generate(&SystemRandom::new()).expect("the operating system's random number generator failed")
 }

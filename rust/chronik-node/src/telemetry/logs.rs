@@ -1,8 +1,9 @@
-//! Log lines by node: captured into a bounded ring per node, and fed to whoever subscribed.
+//! Captures `tracing` events into a bounded ring buffer per node, and copies them to an optional process-wide
+//! queue, the **feed**.
 //!
-//! A thread knows whose work it does at the moment (`LogScope`), which costs two thread-local writes per poll instead
-//! of a span. The layer is installed once per process, at the first start of a cluster; a subscriber that is already
-//! there stays, and then nothing is captured.
+//! A `LogScope` marks the node for which a thread is currently working. This costs two thread-local writes
+//! per poll, which is cheaper than a span. The capturing layer is installed once per process, when the first
+//! cluster starts. If the process already has a subscriber, that subscriber stays and nothing is captured.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -24,17 +25,16 @@ use crate::limits;
 /// One captured log line.
 #[derive(Debug, Clone)]
 pub struct LogLine {
-    /// Milliseconds since the Unix epoch, real time.
+    /// The real time, not the broker time, in milliseconds since the Unix epoch.
     pub at_ms: i64,
-    /// Name of the cluster; empty for a line that belongs to none.
+    /// The name of the cluster; empty for a line that belongs to no cluster.
     pub cluster: Arc<str>,
     /// The node, if the line belongs to one.
     pub node: Option<NodeId>,
-    /// Severity.
     pub level: Level,
-    /// The module or named target it comes from.
+    /// The `tracing` target, which is usually the module path.
     pub target: &'static str,
-    /// The text, fields included.
+    /// The message, followed by the event's fields.
     pub message: String,
 }
 
@@ -44,7 +44,7 @@ impl fmt::Display for LogLine {
     }
 }
 
-/// The lines of one node, or of a cluster's own work.
+/// The most recent log lines of one node, or of the cluster itself if `node` is `None`.
 #[derive(Debug)]
 pub(crate) struct NodeLog {
     cluster: Arc<str>,
@@ -53,12 +53,11 @@ pub(crate) struct NodeLog {
 }
 
 impl NodeLog {
-    /// An empty log.
     pub(crate) fn new(cluster: &str, node: Option<NodeId>) -> Arc<NodeLog> {
         Arc::new(NodeLog { cluster: Arc::from(cluster), node, lines: Mutex::new(VecDeque::new()) })
     }
 
-    /// The lines kept, oldest first.
+    /// Returns the retained lines, oldest first.
     pub(crate) fn lines(&self) -> Vec<LogLine> {
         self.lines.lock().iter().cloned().collect()
     }
@@ -76,13 +75,13 @@ thread_local! {
     static CURRENT_LOG: RefCell<Option<Arc<NodeLog>>> = const { RefCell::new(None) };
 }
 
-/// While it lives, lines of this thread belong to a node.
+/// A guard that attributes this thread's log lines to a [`NodeLog`]. Dropping it restores the previous scope.
 pub(crate) struct LogScope {
     previous: Option<Arc<NodeLog>>,
 }
 
 impl LogScope {
-    /// From here on lines of this thread are `log`'s.
+    /// Attributes this thread's log lines to `log` until the guard is dropped.
     pub(crate) fn enter(log: &Arc<NodeLog>) -> LogScope {
         let previous = CURRENT_LOG.with(|current| current.borrow_mut().replace(Arc::clone(log)));
         LogScope { previous }
@@ -92,50 +91,50 @@ impl LogScope {
 impl Drop for LogScope {
     fn drop(&mut self) {
         let previous = self.previous.take();
-        // During thread exit the slot may be gone already; then there is nothing to restore.
+        // During thread exit the thread-local may already be destroyed, and then there is nothing to restore.
         let _ = CURRENT_LOG.try_with(|current| *current.borrow_mut() = previous);
     }
 }
 
 type Feed = Option<SyncSender<LogLine>>;
 
-/// The standard library's lock: a child made by `fork` can release it (`fork`).
+/// This is a `std::sync::Mutex`, so that the child of a `fork` can unlock it (see `system::fork`).
 static FEED: std::sync::Mutex<Feed> = std::sync::Mutex::new(None);
 static FEED_DROPPED: AtomicU64 = AtomicU64::new(0);
 
-/// Every line from now on also goes to the returned queue, of `limits::LOG_FEED_LINES_MAX` lines; what does not fit is
-/// dropped and counted. A later call replaces the earlier queue.
+/// Returns a queue that receives a copy of every later log line. It holds `limits::LOG_FEED_LINES_MAX` lines;
+/// further lines are dropped and counted. A later call replaces the earlier queue.
 pub fn subscribe_logs() -> Receiver<LogLine> {
     let (sender, receiver) = sync_channel(limits::LOG_FEED_LINES_MAX);
     *lock_feed() = Some(sender);
     receiver
 }
 
-/// Ends the feed: the receiver of `subscribe_logs` sees its end once it has taken what is queued.
+/// Closes the feed. The receiver from `subscribe_logs` is disconnected after it has taken the queued lines.
 pub fn unsubscribe_logs() {
     *lock_feed() = None;
 }
 
 pub(crate) type FeedGuard = MutexGuard<'static, Feed>;
 
-/// Keeps every other thread from the feed, for one over a fork.
+/// Locks the feed against all other threads, for example across a fork.
 pub(crate) fn lock_feed() -> FeedGuard {
     FEED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Lines that found the feed full.
+/// Returns the number of lines that were dropped because the feed was full.
 pub fn log_lines_dropped() -> u64 {
     FEED_DROPPED.load(Ordering::Relaxed)
 }
 
-/// The layer that captures lines; for programs that compose a subscriber of their own.
+/// The `tracing` layer that captures log lines. It is public for binaries that build their own subscriber.
 #[derive(Debug)]
 pub struct NodeLogLayer {
     level: LevelFilter,
 }
 
 impl NodeLogLayer {
-    /// Captures lines of `level` and above.
+    /// Creates a layer that captures lines of `level` and more severe levels.
     pub fn new(level: LevelFilter) -> NodeLogLayer {
         NodeLogLayer { level }
     }
@@ -174,17 +173,18 @@ impl<S: Subscriber> Layer<S> for NodeLogLayer {
     }
 }
 
-/// Installs the capture as the process's subscriber, once. A subscriber that is already there stays.
+/// Installs the capturing layer as the global subscriber, once per process. An existing subscriber is not
+/// replaced.
 pub(crate) fn install_capture() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
         let subscriber = tracing_subscriber::registry().with(NodeLogLayer::new(LevelFilter::INFO));
-        // Somebody else's subscriber takes the lines then; node logs stay empty, which their documentation says.
+        // This fails if the process has its own subscriber. The node logs then stay empty, as documented.
         let _ = tracing::subscriber::set_global_default(subscriber);
     });
 }
 
-/// The message first, then ` name=value` for every field.
+/// Formats an event as its message, followed by ` name=value` for every field.
 #[derive(Default)]
 struct LineText {
     message: String,

@@ -1,4 +1,4 @@
-//! Says in the log how far long work is: one line for each kind, for as long as it lasts.
+//! Logs the progress of background tasks periodically, with one line for each kind of task that is running.
 
 use std::rc::Rc;
 
@@ -6,8 +6,8 @@ use chronik_broker::{BackgroundTaskKind, Broker};
 
 use crate::limits;
 
-/// Tells of moves, catching up and compactions. Of logs that are being opened the server tells, whose shards are busy
-/// with them.
+/// Logs the progress of reassignments, catch-up and compaction, and never returns. The opening of logs at
+/// startup is reported by the server instead, because the shards are busy at that time.
 pub(crate) async fn log_progress_periodically(broker: Rc<Broker>) {
     let mut kinds = [
         (BackgroundTaskKind::Moving, "moving replicas", false),

@@ -1,4 +1,4 @@
-//! What the I/O layer counts, and how the counters of all crates are read together.
+//! The counters of the I/O layer, and the merging of all crates' counters into one map.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use chronik_broker::{BrokerCounters, Histogram};
 use chronik_replica::ReplicaCounters;
 
-/// A number that only goes up, or a level that goes both ways.
+/// An atomic counter or gauge.
 #[derive(Debug, Default)]
 pub(crate) struct Counter(AtomicU64);
 
@@ -27,11 +27,11 @@ impl Counter {
 
 macro_rules! io_counters {
     ($($(#[$meta:meta])* $name:ident,)*) => {
-        /// What one node's I/O layer counts.
+        /// The counters of one node's I/O layer. The field names are the keys of `stats()`.
         #[derive(Debug, Default)]
         pub(crate) struct IoCounters {
             $($(#[$meta])* pub(crate) $name: Counter,)*
-            /// How long the jobs of the disk thread take.
+            /// The durations of the disk thread's sync jobs.
             pub(crate) sync_timings: Histogram,
         }
 
@@ -48,13 +48,13 @@ io_counters! {
     bytes_in,
     /// Bytes sent to clients.
     bytes_out,
-    /// Client connections open now.
+    /// Client connections that are currently open.
     connections_open,
     /// Client connections accepted.
     connections_accepted,
-    /// Client connections refused over a limit.
+    /// Client connections rejected, for example because of a connection limit.
     connections_refused,
-    /// Frames refused: absurd lengths and foreign protocols.
+    /// Frames rejected because of an invalid length or a protocol other than Kafka's.
     frames_refused,
     /// Messages sent to other nodes.
     peer_messages_sent,
@@ -62,33 +62,31 @@ io_counters! {
     peer_messages_received,
     /// Messages to other nodes lost to a fault, a full queue or a lost connection.
     peer_messages_dropped,
-    /// Bytes sent to other nodes; nothing in process.
+    /// Bytes sent to other nodes; zero with the in-process transport.
     peer_bytes_out,
-    /// Bytes received from other nodes; nothing in process.
+    /// Bytes received from other nodes; zero with the in-process transport.
     peer_bytes_in,
     /// Peer connections established by this node.
     peer_connects,
-    /// Turns taken in which something had to be done.
+    /// Turns in which the node's host had pending work.
     turns,
-    /// Sync jobs done by the disk thread.
+    /// Sync jobs completed by the disk thread.
     disk_syncs,
     /// Times this node was started.
     starts,
 }
 
-/// All counters of one node. They outlive its restarts, so that a test may compare before and after.
+/// All counters of one node. They outlive the node's restarts, so that a test can compare values across a
+/// restart.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct NodeCounters {
-    /// The I/O layer's.
     pub(crate) io: Arc<IoCounters>,
-    /// The broker's.
     pub(crate) broker: Arc<BrokerCounters>,
-    /// The replicas'.
     pub(crate) replica: Arc<ReplicaCounters>,
 }
 
 impl NodeCounters {
-    /// Every counter by its name.
+    /// Returns the current value of every counter by name.
     pub(crate) fn snapshot(&self) -> BTreeMap<String, u64> {
         let mut all = self.replica.to_map();
         self.broker.snapshot(&mut all);

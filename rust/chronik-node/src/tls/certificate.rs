@@ -21,12 +21,13 @@ const DAY_SECONDS: u64 = 24 * 60 * 60;
 pub(super) struct Certificate(TbsCertificate);
 
 impl Certificate {
-    /// Returns `None` if the encoding violates RFC 5280. rustls tolerates more, so callers leave the decision to it.
+    /// Returns `None` if the encoding violates RFC 5280. rustls is more tolerant, so callers then leave the
+    /// decision to rustls.
     pub(super) fn parse(der: &[u8]) -> Option<Certificate> {
         x509_cert::Certificate::from_der(der).ok().map(|parsed| Certificate(parsed.tbs_certificate))
     }
 
-    /// The subject, quoted and escaped for a message.
+    /// Returns the subject, quoted and escaped for use in a message.
     pub(super) fn subject(&self) -> String {
         format!("{:?}", self.0.subject.to_string())
     }
@@ -39,7 +40,7 @@ impl Certificate {
         self.0.validity
     }
 
-    /// Compares names only.
+    /// Whether this certificate's issuer name is the subject of `other`. The signature is not verified.
     pub(super) fn is_issued_by(&self, other: &Certificate) -> bool {
         self.0.issuer == other.0.subject
     }
@@ -52,18 +53,21 @@ impl Certificate {
         matches!(self.0.get::<BasicConstraints>(), Ok(Some((_, constraints))) if constraints.ca)
     }
 
-    /// Certificates before version 3 have no extensions, so they cannot carry the CA flag.
+    /// Whether this certificate may sign others. Certificates before version 3 have no extensions and so
+    /// cannot carry the CA flag; they are all allowed to.
     pub(super) fn may_issue(&self) -> bool {
         self.has_ca_flag() || self.0.version != Version::V3
     }
 
-    /// A certificate without the extended key usage extension serves any purpose (RFC 5280, section 4.2.1.12).
+    /// Whether the extended key usage permits `purpose`. A certificate without that extension permits any
+    /// purpose (RFC 5280, section 4.2.1.12).
     pub(super) fn allows(&self, purpose: ObjectIdentifier) -> bool {
         let usage = self.0.get::<ExtendedKeyUsage>();
         usage.is_ok_and(|usage| usage.is_none_or(|(_, purposes)| purposes.0.contains(&purpose)))
     }
 
-    /// rustls accepts only version 3 for servers and clients.
+    /// Checks that this is an X.509 version 3 certificate, the only version that rustls accepts for servers
+    /// and clients.
     pub(super) fn check_version(&self) -> Result<(), String> {
         if self.0.version == Version::V3 {
             return Ok(());
@@ -78,7 +82,7 @@ impl Certificate {
     }
 }
 
-/// The certificate of a store that expires first.
+/// The subject and expiry time of the certificate in a store that expires first.
 #[derive(Debug, Clone)]
 pub(super) struct Expiry {
     subject: String,
@@ -96,7 +100,8 @@ impl Expiry {
         self.not_after.to_unix_duration().as_secs()
     }
 
-    /// Returns a warning if the certificate has expired or expires soon. `now` counts from the Unix epoch.
+    /// Returns a warning if the certificate has expired or expires soon. `now` is the time since the Unix
+    /// epoch.
     pub(super) fn warning(&self, store: &str, now: Duration) -> Option<String> {
         let Expiry { subject, not_after } = self;
         let state = match not_after.to_unix_duration().checked_sub(now) {

@@ -1,4 +1,5 @@
-//! Verification of client certificates: chains by rustls, and self-signed certificates that are in the trust store.
+//! Verifies client certificates. rustls verifies certificate chains; in addition, a self-signed certificate
+//! is accepted if it is in the trust store.
 
 use std::io;
 use std::sync::Arc;
@@ -16,7 +17,8 @@ use super::certificate::{CLIENT_AUTH, Certificate};
 use super::provider;
 use super::trust::{RevocationLists, Trust};
 
-/// A rejection with its remedy. rustls would show it in debug format, so [`explain_handshake_error`] unwraps it.
+/// The reason for rejecting a certificate, with its remedy. rustls would print it in debug format, so
+/// [`explain_handshake_error`] unwraps it.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct CertificateRejection(String);
@@ -144,7 +146,7 @@ pub(crate) fn explain_handshake_error(error: &io::Error) -> String {
                it with SHA-256 or SHA-384 and an RSA, P-256, P-384 or Ed25519 key"
                 .to_owned()
         }
-        // A client also sends none if it cannot sign with an algorithm that the node offers.
+        // A client also sends no certificate if it cannot sign with any algorithm that the node offers.
         Some(Error::NoCertificatesPresented) => {
             "the client sent no certificate; it needs one from a trusted \
              CA, with an RSA, P-256, P-384 or Ed25519 key (P-521 and DSA are not supported)"

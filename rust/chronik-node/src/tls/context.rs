@@ -29,7 +29,7 @@ pub(crate) struct TlsContext {
     current: Mutex<ActiveConfig>,
 }
 
-/// A server configuration, and the parts from which it was built.
+/// A server configuration, and the loaded stores from which it was built.
 struct ActiveConfig {
     stores: LoadedStores,
     server: Arc<ServerConfig>,
@@ -46,7 +46,8 @@ impl TlsContext {
     /// Reads the stores, and logs a warning for a certificate that expires soon.
     pub(crate) fn read(mut settings: TlsSettings) -> Result<TlsContext, String> {
         if settings.client_auth == ClientAuth::None {
-            // A Kafka broker also has a trust store for its outgoing connections, which is not needed here.
+            // A Kafka configuration may also have a trust store for the broker's outgoing connections, which
+            // chronik does not need.
             settings.trust_stores.clear();
             settings.revocation_lists.clear();
         }
@@ -72,12 +73,12 @@ impl TlsContext {
         self.settings.client_auth
     }
 
-    /// The configuration for an incoming connection.
+    /// Returns the configuration for an inbound connection.
     pub(crate) fn server_config(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.refresh().server)
     }
 
-    /// The configuration for a connection to another node.
+    /// Returns the configuration for an outbound connection to another node.
     pub(crate) fn client_config(&self) -> Result<Arc<ClientConfig>, String> {
         let current = self.refresh();
         let LoadedStores { identity, trust, revoked } = &current.stores;
@@ -91,17 +92,19 @@ impl TlsContext {
             .map_err(|error| error.to_string())?
             .with_webpki_verifier(verifier)
             .with_client_cert_resolver(identity.resolver.clone());
-        // A resumed session would outlive the certificates that it began with.
+        // A resumed session skips certificate verification, so it would outlive expired or revoked
+        // certificates.
         client.resumption = Resumption::disabled();
         Ok(Arc::new(client))
     }
 
-    /// Presents the key and the chain of another store from now on.
+    /// Presents the key and the certificate chain in `store` to new connections.
     pub(crate) fn replace_identity(&self, store: &Store) -> Result<(), String> {
         Identity::read(store, &self.settings).map(|identity| self.identity.set(identity))
     }
 
-    /// For each store: the port's label, the kind of store, and the earliest expiry in seconds since the Unix epoch.
+    /// Returns, for each store, the port's label, the kind of store, and the earliest expiry in seconds since
+    /// the Unix epoch.
     pub(crate) fn expiries(&self) -> Vec<((String, &'static str), u64)> {
         let label = self.settings.role.label();
         let current = self.refresh();
@@ -112,13 +115,13 @@ impl TlsContext {
             .collect()
     }
 
-    /// One warning for each store with a certificate that has expired or expires soon.
+    /// Returns one warning for each store with a certificate that has expired or expires soon.
     pub(crate) fn expiry_warnings(&self) -> Vec<String> {
         self.refresh().stores.expiry_warnings(&self.settings.role)
     }
 
-    /// Reloads changed files. A new server configuration has an empty session cache, so a client cannot resume a
-    /// session after its certificate was revoked.
+    /// Reloads changed files and returns the active configuration. A rebuilt server configuration has an
+    /// empty session cache, so a client cannot resume a session after its certificate was revoked.
     fn refresh(&self) -> MutexGuard<'_, ActiveConfig> {
         let settings = &self.settings;
         let with_role = |text: String| settings.role.prefix_message(&text);

@@ -25,11 +25,11 @@ const LEGACY_IV_BYTES: usize = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DecryptError {
     WrongPassword,
-    /// The algorithm or its parameters are unknown, or cost too much.
+    /// The algorithm or its parameters are unknown, or the iteration count is too high.
     Unsupported,
 }
 
-/// A password, and the setting that gives it.
+/// An optional password, and the name of the setting that provides it.
 #[derive(Clone)]
 pub(crate) struct Password {
     pub(super) setting: &'static str,
@@ -45,7 +45,7 @@ impl Password {
         self.value.is_some()
     }
 
-    /// The error for `what` (a key or a store) if this password does not open it.
+    /// Returns the error message for `what` (a key or a store) if this password does not decrypt it.
     pub(super) fn error_message(&self, what: &str) -> String {
         if self.is_set() {
             format!("cannot decrypt the {what} with this password; check {}", self.setting)
@@ -54,12 +54,13 @@ impl Password {
         }
     }
 
-    /// A password that is not set is tried as the empty one, with which tools write unprotected stores.
+    /// Returns the password. An unset password is treated as empty, because tools write unprotected stores
+    /// with the empty password.
     fn text(&self) -> &str {
         self.value.as_ref().map_or("", Secret::reveal)
     }
 
-    /// The password as a null-terminated BMPString (RFC 7292, appendix B.1).
+    /// Returns the password as a null-terminated BMPString (RFC 7292, appendix B.1).
     pub(super) fn bmp_string(&self) -> Vec<u8> {
         self.text().encode_utf16().chain([0]).flat_map(u16::to_be_bytes).collect()
     }
@@ -69,7 +70,7 @@ impl Password {
         key: &EncryptedPrivateKeyInfo,
     ) -> Result<PrivateKeyDer<'static>, DecryptError> {
         let plain = self.decrypt(&key.encryption_algorithm, key.encrypted_data.as_bytes())?;
-        // One wrong password in 256 yields valid padding.
+        // One wrong password in 256 yields valid padding, so check that the result parses as a key.
         PrivateKeyInfo::try_from(plain.as_slice()).map_err(|_| DecryptError::WrongPassword)?;
         Ok(PrivateKeyDer::Pkcs8(plain.into()))
     }
@@ -123,7 +124,8 @@ impl Password {
     }
 }
 
-/// A corrupt iteration count must not block the thread that reloads a store for hours.
+/// Checks the iteration count of a key derivation. A corrupt count could otherwise block the thread that
+/// reloads a store for hours.
 pub(super) fn check_iterations(count: i64) -> Result<(), DecryptError> {
     if (1..=limits::KEY_DERIVATION_ITERATIONS_MAX).contains(&count) {
         Ok(())

@@ -22,7 +22,7 @@ const MISMATCH: &str =
 const UNSUPPORTED_KEY: &str = "the private key is corrupt or of an unsupported type; use an RSA key of 2048 to \
      4096 bits, an EC key on P-256 or P-384, or an Ed25519 key";
 
-/// A key with its chain, checked to belong together.
+/// A private key and its certificate chain, verified to match each other.
 pub(super) struct Identity {
     pub(super) resolver: Arc<SingleCertAndKey>,
     pub(super) expiry: Option<Expiry>,
@@ -91,7 +91,7 @@ fn with_public_key(key: &PrivateKeyDer<'_>, leaf: &Certificate) -> Option<Privat
         _ => return None,
     };
     let mut fields = Vec::<Any>::from_der(encoded).ok()?;
-    // The version and the private key remain.
+    // Keep only the version and the private key.
     fields.truncate(2);
     let tag = Tag::ContextSpecific { constructed: true, number: TagNumber::N1 };
     fields.push(Any::new(tag, public.subject_public_key.to_der().ok()?).ok()?);

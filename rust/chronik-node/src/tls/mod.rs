@@ -1,7 +1,10 @@
-//! TLS of listeners and between nodes: from key stores, trust stores and revocation lists to rustls configurations.
+//! Builds the rustls configurations of Kafka listeners and peer connections from key stores, trust stores and
+//! revocation lists.
 //!
-//! A `store` is PEM or PKCS #12. An `identity` is what a node presents, and `trust` is what it accepts. A `context`
-//! combines them and reloads each when its files change. No error message contains key material or a password.
+//! A `store` is in PEM or PKCS #12 format. An `identity` is the certificate that a node presents, and `trust`
+//! holds the certificates that it accepts. A `context` combines them and reloads each when its files change.
+//! No error message contains key material or a password.
+//!
 //! Tests: tests/server/test_key_stores.py.
 
 mod certificate;
@@ -27,7 +30,8 @@ pub(crate) use self::settings::{ClientAuth, PortRole, TlsSettings};
 pub(crate) use self::store::Store;
 pub use self::store::redacted_path;
 
-/// The cryptography that needs no compiler but C's on every platform that wheels are made for.
+/// Returns the `ring` crypto provider, which needs only a C compiler on every platform for which wheels are
+/// built.
 #[expect(
     deprecated,
     reason = "the ring provider lacks post-quantum key exchange, which no Kafka client offers"

@@ -1,4 +1,4 @@
-//! PEM text (RFC 7468), with or without line breaks: a value that is continued over several lines of a
+//! Parses PEM text (RFC 7468), with or without line breaks. A value that is continued over several lines of a
 //! `server.properties` file arrives as one line.
 
 use base64::Engine;

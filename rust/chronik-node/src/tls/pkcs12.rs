@@ -100,10 +100,11 @@ impl Pkcs12 {
         Ok((key, self.build_chain(find_attribute(bag, LOCAL_KEY_ID))))
     }
 
-    /// A store does not order its certificates, and may hold unrelated ones, so the chain follows the issuer names.
+    /// Returns the chain of the certificate with `key_id`. A store does not order its certificates and may
+    /// hold unrelated ones, so the chain follows the issuer names.
     fn build_chain(&self, key_id: Option<&Any>) -> Vec<CertificateDer<'static>> {
         let mut rest: Vec<&StoredCertificate> = self.certificates.iter().collect();
-        // Of two CAs with one name, the one that was stored with the key is preferred.
+        // If two CAs have the same name, prefer the one that was stored with the key over a trusted entry.
         rest.sort_by_key(|stored| stored.is_trusted_entry);
         let mut next = rest.iter().position(|stored| stored.key_id.as_ref() == key_id);
         let mut chain = Vec::new();
@@ -118,8 +119,9 @@ impl Pkcs12 {
         chain
     }
 
-    /// Returns the certificates that Java trusts: trusted entries and the certificate of a key, but not the CAs in that
-    /// key's chain. In a store of only certificates, as OpenSSL writes it, none is marked and all are trusted.
+    /// Returns the certificates that Java trusts: trusted entries and the certificate of a key, but not the
+    /// CAs in that key's chain. In a store with only certificates, as OpenSSL writes it, none is marked and
+    /// all are trusted.
     pub(super) fn into_trusted_certificates(self) -> Vec<CertificateDer<'static>> {
         let is_marked = |stored: &StoredCertificate| stored.is_trusted_entry || stored.key_id.is_some();
         let trusts_all = self.keys.is_empty() && !self.certificates.iter().any(is_marked);
@@ -180,7 +182,7 @@ fn decode_key(bag: &SafeBag, password: &Password) -> Result<PrivateKeyDer<'stati
     password.decrypt_key(&Decode::from_der(bag_value(bag)?)?)
 }
 
-/// The value of a bag without its explicit tag.
+/// Returns the value of a bag without its explicit ASN.1 tag.
 fn bag_value(bag: &SafeBag) -> der::Result<&[u8]> {
     AnyRef::from_der(&bag.bag_value).map(AnyRef::value)
 }

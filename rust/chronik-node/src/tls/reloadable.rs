@@ -1,4 +1,5 @@
-//! What is read from files, and read again when they change: certificates and keys are renewed without a restart.
+//! Values that are loaded from files and reloaded when the files change, so that certificates and keys can be
+//! renewed without a restart.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -6,13 +7,13 @@ use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 
-/// Pause between two looks for changed files.
+/// The minimum time between two checks for changed files.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The newest good state of some files.
+/// The value that was most recently loaded successfully from a set of files.
 #[derive(Debug)]
 pub(crate) struct Reloadable<T> {
-    /// Whose files they are, for the log.
+    /// The listener that uses the files, for log messages.
     listener: String,
     files: Vec<PathBuf>,
     current: Mutex<LoadedValue<T>>,
@@ -23,21 +24,22 @@ struct LoadedValue<T> {
     value: Arc<T>,
     modified_at: Vec<Option<SystemTime>>,
     checked_at: Instant,
-    /// Why changed files are not used yet, as it was logged.
+    /// The error of the last failed reload, so that the same error is logged only once. Empty after a
+    /// successful load.
     last_error: String,
 }
 
 impl<T> Reloadable<T> {
-    /// Reads the files for the first time.
+    /// Loads the value for the first time.
     ///
     /// # Errors
-    /// Those of `load`.
+    /// The error that `load` returns.
     pub(crate) fn read(
         listener: &str,
         files: Vec<PathBuf>,
         load: impl FnOnce() -> Result<T, String>,
     ) -> Result<Reloadable<T>, String> {
-        // Looked at first: what changes while it is read is read again.
+        // Read the modification times first, so that a file that changes during the load is reloaded later.
         let modified_at = modification_times(&files);
         let value = Arc::new(load()?);
         let current =
@@ -45,7 +47,8 @@ impl<T> Reloadable<T> {
         Ok(Reloadable { listener: listener.to_owned(), files, current: Mutex::new(current) })
     }
 
-    /// What is in the files, or was when they could last be used.
+    /// Returns the current value, after reloading it if a check is due and a file has changed. If `load`
+    /// fails, the previous value is kept and the next check tries again.
     pub(crate) fn get(&self, load: impl FnOnce() -> Result<T, String>) -> Arc<T> {
         let mut current = self.current.lock();
         if !self.files.is_empty() && current.checked_at.elapsed() >= CHECK_INTERVAL {
@@ -58,7 +61,7 @@ impl<T> Reloadable<T> {
                         current.last_error.clear();
                         tracing::info!(listener = %self.listener, files = ?self.files, "reloaded changed files");
                     }
-                    // They may be half written, or not readable yet; what was there before is still good.
+                    // The files may be partly written or not yet readable. Keep the previous value.
                     Err(error) if error != current.last_error => {
                         tracing::warn!(mistake = %error, "cannot reload changed files; continuing with the previous contents");
                         current.last_error = error;
@@ -70,18 +73,18 @@ impl<T> Reloadable<T> {
         Arc::clone(&current.value)
     }
 
-    /// The current value, without checking the files.
+    /// Returns the current value without checking the files.
     pub(super) fn cached(&self) -> Arc<T> {
         Arc::clone(&self.current.lock().value)
     }
 
-    /// Uses something else from now on.
+    /// Replaces the value until the files change again.
     pub(crate) fn set(&self, value: T) {
         self.current.lock().value = Arc::new(value);
     }
 }
 
-/// When each file has changed last.
+/// Returns the modification time of each file, or `None` for a file whose metadata cannot be read.
 fn modification_times(files: &[PathBuf]) -> Vec<Option<SystemTime>> {
     files.iter().map(|path| std::fs::metadata(path).and_then(|file| file.modified()).ok()).collect()
 }
@@ -115,7 +118,7 @@ mod tests {
         assert_eq!(get_after_interval(), "new");
         write("");
         assert_eq!(get_after_interval(), "new", "a failed reload keeps the previous value");
-        // As after a change of its owner, which leaves the time as it was.
+        // A failed load is retried even if the modification time stays the same, as it does after a `chown`.
         let unchanged = std::fs::metadata(&path).unwrap().modified().unwrap();
         std::fs::write(&path, "newest").unwrap();
         std::fs::File::options().write(true).open(&path).unwrap().set_modified(unchanged).unwrap();

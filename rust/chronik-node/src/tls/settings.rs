@@ -13,17 +13,18 @@ pub(crate) enum ClientAuth {
     Required,
 }
 
-/// What a port is for.
+/// Whether a TLS port serves Kafka clients or other nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum PortRole {
-    /// The Kafka listener of this name.
+    /// The Kafka listener with this name.
     Listener(String),
     /// The Raft listener. Its certificate is also the node's client certificate.
     Peer,
 }
 
 impl PortRole {
-    /// The name in log fields and metric labels. Names of Kafka listeners are uppercase, so they differ from `raft`.
+    /// Returns the port's name for log fields and metric labels. Names of Kafka listeners are uppercase, so
+    /// they cannot collide with `raft`.
     pub(super) fn label(&self) -> &str {
         match self {
             PortRole::Listener(name) => name,
@@ -40,7 +41,8 @@ impl PortRole {
     }
 }
 
-/// What one port presents, and what it trusts.
+/// The TLS settings of one port: the certificate that it presents, the certificates that it trusts, and its
+/// protocol versions.
 pub(crate) struct TlsSettings {
     pub(crate) role: PortRole,
     pub(crate) key_store: Store,

@@ -44,12 +44,12 @@ impl Store {
         Store { setting, source: Source::Text(text.to_owned()), password: None }
     }
 
-    /// A file in PEM format.
+    /// Creates a store for a file in PEM format.
     pub(crate) fn file(setting: &'static str, path: &str) -> Store {
         Store { setting, source: Source::File(path.into()), password: None }
     }
 
-    /// Also accepts a PKCS #12 store with this password.
+    /// Makes the store also accept the PKCS #12 format, with this password.
     pub(crate) fn or_pkcs12(self, password: Password) -> Store {
         Store { password: Some(password), ..self }
     }
@@ -61,7 +61,8 @@ impl Store {
         }
     }
 
-    /// As in Kafka, the key of a PKCS #12 store has the store's password unless `key_password` is set.
+    /// Returns the private key and its certificate chain. As in Kafka, the key of a PKCS #12 store has the
+    /// store's password unless `key_password` is set.
     pub(super) fn key_and_chain(
         &self,
         key_password: &Password,

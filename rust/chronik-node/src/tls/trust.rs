@@ -21,7 +21,7 @@ pub(super) struct Trust {
     anchors: Arc<RootCertStore>,
     /// The certificates that may sign others.
     pub(super) issuers: Arc<RootCertStore>,
-    /// The certificates that are accepted when a client presents exactly one of them.
+    /// The self-signed certificates, which are accepted when a client presents an identical certificate.
     self_signed: Vec<CertificateDer<'static>>,
     pub(super) expiry: Option<Expiry>,
 }
@@ -52,7 +52,7 @@ impl Trust {
         Ok(Trust { anchors: Arc::new(anchors), issuers: Arc::new(issuers), self_signed, expiry })
     }
 
-    /// The names from which a client chooses its certificate.
+    /// Returns the subjects that are sent to a client as a hint for choosing its certificate.
     pub(super) fn subjects(&self) -> Vec<DistinguishedName> {
         self.anchors.subjects()
     }

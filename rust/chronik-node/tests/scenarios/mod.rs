@@ -1,4 +1,5 @@
-//! What must hold whatever carries the messages between nodes: one body per claim, run over every transport.
+//! Scenarios that must pass with every transport and shard count. Each is written once here, and
+//! `in_process.rs`, `sharded.rs` and `tcp.rs` instantiate them with `scenarios!`.
 #![allow(unreachable_pub)]
 
 use chronik_node::{Cluster, NewNode, NodeId, Transport, Unsynced};
@@ -11,7 +12,7 @@ use crate::support::{
 };
 use crate::support::{FETCH_VERSION, PRODUCE_VERSION, produce_request};
 
-/// How the nodes of a scenario are carried.
+/// The transport and the number of shards with which a scenario runs.
 #[derive(Clone, Copy)]
 pub struct ScenarioSetup {
     pub transport: Transport,
@@ -27,8 +28,8 @@ impl ScenarioSetup {
     }
 }
 
-/// A test of every scenario for one way to carry the nodes: `records` are read at every replica, and a disk is lost
-/// `disks` times.
+/// Defines one test per scenario for a `ScenarioSetup`. `records` is the number of records that are read back
+/// at every replica, and `disks` is the number of disk losses in the long, ignored test.
 macro_rules! scenarios {
     ($setup:expr, records: $records:expr, disks: $disks:expr) => {
         scenarios! { @each $setup,
@@ -76,7 +77,7 @@ fn stat(cluster: &Cluster, node: NodeId, name: &str) -> u64 {
     *cluster.node_stats(node).unwrap().get(name).unwrap_or_else(|| panic!("no counter {name}"))
 }
 
-/// What the nodes have logged, for the report of a failure.
+/// Returns the log lines of all nodes, for a failure message.
 fn format_node_logs(cluster: &Cluster) -> String {
     let lines = cluster.node_ids().into_iter().flat_map(|node| {
         let lines = cluster.node_logs(node).unwrap();
@@ -85,7 +86,8 @@ fn format_node_logs(cluster: &Cluster) -> String {
     lines.collect()
 }
 
-/// After an ack every replica shows the record: by Fetch and by ListOffsets, served by that very replica behind a gate.
+/// After an acknowledgement, Fetch and ListOffsets show the record at every replica. Each follower serves its
+/// requests itself, after passing the read gate.
 pub fn every_replica_serves_acknowledged_records(setup: ScenarioSetup, rounds: i64) {
     let cluster = setup.start_cluster();
     let leader = cluster.leader("t", 0).unwrap();
@@ -114,7 +116,7 @@ pub fn every_replica_serves_acknowledged_records(setup: ScenarioSetup, rounds: i
     assert_no_warnings(&cluster);
 }
 
-/// A long poll at a follower is answered by the record it waits for, not by its time running out.
+/// A long poll at a follower completes when the record arrives, not when its timeout expires.
 pub fn parked_fetch_completes_when_a_record_arrives(setup: ScenarioSetup) {
     let cluster = setup.start_cluster();
     let follower = cluster.followers("t", 0).unwrap()[0];
@@ -129,7 +131,8 @@ pub fn parked_fetch_completes_when_a_record_arrives(setup: ScenarioSetup) {
     assert!(!partition.records.is_empty());
 }
 
-/// A killed leader is replaced at once, a cut or frozen one after a timeout; what was acknowledged stays.
+/// A killed leader is replaced immediately, and an isolated or frozen one after a timeout. Acknowledged
+/// records survive.
 pub fn killed_isolated_or_frozen_leader_is_replaced(setup: ScenarioSetup) {
     let cluster = setup.start_cluster();
     produce_acked(&cluster, "t", b"before");
@@ -143,7 +146,7 @@ pub fn killed_isolated_or_frozen_leader_is_replaced(setup: ScenarioSetup) {
 
     let second = cluster.leader("t", 0).unwrap();
     cluster.isolate(second).unwrap();
-    // The old leader must not lie to its own clients: it answers, and not with an empty success.
+    // The isolated leader must respond to its clients with an error, not with an empty success.
     let mut isolated_client = Client::connect_to_node(&cluster, second);
     let isolated_fetch = isolated_client.fetch("t", 2, 300).unwrap();
     assert_ne!(
@@ -164,7 +167,7 @@ pub fn killed_isolated_or_frozen_leader_is_replaced(setup: ScenarioSetup) {
     wait_until_readable_on_all_nodes(&cluster, 4);
 }
 
-/// Waits until every node reads up to `end`.
+/// Waits until a fetch at every node succeeds with the high watermark `end`.
 fn wait_until_readable_on_all_nodes(cluster: &Cluster, end: i64) {
     for node in cluster.node_ids() {
         let mut reader = Client::connect_to_node(cluster, node);
@@ -175,7 +178,8 @@ fn wait_until_readable_on_all_nodes(cluster: &Cluster, end: i64) {
     }
 }
 
-/// A frozen node keeps its sockets and says nothing; after the thaw it answers what it was asked.
+/// A frozen node keeps its sockets open but does not respond. After the thaw it responds to the requests that
+/// were sent in the meantime.
 pub fn frozen_node_responds_after_thaw(setup: ScenarioSetup) {
     let cluster = setup.start_cluster();
     let follower = cluster.followers("t", 0).unwrap()[0];
@@ -189,14 +193,15 @@ pub fn frozen_node_responds_after_thaw(setup: ScenarioSetup) {
     cluster.thaw(follower).unwrap();
     let (_, response) = reader.receive::<chronik_wire::messages::fetch::FetchRequest>(FETCH_VERSION).unwrap();
     let partition = &response.responses[0].partitions[0];
-    // It was asked before the record and answers after it: either it shows it, or it says that it cannot tell yet.
+    // The request was sent before the record and is served after it. The response must include the record or
+    // be an error.
     if partition.error_code == ErrorCode::NONE {
         assert_eq!(partition.high_watermark, offset + 1, "stale high watermark after the thaw");
     }
     wait_until_readable_on_all_nodes(&cluster, offset + 1);
 }
 
-/// Crashes that lose unsynced bytes lose nothing that was acknowledged.
+/// Crashes that lose unsynced bytes lose no acknowledged records.
 pub fn acknowledged_records_survive_crashes_and_a_power_cut(setup: ScenarioSetup) {
     let cluster = setup.start_cluster();
     let mut end = 0;
@@ -217,7 +222,8 @@ pub fn acknowledged_records_survive_crashes_and_a_power_cut(setup: ScenarioSetup
     assert_eq!(produce_acked(&cluster, "t", b"after the power cut"), end);
 }
 
-/// A node that lost its disk holds everything again and serves reads, and counts for nobody's quorum.
+/// A node that lost its disk replicates all records again and serves reads, but does not count towards any
+/// quorum.
 pub fn a_wiped_node_follows_without_a_vote(setup: ScenarioSetup) {
     let cluster = setup.start_cluster();
     assert_eq!(produce_acked(&cluster, "t", b"before"), 0);
@@ -245,7 +251,8 @@ pub fn a_wiped_node_follows_without_a_vote(setup: ScenarioSetup) {
     wait_until_readable_on_all_nodes(&cluster, offset + 1);
 }
 
-/// A node joins, another leaves with its replicas moving to it, and an initial member's loss is then survived.
+/// A node joins, and another is removed and its replicas move to the new node. The cluster then survives the
+/// loss of an initial member.
 pub fn cluster_stays_available_when_nodes_are_added_and_removed(setup: ScenarioSetup) {
     let cluster = setup.start_cluster();
     assert_eq!(produce_acked(&cluster, "t", b"before"), 0);
@@ -266,7 +273,8 @@ pub fn cluster_stays_available_when_nodes_are_added_and_removed(setup: ScenarioS
     assert_ne!(cluster.add_node(&NewNode::default()).unwrap(), removed, "a node id was reused");
 }
 
-/// Everybody who was there at the beginning leaves; those who came later start again, on their disks and on empty ones.
+/// All initial members are replaced. The new nodes can then restart, both with their disks and with an empty
+/// disk.
 pub fn cluster_survives_replacement_of_all_initial_members(setup: ScenarioSetup) {
     let cluster = setup.start_cluster();
     assert_eq!(produce_acked(&cluster, "t", b"of the initial members"), 0);
@@ -290,8 +298,9 @@ pub fn cluster_survives_replacement_of_all_initial_members(setup: ScenarioSetup)
     wait_until_readable_on_all_nodes(&cluster, 3);
 }
 
-/// A lost disk gets its vote back; then another node may die. Until then an initial member follows, and a node whose
-/// lost disk had itself been admitted learns nothing, while its clients wait.
+/// After readmission a wiped node votes again, so the cluster survives the loss of another node. Before
+/// readmission, a node that lost its bootstrap disk follows, whereas a node that lost a readmitted disk
+/// receives nothing and its clients wait.
 pub fn readmitted_node_regains_its_vote(setup: ScenarioSetup) {
     let cluster = setup.start_cluster();
     assert_eq!(produce_acked(&cluster, "t", b"before"), 0);
@@ -304,7 +313,7 @@ pub fn readmitted_node_regains_its_vote(setup: ScenarioSetup) {
     eventually("the initial member to follow", || stat(&cluster, wiped, "entries_applied") > applied);
     cluster.readmit(wiped).unwrap();
     assert!(cluster.node(wiped).unwrap().has_vote);
-    // And again, now in place of a disk that the cluster was not bootstrapped with.
+    // Wipe the node again. This time the lost disk was not part of the bootstrap.
     cluster.wipe(wiped).unwrap();
     let applied = stat(&cluster, wiped, "entries_applied");
     cluster.restart(wiped).unwrap();
@@ -317,7 +326,8 @@ pub fn readmitted_node_regains_its_vote(setup: ScenarioSetup) {
         waiting.receive::<FetchRequest>(FETCH_VERSION).expect("the waiting fetch gets a response");
     let mut partition = response.responses.remove(0).partitions.remove(0);
     eventually("the node to follow", || {
-        // A shard may hear the request before it has its replica; it says so, and the client asks again.
+        // A shard may receive the request before it has opened the replica. It then returns a retriable
+        // error, and the client fetches again.
         let is_served = partition.error_code != ErrorCode::NOT_LEADER_OR_FOLLOWER;
         if !is_served {
             partition = waiting.fetch("t", 1, 0).unwrap();
@@ -332,7 +342,7 @@ pub fn readmitted_node_regains_its_vote(setup: ScenarioSetup) {
     wait_until_readable_on_all_nodes(&cluster, 3);
 }
 
-/// Faulty links delay and lose messages; acknowledged records stay readable everywhere.
+/// Acknowledged records stay readable at every node while links delay and drop messages.
 pub fn records_stay_readable_over_slow_and_lossy_links(setup: ScenarioSetup) {
     let cluster = setup.start_cluster();
     let leader = cluster.leader("t", 0).unwrap();
@@ -350,7 +360,8 @@ pub fn records_stay_readable_over_slow_and_lossy_links(setup: ScenarioSetup) {
     wait_until_readable_on_all_nodes(&cluster, end);
 }
 
-/// One direction of a link is cut: the follower that hears nothing does not claim an end.
+/// With the link from the leader cut, a follower returns an error instead of a high watermark that misses an
+/// acknowledged record.
 pub fn cut_off_follower_never_reports_a_stale_high_watermark(setup: ScenarioSetup) {
     let cluster = setup.start_cluster();
     let leader = cluster.leader("t", 0).unwrap();
@@ -366,7 +377,7 @@ pub fn cut_off_follower_never_reports_a_stale_high_watermark(setup: ScenarioSetu
     cluster.recover().unwrap();
 }
 
-/// Leadership moves where it is told to.
+/// The target of each leader transfer becomes the leader and accepts writes.
 pub fn leadership_transfers_to_the_requested_node(setup: ScenarioSetup) {
     let cluster = setup.start_cluster();
     for _ in 0..4 {
@@ -380,7 +391,8 @@ pub fn leadership_transfers_to_the_requested_node(setup: ScenarioSetup) {
     assert_no_warnings(&cluster);
 }
 
-/// Pipelined produces are answered in order and land in order, with fetches between them in their place.
+/// Pipelined Produce requests are appended and acknowledged in order, and the responses to interleaved
+/// fetches keep their position.
 pub fn pipelined_requests_complete_in_order(setup: ScenarioSetup) {
     let cluster = setup.start_cluster();
     let leader = cluster.leader("t", 0).unwrap();
@@ -406,7 +418,8 @@ pub fn pipelined_requests_complete_in_order(setup: ScenarioSetup) {
     }
 }
 
-/// Many partitions: created at once, led by all nodes, every one of them works.
+/// The leaders of a topic with many partitions are spread evenly over the nodes, and every partition accepts
+/// writes.
 pub fn many_partitions_are_balanced_and_writable(setup: ScenarioSetup) {
     let cluster = start_cluster(|options| {
         options.transport = setup.transport;
@@ -429,7 +442,8 @@ pub fn many_partitions_are_balanced_and_writable(setup: ScenarioSetup) {
     assert_no_warnings(&cluster);
 }
 
-/// A node finds its place at every start, in whatever order its threads hear of the metadata and of its registration.
+/// A wiped node recovers at every restart, regardless of the order in which its shards learn of the metadata
+/// and of its registration.
 pub fn wiped_node_recovers_repeatedly(setup: ScenarioSetup, times: usize) {
     let cluster = setup.start_cluster();
     assert_eq!(produce_acked(&cluster, "t", b"before"), 0);

@@ -15,13 +15,13 @@ use chronik_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequ
 use chronik_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use chronik_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
-/// Longest time a test waits for anything.
+/// The timeout for every wait in these tests.
 pub const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// One connection. Requests may be pipelined: `send` several, then `receive` as many.
 pub struct Client(KafkaClient);
 
-/// Passes on the failure of a connection, which a test may expect. Panics at a protocol error.
+/// Converts a connection failure, which a test may expect, to an I/O error. Panics on a protocol error.
 fn connection_result<T>(result: Result<T, ClientError>) -> std::io::Result<T> {
     result.map_err(|error| match error {
         ClientError::Send(error) | ClientError::Receive(error) => error,
@@ -69,7 +69,7 @@ impl Client {
         self.call(&request, 9)
     }
 
-    /// Produces one record with acks=all; its offset, or the error.
+    /// Produces one record to partition 0 with acks=all. Returns its offset or the Kafka error.
     pub fn produce(&mut self, topic: &str, value: &[u8]) -> std::io::Result<Result<i64, ErrorCode>> {
         let response = self.call(&produce_request(topic, value, -1), PRODUCE_VERSION)?;
         let partition = &response.responses[0].partition_responses[0];
@@ -86,7 +86,7 @@ impl Client {
         Ok(topic.partitions.into_iter().next().expect("one partition"))
     }
 
-    /// The latest offset as this node sees it, or the error.
+    /// Returns the latest offset of partition 0 from ListOffsets at this node, or the Kafka error.
     pub fn latest_offset(&mut self, topic: &str) -> std::io::Result<Result<i64, ErrorCode>> {
         let partition = ListOffsetsPartition { timestamp: -1, ..Default::default() };
         let topic = ListOffsetsTopic { name: topic.to_owned(), partitions: vec![partition] };
@@ -126,7 +126,7 @@ pub fn fetch_request(topic: &str, offset: i64, max_wait_ms: i32) -> FetchRequest
     }
 }
 
-/// Waits until `condition`; fails the test with `what` if it never does.
+/// Waits until `condition` is true. Panics with `what` after `TIMEOUT`.
 pub fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     while !condition() {
@@ -135,7 +135,8 @@ pub fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// Produces at whoever leads until it is acknowledged; the offset.
+/// Produces a record to the current leader of partition 0, retrying until it is acknowledged. Returns its
+/// offset.
 pub fn produce_acked(cluster: &Cluster, topic: &str, value: &[u8]) -> i64 {
     let deadline = Instant::now() + TIMEOUT;
     loop {
@@ -153,13 +154,14 @@ pub fn start_cluster(configure: impl FnOnce(&mut ClusterOptions)) -> Cluster {
     Cluster::start(options).expect("the cluster starts")
 }
 
+/// Starts a cluster with the topic "t", which has one partition and three replicas.
 pub fn start_cluster_with_topic(configure: impl FnOnce(&mut ClusterOptions)) -> Cluster {
     let cluster = start_cluster(configure);
     cluster.create_topic("t", Some(1), Some(3), &Default::default()).expect("the topic is created");
     cluster
 }
 
-/// No node has complained.
+/// Asserts that no node has logged a warning or an error.
 pub fn assert_no_warnings(cluster: &Cluster) {
     for node in cluster.node_ids() {
         let warnings: Vec<String> = cluster
@@ -173,7 +175,7 @@ pub fn assert_no_warnings(cluster: &Cluster) {
     }
 }
 
-/// Creates a topic of one partition through a node.
+/// Creates a topic with one partition through the client's node.
 pub fn create_topic(client: &mut Client, name: &str, replication_factor: i16) {
     use chronik_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
     let topic =

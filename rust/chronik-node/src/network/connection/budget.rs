@@ -1,28 +1,31 @@
-//! Memory that requests may take up on one node: each connection holds a share while its requests are unanswered, and
-//! for a large frame while it arrives.
+//! Bounds the memory that client requests use. A connection is charged for its requests until they complete,
+//! and for the buffer of a large frame while that frame arrives. When the budget is exhausted, connections
+//! stop reading.
 //!
-//! Half-received frames alone could fill the budget and wait for each other. So one connection in the middle of a frame
-//! may always read on: the frame arrives, or its time runs out.
+//! Partially received frames alone could exhaust the budget and deadlock, each waiting for the others to
+//! release memory. To prevent this, one connection that is in the middle of a large frame is exempt from the
+//! limit until its frame is complete or times out.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::task::{Context, Waker};
 
-/// Bytes of unanswered requests over all connections of a node.
+/// The memory budget, in bytes, that all client connections of one node on one shard share.
 #[derive(Debug)]
 pub(crate) struct RequestBudget {
     used: Cell<usize>,
     max: usize,
     waiting: RefCell<Vec<Waker>>,
-    /// Raised whenever those who wait are woken, so that each waits in line once.
+    /// Incremented whenever the waiting connections are woken, so that each registers its waker only once per
+    /// wait.
     wake_generation: Cell<u64>,
-    /// The connection that may finish its frame although the budget is used up.
+    /// The ID of the share whose connection may finish its frame although the budget is exhausted.
     exempt_share: Cell<Option<u64>>,
     next_share_id: Cell<u64>,
 }
 
 impl RequestBudget {
-    /// A budget of `max` bytes.
+    /// Creates a budget of `max` bytes.
     pub(crate) fn new(max: usize) -> Rc<RequestBudget> {
         Rc::new(RequestBudget {
             used: Cell::new(0),
@@ -50,7 +53,7 @@ impl RequestBudget {
     }
 }
 
-/// What one connection holds of the budget. Given back on drop.
+/// The part of the budget that one connection uses. It is released on drop.
 #[derive(Debug)]
 pub(crate) struct BudgetShare {
     id: u64,
@@ -60,13 +63,13 @@ pub(crate) struct BudgetShare {
 }
 
 impl BudgetShare {
-    /// Holds nothing yet.
     pub(crate) fn new(budget: Rc<RequestBudget>) -> BudgetShare {
         let id = budget.next_share_id.replace(budget.next_share_id.get() + 1);
         BudgetShare { id, budget, held_bytes: 0, queued_generation: 0 }
     }
 
-    /// The connection now holds `requests` bytes of whole requests and a buffer of `partial` bytes for a large frame.
+    /// Records that the connection now holds `requests` bytes of complete requests and a buffer of `partial`
+    /// bytes for an incomplete large frame.
     pub(crate) fn set_usage(&mut self, requests: usize, partial: usize) {
         let bytes = requests + partial;
         if bytes != self.held_bytes {
@@ -79,7 +82,8 @@ impl BudgetShare {
         }
     }
 
-    /// Whether more may be read, `in_frame` in the middle of a large frame; if not, the task is woken when it may.
+    /// Whether the connection may read more. `in_frame` is true in the middle of a large frame. If the result
+    /// is false, the task is woken when it should check again.
     pub(crate) fn may_read(&mut self, in_frame: bool, context: &Context<'_>) -> bool {
         if self.budget.used.get() < self.budget.max {
             return true;

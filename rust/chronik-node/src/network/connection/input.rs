@@ -1,8 +1,9 @@
-//! Bytes in, frames out: the reading half of a connection.
+//! The read half of a connection, which splits the incoming bytes into length-prefixed frames.
 //!
-//! Small frames are cut out of one shared buffer without a copy. A large frame gets a buffer of its own, which grows
-//! with the bytes that have arrived and never by what the length promises, and is handed on as the only reference, so
-//! that the log can take the batch over as it is.
+//! Small frames are sliced out of one shared buffer without copying. A large frame gets its own buffer. That
+//! buffer grows in proportion to the bytes received, so a length prefix alone cannot force a large
+//! allocation. The finished frame is the only reference to its buffer, which lets the log take over a record
+//! batch without copying it.
 
 use std::future::Future;
 use std::io;
@@ -17,18 +18,18 @@ use crate::limits;
 
 const PREFIX_BYTES: usize = 4;
 
-/// The reading half of a connection.
+/// Buffers the bytes read from a connection and returns them as frames.
 #[derive(Debug)]
 pub(crate) struct FrameReader {
     shared: BytesMut,
     large: Option<LargeFrame>,
-    /// How much the next read of the shared buffer may take; adapts to what the client sends.
+    /// The maximum size of the next read into the shared buffer. It adapts to how much the sender sends.
     read_bytes: usize,
     read_bytes_min: usize,
     frame_limits: FrameLimits,
 }
 
-/// A frame that has outgrown the shared buffer.
+/// A partially received frame that is too large for the shared buffer.
 #[derive(Debug)]
 struct LargeFrame {
     buffer: BytesMut,
@@ -36,12 +37,13 @@ struct LargeFrame {
 }
 
 impl FrameReader {
-    /// Nothing received, nothing allocated.
+    /// Creates a reader for a client connection. No buffer is allocated until the first read.
     pub(crate) fn new(frame_limits: FrameLimits) -> FrameReader {
         FrameReader::with_read_size(limits::READ_BUFFER_BYTES, frame_limits)
     }
 
-    /// For a sender that has much to say from the beginning.
+    /// Creates a reader for a peer connection, which always uses the maximum read size because peers send a
+    /// lot of data.
     pub(crate) fn for_peer(frame_limits: FrameLimits) -> FrameReader {
         FrameReader::with_read_size(limits::READ_BUFFER_BYTES_MAX, frame_limits)
     }
@@ -56,22 +58,22 @@ impl FrameReader {
         }
     }
 
-    /// Lets frames be as large as this from now on.
+    /// Sets the size limit for subsequent frames.
     pub(crate) fn set_frame_limits(&mut self, frame_limits: FrameLimits) {
         self.frame_limits = frame_limits;
     }
 
-    /// True in the middle of a frame.
+    /// Whether the buffers hold bytes that have not been returned as a frame yet.
     pub(crate) fn has_partial_frame(&self) -> bool {
         self.large.is_some() || !self.shared.is_empty()
     }
 
-    /// Size of the buffer that a large frame has while it arrives; 0 without one.
+    /// Returns the buffer capacity of the large frame that is being received, or 0 if there is none.
     pub(crate) fn large_frame_bytes(&self) -> usize {
         self.large.as_ref().map_or(0, |large| large.buffer.capacity())
     }
 
-    /// Reads once. Returns the bytes read; 0 is the end of the stream.
+    /// Reads from `stream` once. Returns the number of bytes read, which is 0 at the end of the stream.
     pub(crate) fn poll_read(
         &mut self,
         context: &mut Context<'_>,
@@ -96,7 +98,7 @@ impl FrameReader {
         read
     }
 
-    /// The next whole frame, without its length prefix.
+    /// Returns the next complete frame without its length prefix, or `None` if more bytes are needed.
     pub(crate) fn next_frame(&mut self) -> Result<Option<Bytes>, FrameError> {
         if let Some(large) = self.large.take_if(|large| large.buffer.len() == large.length) {
             return Ok(Some(large.buffer.freeze()));
@@ -107,7 +109,7 @@ impl FrameReader {
         if let Some(frame) = frame::next_frame(&mut self.shared, &self.frame_limits)? {
             return Ok(Some(frame));
         }
-        // A length that is there has just been checked.
+        // If the length prefix is complete, `frame::next_frame` has just validated it.
         let Some(prefix) = self.shared.first_chunk::<PREFIX_BYTES>() else { return Ok(None) };
         let length = u32::from_be_bytes(*prefix) as usize;
         let received = self.shared.len() - PREFIX_BYTES;
@@ -115,13 +117,13 @@ impl FrameReader {
             self.large = Some(LargeFrame::new(length, &self.shared[PREFIX_BYTES..]));
             self.shared = BytesMut::new();
         } else {
-            // The rest of a small frame must fit behind what is there.
+            // Reserve space for the rest of the small frame.
             self.shared.reserve(length - received);
         }
         Ok(None)
     }
 
-    /// Gives the buffer back while the client is silent.
+    /// Frees the shared buffer if it is empty and has grown large. Called while the connection is idle.
     pub(crate) fn release_idle_buffer(&mut self) {
         if self.shared.is_empty() && self.shared.capacity() > limits::READ_BUFFER_BYTES_KEPT {
             self.shared = BytesMut::new();
@@ -166,7 +168,7 @@ mod tests {
         bytes
     }
 
-    /// Feeds `bytes` in pieces of `chunk_size` and returns the frames that come out.
+    /// Feeds `bytes` to a reader in chunks of `chunk_size` and returns the resulting frames.
     fn frames(bytes: &[u8], chunk_size: usize) -> Vec<Bytes> {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {

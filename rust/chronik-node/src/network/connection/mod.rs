@@ -1,8 +1,9 @@
-//! One client connection: frames in, requests executed, answers out.
+//! Serves one client connection: reads request frames, executes the requests and writes the responses.
 //!
-//! One task per connection does all three, whichever can go on: a client that does not read its answers is still read
-//! from, within bounds, and the other way round. It ends when the client goes, breaks the protocol, or stalls; what it
-//! had parked ends with it.
+//! A single task does all three and advances whichever can make progress, so a blocked write does not stop
+//! reads (up to the buffer limits), and a blocked read does not stop writes. The connection ends when the
+//! client disconnects, violates the protocol or exceeds a timeout. Its parked requests, such as long-polling
+//! fetches, are then cancelled.
 
 mod budget;
 pub(crate) mod input;
@@ -32,54 +33,57 @@ pub(crate) use self::pipeline::RequestFuture;
 use crate::limits;
 use crate::telemetry::stats::IoCounters;
 
-/// What a client may send before it has said who it is.
+/// The frame size limit for a client that has not authenticated yet.
 const UNAUTHENTICATED_FRAME_LIMITS: FrameLimits =
     FrameLimits { max_frame_bytes: chronik_wire::limits::MAX_SASL_FRAME_BYTES };
 
-/// Who executes the requests of a connection.
+/// Executes the requests of a connection. The broker implements it in production, and an echo service in
+/// tests.
 pub(crate) trait Service {
-    /// How a request may be ordered against others.
+    /// Returns the request's class, which determines whether it may overlap with other requests.
     fn request_class(&self, frame: &Bytes) -> RequestClass;
-    /// Whether the client may ask for more than its login. Until then its frames are small, and its time is short.
+    /// Whether the client has authenticated, or does not need to. Until then, its frames are limited to the
+    /// SASL frame size and the authentication timeout applies.
     fn is_authenticated(&self) -> bool {
         true
     }
-    /// Executes one request.
+    /// Returns a future that executes one request.
     fn execute(&self, frame: Bytes) -> RequestFuture;
 }
 
-/// Why a connection has ended.
+/// The reason why a client connection was closed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DisconnectReason {
-    /// The client closed its side, or is gone.
+    /// The client closed its side of the connection, or the socket failed.
     #[error("the client closed the connection")]
     ByClient,
-    /// The bytes are no frames of the protocol.
+    /// The client sent bytes that are not a valid frame.
     #[error("{0}")]
     Frame(FrameError),
-    /// The broker wants it closed.
+    /// The broker requested the close.
     #[error("{0}")]
     Broker(CloseReason),
-    /// A frame took too long to arrive.
+    /// A frame did not arrive completely within the frame timeout.
     #[error("timed out after {} s waiting for the rest of a request", limits::FRAME_TIMEOUT.as_secs())]
     FrameTimeout,
-    /// The client takes no bytes.
+    /// The client did not read any response bytes within the idle timeout.
     #[error("the client did not read its response within connections.max.idle.ms")]
     WriteStalled,
-    /// The client says nothing.
+    /// The client sent nothing within the idle timeout.
     #[error("idle for connections.max.idle.ms")]
     Idle,
-    /// The client has not said who it is.
+    /// The client did not authenticate within the handshake timeout.
     #[error("the client did not authenticate within {} s", limits::HANDSHAKE_TIMEOUT.as_secs())]
     AuthenticationTimeout,
 }
 
-/// What a client may do with its connection.
+/// The timeout and size limits of one client connection.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PerConnectionLimits {
-    /// Longest time without a request, or without a byte of an answer taken.
+    /// How long the client may go without sending a request, or without reading from a pending response
+    /// (`connections.max.idle_timeout.ms`).
     pub(crate) idle_timeout: Duration,
-    /// Its largest request.
+    /// The maximum request size.
     pub(crate) frame_limits: FrameLimits,
 }
 
@@ -93,7 +97,7 @@ impl From<&ConnectionSettings> for PerConnectionLimits {
     }
 }
 
-/// Serves one connection until it ends.
+/// Serves one connection until it ends, and returns the reason.
 pub(crate) async fn serve<T, S>(
     stream: T,
     service: S,
@@ -138,7 +142,7 @@ where
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ReadState {
     Open,
-    /// The client has finished sending; what it sent is still carried out.
+    /// The client has finished sending. Produce requests that were already received are still executed.
     Eof,
 }
 
@@ -150,17 +154,18 @@ struct Session<T, S> {
     idle_timeout: Duration,
     frame_limits: FrameLimits,
     input: FrameReader,
-    /// As far as is known here; the service says when it changes.
+    /// The cached result of `Service::is_authenticated`. While it is false, it is refreshed after each
+    /// completed request.
     is_authenticated: bool,
-    /// Whether the stream holds nothing back, as one that encrypts may.
+    /// Whether the stream has no buffered output. A TLS stream may hold bytes until it is flushed.
     is_flushed: bool,
     opened_at: Instant,
     output: FrameWriter,
     pipeline: Pipeline,
     read_state: ReadState,
-    /// False once the socket refused an answer: nobody is left to be answered.
+    /// False after a socket error. Further responses are discarded.
     writable: bool,
-    /// Set when the connection ends as soon as earlier answers are out.
+    /// If set, the connection closes for this reason as soon as the queued responses are written.
     closing: Option<DisconnectReason>,
     now: Instant,
     active_at: Instant,
@@ -178,7 +183,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
             if progress {
                 continue;
             }
-            // Room made by writing may let requests start that had to wait for it.
+            // Writing frees output buffer space, which may allow waiting requests to start.
             let mut progress = self.write(context);
             if self.closing.is_some() && (self.is_written() || !self.writable) {
                 return self.end();
@@ -199,7 +204,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         self.poll_timer(context, timer.as_mut())
     }
 
-    /// Moves finished answers to the writing half.
+    /// Moves the responses of completed requests to the output buffer, in request order. Returns true if any
+    /// request completed.
     fn collect_responses(&mut self) -> bool {
         let mut progress = false;
         while self.closing.is_none()
@@ -211,7 +217,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
                 Ok(Some(response)) => self.queue_response(response),
                 Ok(None) => {}
                 Err(CloseReason::AuthenticationFailed { response }) => {
-                    // A token that is refused without a header is answered by the end alone.
+                    // A rejected raw SASL token (one without a Kafka request header) gets no response. The
+                    // connection is just closed.
                     if !response.is_empty() {
                         self.queue_response(response);
                     }
@@ -239,7 +246,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         self.output.push(response);
     }
 
-    /// Whether everything that was answered is on its way.
+    /// Whether all queued responses have been written and flushed.
     fn is_written(&self) -> bool {
         self.output.pending_bytes() == 0 && self.is_flushed
     }
@@ -258,7 +265,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         progress
     }
 
-    /// Writes as much as the socket takes. True if it took anything.
+    /// Writes as much as the socket accepts. Returns true if any bytes were written.
     fn write(&mut self, context: &mut Context<'_>) -> bool {
         let mut progress = false;
         while self.writable && self.output.pending_bytes() > 0 {
@@ -283,19 +290,20 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         progress
     }
 
-    /// Reads once and queues the frames that came. True if there may be more.
+    /// Reads from the socket once and queues the complete frames. Returns true if the read made progress.
     fn read(&mut self, context: &mut Context<'_>) -> bool {
         if self.read_state == ReadState::Eof || self.closing.is_some() {
             return false;
         }
         let in_frame = self.input.large_frame_bytes() > 0;
         if !self.pipeline.has_capacity() {
-            // Time in which we do not read is not the client's.
+            // Time during which the broker applies backpressure does not count toward the frame timeout.
             self.frame_since = self.now;
             return false;
         }
         if !self.share.may_read(in_frame, context) {
-            // Nor is this, unless half a frame of this client is what others wait for.
+            // Waiting for the budget does not count either, unless this client's partial large frame holds
+            // memory that other connections are waiting for.
             if !in_frame {
                 self.frame_since = self.now;
             }
@@ -340,7 +348,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         self.update_budget();
     }
 
-    /// Accounts for the memory that this connection takes up.
+    /// Charges this connection's current request memory to the budget.
     fn update_budget(&mut self) {
         self.share.set_usage(self.pipeline.bytes(), self.input.large_frame_bytes());
     }
@@ -355,8 +363,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         Poll::Ready(self.closing.take().unwrap_or(DisconnectReason::ByClient))
     }
 
-    /// Ends the connection when something has taken too long. The timer is moved only when it fires or would fire too
-    /// late, so a busy connection hardly touches it.
+    /// Returns the reason to close the connection once a deadline has passed. The timer is reset only when it
+    /// fires or would fire too late, so a busy connection rarely updates it.
     fn poll_timer(
         &mut self,
         context: &mut Context<'_>,

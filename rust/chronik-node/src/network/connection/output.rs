@@ -1,7 +1,8 @@
-//! Answers out: the writing half of a connection.
+//! The write half of a connection, which sends responses and peer messages as length-prefixed frames.
 //!
-//! An answer is a few small pieces and slices of the log. All that are ready leave together. Small pieces are copied
-//! into one, which costs less than the system takes for each of them; the others are not copied.
+//! A frame consists of small encoded chunks and slices of the log. All queued frames are written together.
+//! Adjacent small chunks are copied into one buffer, because that is cheaper than the kernel's cost per slice
+//! of a vectored write. Large chunks are not copied.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -14,22 +15,24 @@ use tokio::io::AsyncWrite;
 
 use crate::limits;
 
-/// The writing half of a connection.
+/// Buffers outgoing frames until the socket accepts them.
 #[derive(Debug, Default)]
 pub(crate) struct FrameWriter {
     chunks: VecDeque<Bytes>,
-    /// The small ones that follow the last of `chunks`.
+    /// The coalesced small chunks that follow the last element of `chunks`.
     tail: BytesMut,
-    /// The buffer behind the tail may be more than a connection at rest shall keep.
+    /// Whether the allocation behind `tail` may be larger than an idle connection should keep. If so, it is
+    /// freed once it has been written.
     has_grown: bool,
     bytes: usize,
 }
 
 impl FrameWriter {
-    /// Queues an answer; its length prefix is put in front.
+    /// Queues a frame, given as a list of chunks, and prepends its length prefix.
     pub(crate) fn push(&mut self, frame: Vec<Bytes>) {
         let length: usize = frame.iter().map(Bytes::len).sum();
-        // Answers are far below 2 GiB: a fetch is bounded by the broker, everything else by its request.
+        // Frames are far smaller than 2 GiB: the broker bounds fetch responses, and other responses are
+        // bounded by their request.
         let prefix = u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes();
         self.tail.put_slice(&prefix);
         for chunk in frame {
@@ -45,12 +48,13 @@ impl FrameWriter {
         self.bytes += length + prefix.len();
     }
 
-    /// Bytes not yet taken by the socket.
+    /// Returns the number of bytes that have not been written to the socket yet.
     pub(crate) fn pending_bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Writes once. `Ready(0)` only when nothing is pending.
+    /// Writes to `stream` once and returns the number of bytes written, which is 0 only if nothing is
+    /// pending.
     pub(crate) fn poll_write(
         &mut self,
         context: &mut Context<'_>,

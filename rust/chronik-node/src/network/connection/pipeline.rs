@@ -1,7 +1,8 @@
-//! The requests of one connection: in order in, in order out.
+//! Orders the execution of the requests of one connection.
 //!
-//! A produce may start behind an unfinished produce, since produces of a connection append in the order in which they
-//! started; everything else starts when all before it are done. Answers leave in the order of the requests.
+//! A Produce request may start while earlier Produce requests are still running, because they append in the
+//! order in which they started. Any other request starts only when all earlier requests have completed, and
+//! blocks the requests after it. Responses are always returned in request order.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -13,13 +14,14 @@ use chronik_broker::{CloseReason, RequestClass};
 
 use crate::limits;
 
-/// What a request came to: the pieces of its answer, no answer at all, or a reason to close.
+/// The result of a request: the chunks of its response, `None` if it has no response (`acks=0`), or a reason
+/// to close the connection.
 pub(crate) type RequestOutcome = Result<Option<Vec<Bytes>>, CloseReason>;
 
-/// A request being executed.
+/// The future that executes a request.
 pub(crate) type RequestFuture = Pin<Box<dyn Future<Output = RequestOutcome>>>;
 
-/// The requests of one connection that have been received and not yet answered.
+/// The outstanding requests of one connection, both waiting and started.
 #[derive(Default)]
 pub(crate) struct Pipeline {
     waiting: VecDeque<(RequestClass, Bytes)>,
@@ -39,28 +41,28 @@ enum RequestState {
 }
 
 impl Pipeline {
-    /// A request has arrived.
+    /// Queues a received request.
     pub(crate) fn push(&mut self, class: RequestClass, frame: Bytes) {
         self.bytes += frame.len();
         self.waiting.push_back((class, frame));
     }
 
-    /// Whether more requests may be received.
+    /// Whether the pipeline is below its count and byte limits, so that more requests may be read.
     pub(crate) fn has_capacity(&self) -> bool {
         self.waiting.len() < limits::REQUESTS_WAITING_MAX && self.bytes < limits::REQUEST_BYTES_MAX
     }
 
-    /// Bytes of requests received and not yet answered.
+    /// Returns the total size of the outstanding requests.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// True when every request has been answered.
+    /// Whether there are no outstanding requests.
     pub(crate) fn is_empty(&self) -> bool {
         self.waiting.is_empty() && self.started.is_empty()
     }
 
-    /// The next request that may start now.
+    /// Removes and returns the oldest waiting request if the ordering rules allow it to start now.
     pub(crate) fn take_startable(&mut self) -> Option<(RequestClass, Bytes)> {
         let (class, _) = self.waiting.front()?;
         let can_overlap = *class == RequestClass::Produce
@@ -72,7 +74,8 @@ impl Pipeline {
         self.waiting.pop_front()
     }
 
-    /// Executes the request taken last, up to its first suspension: this is what keeps overlapping produces in order.
+    /// Starts the request that `take_startable` returned last, and polls it once. A Produce request appends
+    /// before it first suspends, so this keeps overlapping Produce requests in order.
     pub(crate) fn start(
         &mut self,
         context: &mut Context<'_>,
@@ -85,14 +88,14 @@ impl Pipeline {
         self.started.push_back(started);
     }
 
-    /// Drives everything that has been started, once.
+    /// Polls every running request once.
     pub(crate) fn drive(&mut self, context: &mut Context<'_>) {
         for started in &mut self.started {
             started.drive(context);
         }
     }
 
-    /// The outcome of the oldest request, once it is known.
+    /// Removes the oldest request and returns its outcome, if it has completed.
     pub(crate) fn take_completed(&mut self) -> Option<RequestOutcome> {
         if !matches!(self.started.front(), Some(StartedRequest { state: RequestState::Done(_), .. })) {
             return None;
@@ -105,7 +108,8 @@ impl Pipeline {
         }
     }
 
-    /// The client has gone: what only it was waiting for is dropped, produces it had sent are still carried out.
+    /// Cancels all requests except Produce requests, which still run to completion. Called when the client
+    /// has disconnected.
     pub(crate) fn cancel_all_but_produces(&mut self) {
         self.waiting.retain(|(class, _)| *class == RequestClass::Produce);
         self.started.retain(|started| started.class == RequestClass::Produce);
@@ -138,7 +142,8 @@ mod tests {
         Ok(Some(vec![frame(byte)]))
     }
 
-    /// Starts everything that may start; executions end when their sender is used.
+    /// Starts every request that may start. Each request completes when its outcome is sent on the returned
+    /// sender.
     fn start(pipeline: &mut Pipeline) -> Vec<(u8, oneshot::Sender<RequestOutcome>)> {
         let mut senders = Vec::new();
         while let Some((class, frame)) = pipeline.take_startable() {

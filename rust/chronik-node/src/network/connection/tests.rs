@@ -1,4 +1,4 @@
-//! The connection against an echo service: order, limits, hostile bytes, clients that leave.
+//! Tests a connection against an echo service: response order, limits, invalid input and disconnects.
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -8,7 +8,8 @@ use tokio::sync::{Notify, oneshot};
 
 use super::*;
 
-/// Answers with the frame. A frame that begins with `w` waits for the bell; `p` marks a produce; `x` closes.
+/// A service that echoes each frame. The first byte selects special behaviour: `w` parks the request until
+/// `release` is notified, `p` marks a Produce request, and `x` closes the connection.
 #[derive(Clone, Default)]
 struct Echo {
     release: Rc<Notify>,
@@ -193,7 +194,7 @@ fn client_that_reads_late_receives_every_response() {
             }
         };
         let received = async {
-            // Longer than it takes to fill every queue, shorter than a stall.
+            // Long enough to fill every queue, but shorter than the write timeout.
             tokio::time::sleep(Duration::from_secs(10)).await;
             let mut response = vec![0; 4 + payload.len()];
             for _ in 0..3 * limits::RESPONSE_BYTES_MAX / payload.len() {
@@ -251,7 +252,7 @@ fn partial_frames_count_toward_the_budget_and_time_out() {
             let accepted_bytes = Rc::clone(&accepted_bytes);
             tokio::task::spawn_local(async move {
                 client.pipe.write_all(&(FRAME as u32).to_be_bytes()).await.unwrap();
-                // Everything but the last byte.
+                // Send all but the last KiB of the frame.
                 for _ in 0..FRAME / 1_024 - 1 {
                     if client.pipe.write_all(&[0; 1_024]).await.is_err() {
                         return;

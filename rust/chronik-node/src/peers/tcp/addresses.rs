@@ -1,44 +1,47 @@
-//! Where a peer may be called: where the configuration says, where it says itself, and where others say.
+//! The candidate addresses of a peer: the configured one, the one that the peer advertises, and the one that
+//! other nodes report.
 //!
-//! None of them is right for sure. A configuration grows old when a node moves; what a node says of itself may not hold
-//! for those who reach it by another way. So all are tried, the most likely one first. Pure.
+//! Any of them can be wrong. A configuration becomes stale when a node moves, and an advertised address may
+//! be unusable for a node that reaches the peer by another route, such as a proxy. The dialer therefore tries
+//! all of them, starting with the most likely one. This module does no I/O.
 
-/// Who says where a peer is called.
+/// The origin of an address reported for a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum AddressSource {
-    /// The peer itself, when it called.
+    /// The peer advertised the address in the handshake of an inbound connection.
     PeerItself,
-    /// Other nodes: the metadata, or one that was asked.
+    /// The address comes from the metadata, or from another node's response to a join request.
     OtherNodes,
 }
 
-/// The addresses of one peer, as `host:port`.
+/// The candidate addresses of one peer, as `host:port`.
 #[derive(Debug, Default)]
 pub(super) struct PeerAddresses {
     configured: Option<String>,
     self_advertised: Option<String>,
     reported_by_others: Option<String>,
-    /// Where it has answered last, or has just moved.
+    /// The address to try first: that of the last successful connection, or a changed address reported since
+    /// then.
     preferred: Option<String>,
     last_connected: Option<String>,
 }
 
-/// A peer answers where it did not before.
+/// Reports that a peer was reached at a different address than before.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct AddressChange {
-    /// Where it was called before.
     pub(super) previous: String,
-    /// Whether the configuration says something else.
+    /// Whether the peer has a configured address that differs from the new one.
     pub(super) is_misconfigured: bool,
 }
 
 impl PeerAddresses {
-    /// A peer with this address in the configuration, if any.
+    /// Creates the address list of a peer, with its configured address if it has one.
     pub(super) fn new(configured: Option<String>) -> PeerAddresses {
         PeerAddresses { configured, ..PeerAddresses::default() }
     }
 
-    /// Somebody says where the peer is called. An address that is new has a reason, and is tried first.
+    /// Records an address reported for the peer, and ignores an empty one. An address that differs from the
+    /// previous report suggests that the peer has moved, so it becomes the preferred address.
     pub(super) fn record(&mut self, source: AddressSource, address: &str) {
         if address.is_empty() {
             return;
@@ -57,14 +60,15 @@ impl PeerAddresses {
         *slot = Some(address.to_owned());
     }
 
-    /// All addresses, the most likely one first.
+    /// Returns all addresses, the most likely one first. The list may contain duplicates.
     pub(super) fn all(&self) -> impl Iterator<Item = &str> {
         [&self.preferred, &self.configured, &self.self_advertised, &self.reported_by_others]
             .into_iter()
             .filter_map(Option::as_deref)
     }
 
-    /// The peer has answered there. What has changed, if it was called elsewhere before.
+    /// Records a successful connection to `address` and makes it the preferred address. Returns the change if
+    /// the peer was previously known at another address.
     pub(super) fn on_connected(&mut self, address: &str) -> Option<AddressChange> {
         let before =
             self.last_connected.as_ref().or(self.configured.as_ref()).or(self.reported_by_others.as_ref());
@@ -111,7 +115,7 @@ mod tests {
         let moved = AddressChange { previous: "old:1".to_owned(), is_misconfigured: true };
         assert_eq!(peer.on_connected("new:1"), Some(moved));
         assert_eq!(peer.on_connected("new:1"), None);
-        // The metadata of its former incarnation does not bring it back.
+        // Stale metadata from the peer's previous incarnation does not make the old address preferred again.
         peer.record(AddressSource::OtherNodes, "old:1");
         assert_eq!(in_order(&peer)[0], "new:1");
     }

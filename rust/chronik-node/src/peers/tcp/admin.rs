@@ -1,7 +1,9 @@
-//! What is asked of a running cluster by somebody who does not belong to it: who are you, and remove that node.
+//! Admin requests on the peer listener, which joining nodes and the `chronik-server` subcommands send: list
+//! the members, raise the cluster level, or remove a node.
 //!
-//! A caller who names nobody in particular in its hello has one question, gets one answer, and is left. Owns the form
-//! of both, which is bounded, and the asking; what is answered is decided where the question arrives.
+//! A connection whose handshake has no target node carries a single request and its response, and is then
+//! closed. This module defines their size-limited wire format and the client side. The server side is in
+//! `inbound_handlers`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,14 +22,14 @@ use super::stream::write_and_flush;
 use super::{Handshake, HandshakeError, PeerSecurity, dial};
 use crate::limits;
 
-/// What is asked.
+/// A request to a running cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AdminRequest {
-    /// "Which disks was the cluster bootstrapped with, and where are its nodes?"
+    /// Requests the disks with which the cluster was bootstrapped, and the addresses of its nodes.
     Join,
-    /// "Raise the cluster level to this one." Release 0.1 closes the connection instead of responding.
+    /// Raises the cluster level to the given one. Release 0.1 closes the connection instead of responding.
     RaiseLevel(Level),
-    /// Removes a node in one request, as the command of release 0.1 does.
+    /// Removes a node in a single request. The `remove` command of release 0.1 sends this.
     Remove(NodeId),
     /// Starts to remove a node.
     StartRemoval(NodeId),
@@ -37,25 +39,26 @@ pub(crate) enum AdminRequest {
     CancelRemoval(NodeId),
 }
 
-/// What is answered.
+/// The response to an [`AdminRequest`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum AdminResponse {
-    /// To `Join`.
+    /// The response to `Join`.
     Members {
         /// The disks that the cluster was bootstrapped with.
         initial_members: InitialMembers,
-        /// `host:port` of the peer listener of every node, that of who answers left out.
+        /// The `host:port` of every node's peer listener, except that of the responding node.
         nodes: BTreeMap<NodeId, String>,
     },
-    /// To `Remove` and `FinishRemoval`: the node is no longer a member.
+    /// The response to `Remove` and `FinishRemoval` when the node is no longer a member.
     Removed,
-    /// To `StartRemoval` and `CancelRemoval`, with warnings for the operator.
+    /// The response to `StartRemoval` and `CancelRemoval`, with warnings for the operator.
     Accepted(Vec<String>),
-    /// To `FinishRemoval`: what is left, and what the removal waits for.
+    /// The response to `FinishRemoval` while the removal is in progress. The text describes the remaining
+    /// work and what it is waiting for.
     Pending(String),
-    /// To `RaiseLevel`: the cluster is at that level.
+    /// The response to `RaiseLevel` when the cluster has reached the level.
     LevelRaised,
-    /// The answer is no, now at least, for this reason.
+    /// The request was rejected for the given reason, which may be transient.
     Rejected(String),
 }
 
@@ -73,7 +76,7 @@ const KIND_ACCEPTED: u8 = 3;
 const KIND_PENDING: u8 = 4;
 
 impl AdminRequest {
-    /// How long the answer may take.
+    /// Returns how long the client waits for the response.
     pub(crate) fn timeout(&self) -> Duration {
         match self {
             AdminRequest::RaiseLevel(_) => limits::RAISE_LEVEL_TIMEOUT + limits::PEER_ADMIN_REQUEST_TIMEOUT,
@@ -85,7 +88,7 @@ impl AdminRequest {
         }
     }
 
-    /// Asks it.
+    /// Writes the request as one frame.
     pub(crate) async fn send(&self, stream: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         let mut bytes = BytesMut::new();
         let (kind, node) = match *self {
@@ -106,7 +109,7 @@ impl AdminRequest {
         send_frame(stream, &bytes).await
     }
 
-    /// Hears it.
+    /// Reads and decodes one request.
     pub(crate) async fn receive(
         stream: &mut (impl AsyncRead + Unpin),
     ) -> Result<AdminRequest, HandshakeError> {
@@ -124,7 +127,7 @@ impl AdminRequest {
 }
 
 impl AdminResponse {
-    /// Gives it.
+    /// Writes the response as one frame.
     pub(crate) async fn send(&self, stream: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         let mut bytes = BytesMut::new();
         match self {
@@ -160,7 +163,7 @@ impl AdminResponse {
         send_frame(stream, &bytes).await
     }
 
-    /// Hears it.
+    /// Reads and decodes one response.
     pub(crate) async fn receive(
         stream: &mut (impl AsyncRead + Unpin),
     ) -> Result<AdminResponse, HandshakeError> {
@@ -168,7 +171,8 @@ impl AdminResponse {
     }
 }
 
-/// Asks whoever lives at `address`; who answered, and what. `own` says who asks, and names nobody.
+/// Sends `request` to the node at `address`, and returns that node's ID and its response. `own` is the
+/// sender's handshake, which must have no target node.
 pub(crate) async fn send_request(
     address: &str,
     own: Handshake,
@@ -185,7 +189,8 @@ pub(crate) async fn send_request(
     Ok((theirs.from, response))
 }
 
-/// Exchanges only hellos with the node at `address`, and returns that node's.
+/// Exchanges handshakes with the node at `address` without sending a request, and returns that node's
+/// handshake.
 pub(crate) async fn fetch_handshake(
     address: &str,
     own: Handshake,
@@ -206,7 +211,7 @@ async fn receive_frame(stream: &mut (impl AsyncRead + Unpin)) -> Result<Bytes, H
     if length > limits::PEER_ADMIN_FRAME_BYTES_MAX {
         return Err(HandshakeError::NotAPeer);
     }
-    // Grows as bytes arrive, never ahead of them.
+    // Grow the buffer as bytes arrive instead of allocating the announced length.
     let mut frame = Vec::new();
     stream.take(length as u64).read_to_end(&mut frame).await?;
     if frame.len() < length {

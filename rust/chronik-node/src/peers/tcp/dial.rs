@@ -1,5 +1,7 @@
-//! Calling an address that may be a name. It is looked up anew for every call, since a node that has moved keeps its
-//! name; every address that the name stands for is tried in order, until somebody answers with a hello that fits.
+//! Opens a connection to a peer address, which may contain a host name.
+//!
+//! The name is resolved again for every attempt, because a node that moves usually keeps its name. The
+//! resolved addresses are tried in order until a handshake succeeds.
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -16,7 +18,8 @@ use super::handshake::{Handshake, HandshakeError};
 use super::stream::PeerStream;
 use crate::limits;
 
-/// Connects to whoever answers at `address` and exchanges hellos.
+/// Connects to `address`, authenticates and exchanges handshakes. Returns the stream and the remote node's
+/// handshake.
 pub(super) async fn dial(
     address: &str,
     own: &Handshake,
@@ -53,7 +56,8 @@ async fn connect_and_handshake(
             .await
             .map_err(timed_out)?;
         match proved {
-            // Somebody who has no secret yet hangs up on a proof.
+            // A node that has no secret yet closes the connection when it receives the challenge. Reconnect
+            // and skip the proof.
             Err(HandshakeError::Socket(_)) if !secret.is_required => {
                 stream = open_stream(address, socket_address, security).await?
             }
@@ -78,7 +82,8 @@ async fn open_stream(
     if let Some(tls) = &security.tls {
         let handshake = tls.connect(address, connect(socket_address).await?);
         match timeout(limits::PEER_HANDSHAKE_TIMEOUT, handshake).await.map_err(timed_out)? {
-            // Somebody who has no certificate yet hangs up on a handshake.
+            // A node that has no certificate yet closes the connection on a TLS handshake. Fall back to
+            // plaintext.
             Err(HandshakeError::Socket(_)) if !tls.is_required => {}
             opened => return opened,
         }
@@ -98,10 +103,11 @@ async fn connect(socket_address: SocketAddr) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// Has the kernel ask a peer that is silent, and end the connection when sent bytes are not acknowledged for `limit`.
-/// Its own patience is a quarter of an hour. Where it has no such option, what is unsent and unheard decide alone.
+/// Enables TCP keepalive, and makes the kernel close the connection if sent bytes stay unacknowledged for
+/// `limit` (`TCP_USER_TIMEOUT`) instead of the default of about 15 minutes. On systems without that option,
+/// the write and inactivity timeouts detect a dead peer.
 pub(super) fn set_dead_peer_timeout(stream: &TcpStream, limit: Duration) {
-    // The kernel counts these in whole seconds.
+    // The keepalive time has a resolution of one second.
     let probes = TcpKeepalive::new().with_time(limit.max(Duration::from_secs(1)));
     if let Err(error) = SockRef::from(stream).set_tcp_keepalive(&probes) {
         tracing::debug!(%error, "the kernel does not ask a silent peer");
@@ -114,7 +120,8 @@ pub(super) fn set_dead_peer_timeout(stream: &TcpStream, limit: Duration) {
     let _ = (stream, limit);
 }
 
-/// Has the kernel take no more than it can soon send: what it has, nothing urgent can overtake.
+/// Limits the unsent bytes in the kernel's send buffer (`TCP_NOTSENT_LOWAT`), because urgent messages cannot
+/// overtake bytes that are already there.
 pub(super) fn limit_unsent_bytes(stream: &TcpStream) {
     #[cfg(any(target_os = "linux", target_os = "android"))]
     if let Err(error) = SockRef::from(stream).set_tcp_notsent_lowat(limits::PEER_WRITE_BYTES as u32) {
@@ -126,7 +133,7 @@ pub(super) fn limit_unsent_bytes(stream: &TcpStream) {
 
 static LOOKUPS_IN_FLIGHT: AtomicUsize = AtomicUsize::new(0);
 
-/// Counts a look-up for as long as its thread runs.
+/// Counts a DNS lookup toward the limit on concurrent lookups while its thread runs.
 struct LookupPermit;
 
 impl LookupPermit {
@@ -145,8 +152,10 @@ impl Drop for LookupPermit {
     }
 }
 
-/// The addresses of a `host:port`. A name server may take half a minute, which must hold up neither the thread that
-/// asks nor the end of its runtime: names are looked up on a thread that nobody waits for.
+/// Resolves `host:port` to socket addresses.
+///
+/// A DNS lookup can take half a minute, and must block neither the calling thread nor the shutdown of its
+/// runtime. It therefore runs on a detached thread.
 async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     if let Ok(socket_address) = address.parse() {
         return Ok(vec![socket_address]);
@@ -156,7 +165,7 @@ async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     std::thread::Builder::new().name("chronik-names".to_owned()).spawn(move || {
         let socket_addresses = name.to_socket_addrs().map(Iterator::collect);
         drop(permit);
-        // Nobody may wait for it any more.
+        // The caller may have timed out already.
         let _ = sender.send(socket_addresses);
     })?;
     let found = timeout(limits::DNS_LOOKUP_TIMEOUT, found).await;
@@ -177,7 +186,8 @@ mod tests {
         Handshake { from: super::super::testing::LOCAL_NODE, to: PEER, ..peer_handshake(1) }
     }
 
-    /// An address that swallows what is sent there: its queue is full, and nobody takes anything out.
+    /// Returns a socket that never completes new connections, because its accept queue is full, and the
+    /// connections that fill the queue.
     async fn black_hole() -> (Socket, Vec<TcpStream>) {
         let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
         socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).unwrap();
@@ -218,7 +228,7 @@ mod tests {
             );
             let (stream, theirs) = dialed.unwrap();
             assert_eq!((stream.socket().peer_addr().unwrap(), theirs.from), (socket_addresses[3], PEER));
-            // What somebody said tells more than that nobody is there.
+            // A handshake error is reported in preference to a socket error.
             let foreign = async {
                 let (mut stream, _) = peer_listener.accept().await.unwrap();
                 Handshake { cluster_key: 8, ..peer_handshake(5) }.send(&mut stream).await.unwrap();
@@ -234,7 +244,7 @@ mod tests {
     fn dual_stack_name_reaches_an_ipv4_or_ipv6_only_listener() {
         run(async {
             for bound in ["127.0.0.1:0", "[::1]:0"] {
-                // A machine may have no IPv6.
+                // The machine may not have IPv6.
                 let Ok(peer_listener) = TcpListener::bind(bound).await else { continue };
                 let address = peer_listener.local_addr().unwrap();
                 let name = format!("localhost:{}", address.port());

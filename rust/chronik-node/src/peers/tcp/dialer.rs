@@ -1,7 +1,9 @@
-//! The task that calls one peer and sends it what is queued, for as long as anybody wants that.
+//! The task that maintains the outbound connection to one peer and writes the queued messages to it. It
+//! reconnects with exponential backoff.
 //!
-//! A peer that vanished ends no connection. So one that says nothing to this node, or takes nothing from it, for a
-//! while is called anew, and so is one that has called in another incarnation.
+//! A peer that loses power or connectivity does not close its connections. The task therefore also reconnects
+//! if the peer sends nothing or reads nothing for the inactivity timeout, or if the peer opens an inbound
+//! connection with a new incarnation.
 
 use std::future::poll_fn;
 use std::io;
@@ -22,7 +24,7 @@ use super::{Peers, dial};
 use crate::limits;
 use crate::network::connection::output::FrameWriter;
 
-/// Keeps the connection to a peer, for as long as it is wanted.
+/// Maintains the connection to a peer until [`Outbound::end`] is called.
 pub(crate) async fn run(outbound: Rc<Outbound>, peers: Rc<Peers>) {
     tokio::select! {
         () = outbound.ended.notified() => {}
@@ -38,7 +40,8 @@ async fn keep_connected(outbound: &Outbound, peers: &Peers) {
     loop {
         let attempt = tokio::select! {
             attempt = connect(outbound, peers) => attempt,
-            // The next one runs to its end: a name may take longer to look up than the peer waits between its calls.
+            // Never interrupt two attempts in a row. A DNS lookup may take longer than the interval between
+            // the peer's own connection attempts, and would then never finish.
             () = wait_until_attempt_is_stale(outbound), if !was_interrupted => {
                 was_interrupted = true;
                 continue;
@@ -52,7 +55,8 @@ async fn keep_connected(outbound: &Outbound, peers: &Peers) {
                 has_warned = false;
                 let started_at = Instant::now();
                 let error = run_connection(outbound, peers, &mut stream, &theirs).await;
-                // A peer that hangs up on every call is not called without a pause.
+                // Reset the backoff only after a stable connection, so that a peer that closes every
+                // connection is not redialed in a tight loop.
                 if started_at.elapsed() >= limits::PEER_CONNECTION_STABLE_AFTER {
                     backoff = initial_backoff;
                 }
@@ -72,7 +76,7 @@ async fn keep_connected(outbound: &Outbound, peers: &Peers) {
             }
             Err(_) => {}
         }
-        // What was meant for the lost connection must not arrive behind newer messages.
+        // Drop the messages queued for the lost connection. They must not arrive after newer messages.
         peers.counters.peer_messages_dropped.add(outbound.clear() as u64);
         tokio::select! {
             () = tokio::time::sleep(backoff) => backoff = (backoff * 2).min(max_backoff),
@@ -81,18 +85,19 @@ async fn keep_connected(outbound: &Outbound, peers: &Peers) {
     }
 }
 
-/// Ends a while after the peer has called: an attempt to reach it that goes on still is on a way that leads nowhere.
+/// Completes one handshake timeout after the peer has connected to this node. The peer is evidently up, so an
+/// attempt that is still pending by then is probably stuck on a dead route.
 async fn wait_until_attempt_is_stale(outbound: &Outbound) {
     outbound.peer_seen.notified().await;
     tokio::time::sleep(limits::PEER_HANDSHAKE_TIMEOUT).await;
 }
 
-/// Calls the peer wherever it may be, until it answers at one address.
+/// Dials the peer's addresses in order until the handshake succeeds at one of them.
 async fn connect(outbound: &Outbound, peers: &Peers) -> Result<(PeerStream, Handshake), HandshakeError> {
     let own = peers.handshake_for(outbound.peer);
     let mut failure = HandshakeError::from(io::Error::from(io::ErrorKind::AddrNotAvailable));
     let mut tried: Vec<String> = Vec::new();
-    // What is said of the peer meanwhile is tried in the same round.
+    // The list is read again on each iteration, so addresses learned in the meantime are tried as well.
     while let Some(address) = next_address(outbound, &tried) {
         match dial::dial(&address, &own, &peers.config.security).await {
             Ok((stream, theirs)) if theirs.from == outbound.peer => {
@@ -127,7 +132,8 @@ fn log_address_change(peer: NodeId, change: &AddressChange, address: &str) {
     }
 }
 
-/// Sends to the peer until the connection ends, or is known to lead nowhere.
+/// Sends messages on an established connection. Returns the reason when the connection fails, the peer
+/// restarts or becomes inactive, or the peer no longer supports the cluster level.
 async fn run_connection(
     outbound: &Outbound,
     peers: &Peers,
@@ -159,7 +165,7 @@ async fn run_connection(
     }
 }
 
-/// Writes what is queued until the connection ends.
+/// Writes queued messages until the connection fails or a write times out, and returns the error.
 async fn write_queued_messages(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream) -> io::Error {
     let mut output = FrameWriter::default();
     let mut linger_timer = pin!(sleep(limits::PEER_APPEND_LINGER));
@@ -202,7 +208,8 @@ fn poll_write_or_close(
     }
 }
 
-/// The peer says nothing on this connection; anything but silence is its end.
+/// Polls for the end of the connection. The peer sends nothing on this connection after the handshake, so any
+/// completed read means that it is closed or broken.
 fn poll_closed(context: &mut Context<'_>, stream: &mut PeerStream) -> Poll<io::Error> {
     let mut byte = [0; 1];
     let mut buffer = ReadBuf::new(&mut byte);
@@ -242,7 +249,7 @@ mod tests {
             let node = TestNode::start_with_timeout(addresses, INACTIVITY_TIMEOUT).await;
             let mut dialed = accept_as_peer(&peer_listener, 5).await;
             let (_, mut inbound) = node.connect_as_peer(peer_handshake(5)).await;
-            // From here on it neither speaks nor hangs up, as if its power was cut.
+            // From here on, the peer neither sends nor closes its connections, as after a power failure.
             let _redialed = accept_as_peer(&peer_listener, 5).await;
             assert!(is_closed(&mut dialed).await && is_closed(&mut inbound).await);
             node.scope.end().await;
@@ -278,7 +285,7 @@ mod tests {
         run(async {
             let (peer_listener, addresses) = listener().await;
             let node = TestNode::start(addresses).await;
-            // Its former connections stay open: nobody is there to end them.
+            // The connections of the previous incarnation stay open, as after a power failure.
             let _stale = accept_as_peer(&peer_listener, 5).await;
             let (_, _inbound) = node.connect_as_peer(peer_handshake(6)).await;
             let _dialed = accept_as_peer(&peer_listener, 6).await;
@@ -300,7 +307,7 @@ mod tests {
                 .await;
             let (new_listener, _) = listener().await;
             let address = new_listener.local_addr().unwrap().to_string();
-            // Its former connections stay open: nobody is there to end them.
+            // The connections of the previous incarnation stay open, as after a power failure.
             let (_, _new_inbound) =
                 node.connect_as_peer(Handshake { address: address.clone(), ..peer_handshake(6) }).await;
             let _dialed = accept_as_peer(&new_listener, 6).await;
@@ -329,7 +336,8 @@ mod tests {
             let node = TestNode::start(addresses).await;
             let started_at = Instant::now();
             let max_backoff = limits::PEER_RECONNECT_BACKOFF.1;
-            // 10 ms, 20 ms and so on to 320 ms; without a rising pause they take less than a tenth of it.
+            // The backoff doubles from 10 ms to 320 ms, for 630 ms in total. A constant backoff would take
+            // less than a tenth of that.
             for _ in 0..7 {
                 drop(accept_as_peer(&peer_listener, 5).await);
             }

@@ -1,7 +1,8 @@
-//! Whom a node calls: the nodes it was configured with or has heard of, and those that the metadata knows.
+//! Keeps the set of peers in line with the cluster metadata.
 //!
-//! Follows the metadata for as long as the node runs. Who has registered is called at the address it has registered;
-//! who was removed is parted from.
+//! A node starts with its configured peers and with those that it learned of when it joined. It then follows
+//! the metadata: it dials each registered node, adding the registered address to the candidates, and
+//! disconnects from each removed node.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -18,7 +19,7 @@ use crate::limits;
 use crate::network::address::HostPort;
 use crate::shard::task_scope::TaskScope;
 
-/// Keeps the connections as the metadata says.
+/// Updates the peers whenever the metadata image changes, until the node stops.
 pub(crate) async fn follow_metadata(peers: Rc<Peers>, state: Arc<NodeState>, scope: Rc<TaskScope>) {
     scope.spawn(discover_peers(Rc::clone(&peers), Arc::clone(&state), Rc::clone(&scope)));
     let mut images = state.subscribe_image();
@@ -54,7 +55,7 @@ impl Peers {
             registered.iter().filter(|node| !image.brokers.contains_key(node)).copied().collect();
         removed_nodes.into_iter().for_each(|node| self.on_peer_removed(node));
         *registered = image.brokers.keys().copied().filter(|node| *node != self.config.node).collect();
-        // Initial members that left before this node was started are still in its configuration.
+        // Also drop initial members that left before this node started. They are still in its configuration.
         let members = state.membership.other_nodes(image);
         let obsolete = |node: &&NodeId| !members.contains(node) && !self.joining.borrow().contains(node);
         let obsolete: Vec<NodeId> = self.known.borrow().keys().filter(obsolete).copied().collect();
@@ -64,11 +65,12 @@ impl Peers {
     }
 }
 
-/// Asks the nodes that this one was told to join who belongs to the cluster, until it belongs to it itself. What it was
-/// told when it first started may be on no disk yet.
+/// Learns peer addresses by sending join requests to the configured join addresses, until this node has
+/// registered. This is needed on a restart too, because the addresses that the node learned when it first
+/// started may not have been persisted.
 ///
-/// Its peers are asked as well once they have had the time to take it in: a node that was away may know none of the
-/// places to which others have moved meanwhile, the leader among them.
+/// From the second round on, the known peers are queried as well. While this node was down, other nodes,
+/// including the leader, may have moved to addresses that it does not know.
 async fn discover_peers(peers: Rc<Peers>, state: Arc<NodeState>, scope: Rc<TaskScope>) {
     let mut addresses = peers.config.join_addresses.clone();
     while !state.membership.is_registered() {

@@ -1,4 +1,17 @@
-//! The first frames of a peer connection: both sides say who they are before anything else is believed.
+//! The handshake of a peer connection, in which both sides identify themselves before any message is
+//! accepted.
+//!
+//! A connection is set up in this order:
+//!
+//! 1. The TLS handshake and the proof of the shared secret run, if they are configured (see `security` and
+//!    `secret`).
+//! 2. The dialer sends its [`Handshake`].
+//! 3. The listener sends its own handshake, even if it is about to reject the dialer, so that the dialer can
+//!    report the mismatch too.
+//! 4. Each side validates the other's cluster, the expected node ID and the cluster level.
+//!
+//! After that, only the dialer sends messages. The exception is a handshake addressed to [`ANY_NODE`], which
+//! is followed by one admin request and its response (see `admin`).
 
 use std::io;
 
@@ -14,38 +27,43 @@ use super::stream::write_and_flush;
 use crate::limits;
 
 const MAGIC: u32 = 0x4348_524b;
-/// Version of the handshake. Nodes of different versions refuse each other, so releases differ in their levels instead.
+/// The version of the peer protocol. Nodes with different versions reject each other, so releases use cluster
+/// levels for compatible changes instead.
 const PROTOCOL_VERSION: u16 = 2;
-/// Everything but the address.
+/// The size of an encoded handshake with an empty address, excluding the length prefix.
 const HANDSHAKE_BYTES_MIN: usize = 4 + 2 + 1 + 16 + 16 + 4 + 4 + 8 + 2 + LevelSupport::BYTES_MIN + 4;
 
-/// Whom a caller names who does not know yet who lives at the address: it has a question instead of messages.
+/// The target node ID for a dialer that accepts whichever node is at the address. Such a connection carries
+/// an admin request instead of peer messages.
 pub(crate) const ANY_NODE: NodeId = NodeId(-1);
 
-/// What one side says of itself.
+/// The first frame that each side of a peer connection sends to identify itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Handshake {
-    /// Names the cluster as its configuration does: nodes of another one must not get in.
+    /// The hash of the configured cluster name. Nodes with a different name are rejected.
     pub(crate) cluster_key: u128,
-    /// Stands for the id that the cluster gave itself, as [`hash_identifier`] makes it; 0 while the speaker has not heard it.
+    /// The hash ([`hash_identifier`]) of the cluster ID in the metadata, or 0 if the sender does not know the
+    /// ID yet.
     pub(crate) cluster_id: u128,
-    /// The speaker.
+    /// The sender's node ID.
     pub(crate) from: NodeId,
-    /// Whom the speaker takes the listener for.
+    /// The node that the sender expects at the other end, or [`ANY_NODE`].
     pub(crate) to: NodeId,
-    /// The speaker's incarnation.
+    /// The sender's incarnation.
     pub(crate) incarnation: u64,
-    /// `host:port` where the speaker is called; empty if there is no such place.
+    /// The `host:port` of the sender's peer listener, or empty if it has none.
     pub(crate) address: String,
-    /// The listener was removed from the cluster and should end.
+    /// Whether the receiver has been removed from the cluster and should shut down.
     pub(crate) removed: bool,
-    /// What the speaker's binary supports. This and `levels` follow the address, where release 0.1 stops reading.
+    /// The levels that the sender's binary supports. This field and `levels` are encoded after the address,
+    /// where release 0.1 stops reading.
     pub(crate) support: LevelSupport,
-    /// The cluster level as the speaker's disk stores it.
+    /// The cluster level stored on the sender's disk.
     pub(crate) levels: StoredLevels,
 }
 
-/// A number for a text: the same on every node for the same text, which is all it has to be (FNV-1a).
+/// Hashes a cluster name or ID with 128-bit FNV-1a. The hash only has to be the same on every node, so it is
+/// not cryptographic.
 pub(crate) fn hash_identifier(text: &str) -> u128 {
     let hash = |key: u128, byte: u8| {
         (key ^ u128::from(byte)).wrapping_mul(0x0000_0000_0100_0000_0000_0000_0000_013b)
@@ -53,105 +71,94 @@ pub(crate) fn hash_identifier(text: &str) -> u128 {
     text.bytes().fold(0x6c62_272e_07bb_0142_62b8_2175_6295_c58d, hash)
 }
 
-/// A peer connection was not established.
+/// The reason why a peer connection could not be established.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandshakeError {
-    /// The socket failed.
+    /// A socket operation failed or timed out.
     #[error("{0}")]
     Socket(#[source] io::Error),
-    /// One side does not take the other's certificate.
+    /// The TLS handshake failed, usually because one side rejected the other's certificate.
     #[error(
         "TLS handshake between nodes failed: {0}; each node needs a certificate for the host of its Raft \
          address, signed by a CA in chronik.raft.ssl.truststore.location"
     )]
     Tls(String),
-    /// Somebody calls in the clear.
+    /// The dialer connected in plaintext, but TLS is required.
     #[error("the connecting node does not use TLS; set chronik.raft.ssl.keystore.location on all nodes")]
     NoTls,
-    /// Not a node at all.
+    /// The remote end does not use the peer protocol.
     #[error("the remote end does not use the peer protocol; check that the address is a Raft address")]
     NotAPeer,
-    /// Somebody without the cluster's secret.
+    /// The remote end did not prove that it knows the cluster secret.
     #[error(
         "the remote end does not have the cluster secret; set chronik.raft.secret to the same value on all \
          nodes"
     )]
     BadSecret,
-    /// Another version.
+    /// The peer uses a different version of the peer protocol.
     #[error(
         "the peer uses version {theirs} of the peer protocol, but this node uses version \
          {PROTOCOL_VERSION}; run the same release on both"
     )]
     Version {
-        /// The peer's.
+        /// The peer's protocol version.
         theirs: u16,
     },
-    /// The other side cannot run at this node's level.
+    /// The peer does not support the level that this node requires.
     #[error("the cluster requires level {required}, but node {from} runs {support}; upgrade node {from}")]
     PeerOutdated {
-        /// The other side.
         from: NodeId,
-        /// What it supports.
+        /// The levels that the peer supports.
         support: LevelSupport,
         /// The level that this node requires.
         required: Level,
     },
-    /// This node cannot run at the other side's level.
+    /// This node does not support the level that the peer requires.
     #[error("the cluster requires level {required}, but this is {support}; upgrade this binary")]
     Outdated {
-        /// What this node supports.
+        /// The levels that this node supports.
         support: LevelSupport,
-        /// The level that the other side requires.
+        /// The level that the peer requires.
         required: Level,
     },
-    /// Another cluster.
+    /// The peer has a different cluster name or cluster ID.
     #[error(
         "node {from} belongs to another cluster; check the peer addresses and the data directories of both"
     )]
-    ForeignCluster {
-        /// Who called.
-        from: NodeId,
-    },
-    /// This node does not belong to the cluster any more.
+    ForeignCluster { from: NodeId },
+    /// The peer reports that this node has been removed from the cluster.
     #[error("this node has been removed from the cluster")]
     Removed,
-    /// The caller does not belong to the cluster any more.
+    /// The dialer has been removed from the cluster.
     #[error(
         "node {from} has been removed from the cluster; stop it, or start it with an empty data directory \
          to rejoin"
     )]
-    PeerRemoved {
-        /// Who called.
-        from: NodeId,
-    },
-    /// Another process has the caller's id.
+    PeerRemoved { from: NodeId },
+    /// Another running process has the dialer's node ID.
     #[error("node {from} is already running at {address}; give each node a unique id")]
     IdInUse {
-        /// Who called.
         from: NodeId,
-        /// Where the other one is called.
+        /// The address of the other process.
         address: String,
     },
-    /// A node that the cluster does not know, and that cannot be called.
+    /// The dialer is not a member, and advertises no address at which it could be reached.
     #[error("node {from} is not a member and did not advertise a Raft address")]
-    UnknownNode {
-        /// Who called.
-        from: NodeId,
-    },
-    /// More nodes want to join at a time than a node attends to.
+    UnknownNode { from: NodeId },
+    /// The limit on concurrently joining nodes has been reached.
     #[error("too many nodes are joining at the same time (the limit is {0})")]
     TooManyJoiningNodes(usize),
-    /// Somebody else lives at the address.
+    /// The node at the address is not the one that the dialer expected.
     #[error("expected node {expected} at this address, but found node {theirs}; check the peer addresses")]
     WrongNode {
-        /// Who was meant.
         expected: NodeId,
-        /// Who is there.
+        /// The node that is actually at the address.
         theirs: NodeId,
     },
 }
 
-/// A caller hears that its certificate is refused only when it reads, after its part of the handshake.
+/// Separates TLS errors from socket errors. A dialer finishes its part of the TLS handshake before the
+/// listener checks its certificate, so a rejection only surfaces as an I/O error on the next read.
 impl From<io::Error> for HandshakeError {
     fn from(error: io::Error) -> HandshakeError {
         let is_tls_error = error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>());
@@ -159,7 +166,7 @@ impl From<io::Error> for HandshakeError {
     }
 }
 
-/// Whatever does not decode comes from somebody else.
+/// A frame that cannot be decoded is assumed to come from something other than a chronik node.
 impl From<DecodeError> for HandshakeError {
     fn from(_: DecodeError) -> HandshakeError {
         HandshakeError::NotAPeer
@@ -167,14 +174,15 @@ impl From<DecodeError> for HandshakeError {
 }
 
 impl HandshakeError {
-    /// The more telling of two failures: what somebody said, rather than that nobody did.
+    /// Returns the more informative of two errors: `self`, unless it is only a socket error, and otherwise
+    /// `later`.
     pub(crate) fn or_more_specific(self, later: HandshakeError) -> HandshakeError {
         if matches!(self, HandshakeError::Socket(_)) { later } else { self }
     }
 }
 
 impl Handshake {
-    /// Says it.
+    /// Writes the handshake as one length-prefixed frame and flushes the stream.
     pub(crate) async fn send(&self, stream: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         let length = HANDSHAKE_BYTES_MIN + self.address.len();
         let mut bytes = Vec::with_capacity(4 + length);
@@ -195,13 +203,13 @@ impl Handshake {
         write_and_flush(stream, &bytes).await
     }
 
-    /// Hears the other side out. The frame is bounded before anything is known of it.
+    /// Reads the other side's handshake. The frame size is checked before any memory is allocated for it.
     pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<Handshake, HandshakeError> {
         let length = stream.read_u32().await?;
         Handshake::receive_body(length, stream).await
     }
 
-    /// The same where the length has been read already.
+    /// Reads a handshake whose length prefix has already been consumed.
     pub(super) async fn receive_body(
         length: u32,
         stream: &mut (impl AsyncRead + Unpin),
@@ -239,7 +247,8 @@ impl Handshake {
         Ok(handshake)
     }
 
-    /// Whether the other side is whom this one expects.
+    /// Validates the other side's handshake against this one: cluster name and ID, removal flag, target node
+    /// and cluster levels.
     pub(crate) fn validate(&self, theirs: &Handshake) -> Result<(), HandshakeError> {
         let both_have_ids = self.cluster_id != 0 && theirs.cluster_id != 0;
         if theirs.cluster_key != self.cluster_key || (both_have_ids && theirs.cluster_id != self.cluster_id) {
@@ -254,11 +263,12 @@ impl Handshake {
         if theirs.levels.required > self.support.max {
             return Err(HandshakeError::Outdated { support: self.support, required: theirs.levels.required });
         }
-        // An admin request is rejected in its response instead, where release 0.1 shows the reason to the operator.
+        // An admin request from an outdated binary is rejected in the response instead, because release 0.1
+        // shows that reason to the operator.
         if theirs.to == ANY_NODE { Ok(()) } else { self.check_level_support(theirs) }
     }
 
-    /// Whether the other side supports the level that this one requires.
+    /// Checks that the other side supports the level that this side requires.
     pub(super) fn check_level_support(&self, theirs: &Handshake) -> Result<(), HandshakeError> {
         let required = self.levels.required;
         if theirs.support.max < required {
@@ -272,7 +282,7 @@ impl Handshake {
     }
 }
 
-/// A string behind its length in 16 bits.
+/// Reads a string with a 16-bit length prefix.
 pub(super) fn read_string(reader: &mut Reader) -> Result<String, DecodeError> {
     let length = usize::from(reader.read_u16()?);
     reader.take_string(length)

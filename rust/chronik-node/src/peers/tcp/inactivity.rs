@@ -1,13 +1,14 @@
-//! Noticing that nothing comes any more: a peer that lost its power, or its way to this node, ends no connection.
+//! Detects an inactive peer. A peer that loses power or connectivity does not close its connections, so the
+//! only symptom is that no more data arrives.
 
 use std::time::Duration;
 
 use crate::limits;
 
-/// Ends when `activity_count` has shown the same for `limit`.
+/// Completes when `activity_count` has not changed for `limit`.
 ///
-/// Time passes in steps, so that a pause of this process is one of them, however long it was: what others said
-/// meanwhile is looked at before they are judged.
+/// The time is measured in several steps, so that a pause of this process counts as one step however long it
+/// lasts. Data that arrived during the pause is then read before the peer is declared inactive.
 pub(super) async fn wait_for_inactivity(limit: Duration, activity_count: impl Fn() -> u64) {
     let mut last = activity_count();
     let mut inactive_steps = 0;
@@ -60,7 +61,7 @@ mod tests {
             let mut inactivity = std::pin::pin!(wait_for_inactivity(LIMIT, || activity_count.get()));
             assert!(tokio::time::timeout(Duration::ZERO, &mut inactivity).await.is_err());
             tokio::time::advance(100 * LIMIT).await;
-            // The timer has long run out, and what came meanwhile is heard after it.
+            // The timer expired long ago and fires before the data that arrived during the pause is read.
             assert!(tokio::time::timeout(Duration::ZERO, &mut inactivity).await.is_err());
             activity_count.set(1);
             assert!(tokio::time::timeout(LIMIT, &mut inactivity).await.is_err());

@@ -1,4 +1,5 @@
-//! Connections from peers: hello, then frames until one side ends it.
+//! Serves inbound peer connections: performs the handshake, then delivers the received messages until either
+//! side closes the connection.
 
 use std::future::poll_fn;
 use std::io;
@@ -22,7 +23,7 @@ use crate::network::ports::ListeningPort;
 use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
 
-/// Accepts peers for as long as the node runs.
+/// Accepts peer connections on `listener` until the node stops.
 pub(crate) async fn accept(
     peers: Rc<Peers>,
     listener: ListeningPort,
@@ -53,7 +54,7 @@ pub(crate) async fn accept(
     }
 }
 
-/// Counts an open connection for as long as it lives.
+/// Counts an inbound connection toward the connection limit until it is dropped.
 struct InboundConnectionGuard(Rc<Peers>);
 
 impl InboundConnectionGuard {
@@ -102,7 +103,7 @@ impl Peers {
         let Some((mut newest, outbound)) = newest else { return Ok(()) };
         let result = self.receive_messages(&mut stream, &outbound, shard, async {
             tokio::select! {
-                // Also ends when the peer is parted from.
+                // This also completes when the peer is forgotten, which drops the sender.
                 _ = newest.wait_for(|newest| *newest != connection_id) => {}
                 () = self.wait_until_peer_outdated(&theirs) => {}
                 () = wait_for_inactivity(self.config.inactivity_timeout, || outbound.receive_count()) => {
@@ -122,7 +123,7 @@ impl Peers {
         result
     }
 
-    /// Hands on what the peer says until the connection ends, or `stop` does.
+    /// Reads and delivers the peer's messages until the connection closes or `stop` completes.
     async fn receive_messages(
         &self,
         stream: &mut PeerStream,
@@ -159,7 +160,8 @@ impl Peers {
         }
     }
 
-    /// Hears who calls, and answers.
+    /// Authenticates the dialer, exchanges handshakes with it, and admits it as a peer unless it only has an
+    /// admin request.
     async fn accept_handshake(
         self: &Rc<Self>,
         socket: TcpStream,
@@ -182,7 +184,8 @@ impl Peers {
         };
         let removed = self.removed.borrow().get(&theirs.from) == Some(&theirs.incarnation);
         let own = Handshake { removed, ..self.handshake_for(theirs.from) };
-        // Our own hello goes out in any case: the caller then sees for itself what does not fit.
+        // Send this node's handshake before validating, so that the dialer can detect and report a mismatch
+        // too.
         own.send(&mut stream).await?;
         own.validate(&theirs)?;
         if removed {
@@ -194,7 +197,8 @@ impl Peers {
         Ok((stream, theirs))
     }
 
-    /// Hands every whole frame to its replica. False ends the connection.
+    /// Decodes and delivers every complete frame. Returns false if a frame is invalid and the connection must
+    /// be closed.
     fn deliver_frames(&self, input: &mut FrameReader, from: NodeId, shard: &Shard) -> bool {
         loop {
             match input.next_frame() {
@@ -232,7 +236,7 @@ mod tests {
     #[test]
     fn new_inbound_connection_closes_the_previous_one() {
         run(async {
-            // Nobody listens there: the peer only calls.
+            // Nothing listens at the peer's address, so there are only inbound connections.
             let node = TestNode::start(BTreeMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
             let (_, mut previous) = node.connect_as_peer(peer_handshake(5)).await;
             for incarnation in 6..10 {
@@ -285,7 +289,7 @@ mod tests {
             drop(stream);
             wait_until(|| !node.peers.known.borrow().contains_key(&PEER)).await;
             assert!(node.peers.joining.borrow().is_empty());
-            // A foreign cluster's node and one of this node's own id are not let in.
+            // A node of another cluster and a node with this node's ID are both rejected.
             for invalid in [
                 Handshake { cluster_key: 8, ..peer_handshake(5) },
                 Handshake { from: LOCAL_NODE, ..peer_handshake(5) },
@@ -322,7 +326,7 @@ mod tests {
         run(async {
             let node = TestNode::start(BTreeMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
             node.peers.on_peer_removed(PEER);
-            // Who asks to join has no incarnation yet.
+            // A join request carries incarnation 0.
             let (theirs, _stream) =
                 node.connect_as_peer(Handshake { to: ANY_NODE, ..peer_handshake(0) }).await;
             assert!(!theirs.removed);

@@ -1,7 +1,8 @@
-//! Who is let in, and what is answered to those who ask a question instead.
+//! Handles an inbound connection after its handshake: admits the peer, or responds to its admin request.
 //!
-//! A node that nobody knows is let in as a newcomer if it says where it can be called. A known one that calls from
-//! elsewhere has moved, unless the process we know is alive: then the newcomer has its id by mistake.
+//! An unknown node is admitted as a joining node if it advertises an address. A known node that advertises a
+//! new address is assumed to have moved. If the known process is still alive, however, the new connection
+//! comes from a second process with the same node ID and is rejected.
 
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
@@ -20,7 +21,8 @@ use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
 
 impl Peers {
-    /// Lets a caller in whose hello fits.
+    /// Admits a peer whose handshake has been validated, and records its advertised address. An unknown node
+    /// becomes a joining node.
     pub(super) fn admit_peer(
         self: &Rc<Self>,
         theirs: &Handshake,
@@ -48,15 +50,16 @@ impl Peers {
         Ok(())
     }
 
-    /// Refuses an id that a living process has, at another address.
+    /// Rejects a handshake whose node ID belongs to this node, or to a live peer at a different address.
     fn check_id_not_in_use(&self, theirs: &Handshake, shard: &Weak<Shard>) -> Result<(), HandshakeError> {
         let from = theirs.from;
         let in_use = |address: String| Err(HandshakeError::IdInUse { from, address });
         if from == self.config.node {
             return in_use(self.config.own_address.clone());
         }
-        // Two processes cannot listen at one address. A peer that is called through a configured address may know another
-        // one for itself; only who asks to join is doubted then.
+        // A known address proves that there is no duplicate, because two processes cannot listen on one
+        // address. A peer with a configured address may legitimately advertise another one, so it is checked
+        // only when it sends a join request.
         let known = self.known.borrow().get(&from).map(|known| Rc::clone(&known.outbound));
         let configured = theirs.to != ANY_NODE && self.config.addresses.contains_key(&from);
         let elsewhere = known.filter(|known| !known.has_address(&theirs.address) && !configured);
@@ -68,7 +71,7 @@ impl Peers {
         }
     }
 
-    /// Hears a question and answers it.
+    /// Reads one admin request, executes it and sends the response.
     pub(super) async fn handle_admin_request(
         &self,
         stream: &mut PeerStream,
@@ -131,7 +134,8 @@ impl Peers {
         AdminResponse::Members { initial_members, nodes }
     }
 
-    /// Handles a request about a removal. `None` if this node is stopping.
+    /// Handles a request that starts, finishes or cancels a node removal. Returns `None` if this node is
+    /// stopping.
     async fn handle_removal(&self, request: AdminRequest, shard: &Weak<Shard>) -> Option<AdminResponse> {
         let (broker, now_ms) = {
             let shard = shard.upgrade()?;

@@ -1,11 +1,13 @@
-//! Peer connections between processes: one per direction of a pair of nodes, for all groups.
+//! TCP connections between nodes. Each pair of nodes has one connection per direction, which all Raft groups
+//! share.
 //!
-//! Messages of one turn wait in the peer's queue and leave in one vectored write. A queue that overflows, and a
-//! connection that breaks, lose messages; order is never lost, and Raft repeats what matters.
+//! The messages of one turn are queued per peer and sent in one vectored write. Messages are dropped if the
+//! queue overflows or the connection breaks, but they are never reordered by a reconnect. Raft retransmits
+//! what it needs.
 //!
-//! Whom a node calls follows from its configuration and from the metadata (`directory`). A node that nobody knows yet
-//! calls first and says where it is called; it is attended to for as long as it is connected, and belongs to the
-//! cluster once it has registered.
+//! A node dials the peers in its configuration and in the metadata (see `directory`). A joining node is in
+//! neither, so it dials first and advertises its address in the handshake. It is treated as a peer while that
+//! connection stays open, and becomes a member when it registers with the controller.
 
 mod addresses;
 pub(crate) mod admin;
@@ -48,62 +50,67 @@ use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
 use crate::telemetry::stats::IoCounters;
 
-/// Where the peers of a node are, and who the node is to them.
+/// A node's own identity on peer connections, and the addresses of its initial peers.
 #[derive(Clone)]
 pub(crate) struct PeersConfig {
-    /// Names the cluster.
+    /// The hash of the cluster name.
     pub(crate) cluster_key: u128,
-    /// This node.
+    /// This node's ID.
     pub(crate) node: NodeId,
-    /// Its incarnation.
+    /// This node's incarnation.
     pub(crate) incarnation: u64,
-    /// `host:port` where the others call this node.
+    /// The `host:port` that this node advertises to its peers.
     pub(crate) own_address: String,
-    /// `host:port` of the peer listeners of other nodes, as configured.
+    /// The configured `host:port` of each other node's peer listener.
     pub(crate) addresses: BTreeMap<NodeId, String>,
-    /// `host:port` of the peer listeners of nodes that this one has heard of.
+    /// The `host:port` of the peer listeners of other nodes that were known at startup, for example from a
+    /// join response.
     pub(crate) contacts: BTreeMap<NodeId, String>,
-    /// `host:port` of peer listeners of a running cluster that this node joins, whoever lives there.
+    /// The `host:port` of peer listeners of the running cluster that this node joins. Their node IDs are not
+    /// known in advance.
     pub(crate) join_addresses: Vec<String>,
-    /// How nodes prove that they belong to this cluster.
+    /// The TLS and shared-secret settings with which nodes authenticate each other.
     pub(crate) security: PeerSecurity,
-    /// How long a connected peer may say nothing, or take nothing, before it is called anew.
+    /// How long a connected peer may send nothing, or read nothing, before this node reconnects.
     pub(crate) inactivity_timeout: Duration,
-    /// Set when the cluster says that it has removed this node.
+    /// Set to true when a peer reports that this node has been removed from the cluster.
     pub(crate) removed: watch::Sender<bool>,
 }
 
-/// A node that this one has to do with.
+/// The connection state of one peer.
 struct KnownPeer {
     outbound: Rc<Outbound>,
-    /// Number of its newest inbound connection: an older one ends, so that order is kept over a reconnect, and a peer
-    /// that vanished without a word leaves nothing behind.
+    /// The ID of the peer's newest inbound connection. Older connections close when it changes. This
+    /// preserves message order across a reconnect, and cleans up after a peer that disappeared without
+    /// closing its connection.
     newest_inbound: watch::Sender<u64>,
-    /// The incarnation that it gave when it last called; none has before the first call.
+    /// The incarnation in the peer's last inbound handshake, or `None` if the peer has never connected.
     incarnation: Cell<Option<u64>>,
 }
 
-/// A node's peer connections.
+/// All peer connections of a node.
 pub(crate) struct Peers {
     config: PeersConfig,
     counters: Arc<IoCounters>,
     known: RefCell<BTreeMap<NodeId, KnownPeer>>,
-    /// Nodes that have called and are not registered yet.
+    /// Nodes that have connected but are not registered in the metadata yet.
     joining: RefCell<BTreeSet<NodeId>>,
-    /// Nodes that were removed, with the incarnation that had called. One that never has may be dead, and
-    /// its id somebody else's soon: nobody is told anything then.
+    /// Removed nodes, each with the incarnation that last connected, so that this incarnation can be notified
+    /// of its removal. A node that never connected is not recorded: it may be dead, and a new node may reuse
+    /// its ID.
     removed: RefCell<BTreeMap<NodeId, u64>>,
-    /// What the metadata says: the cluster's id, and the disks it was bootstrapped with.
+    /// The hash of the cluster ID in the metadata, or 0 while it is unknown.
     cluster_id: Cell<u128>,
+    /// The nodes and disks with which the cluster was bootstrapped.
     initial_members: RefCell<InitialMembers>,
-    /// The cluster level as this node's disk stores it.
+    /// The cluster level stored on this node's disk.
     levels: watch::Receiver<StoredLevels>,
     inbound_open: Cell<usize>,
     next_inbound_id: Cell<u64>,
 }
 
 impl Peers {
-    /// Opens the node's connections: calls every peer, and answers at all `listeners`.
+    /// Starts dialing every initial peer and accepting connections on all `listeners`.
     pub(crate) fn start(
         config: PeersConfig,
         listeners: Vec<ListeningPort>,
@@ -136,10 +143,11 @@ impl Peers {
         peers
     }
 
-    /// From now on this peer is called, there too, and answered when it calls. No address if only the configuration has
-    /// one.
+    /// Starts dialing `peer` unless it is already known, and adds `address` to its candidate addresses.
+    /// `address` is empty if the peer has only a configured address.
     fn add_peer(self: &Rc<Self>, peer: NodeId, source: AddressSource, address: &str, scope: &Rc<TaskScope>) {
-        // A peer that has this node's own address means it on another machine.
+        // Ignore an address equal to this node's own. It is valid only on the peer's machine, and dialing it
+        // would reach this node.
         let address = if address == self.config.own_address { "" } else { address };
         let mut all = self.known.borrow_mut();
         if let Some(known) = all.get(&peer) {
@@ -155,7 +163,7 @@ impl Peers {
         );
     }
 
-    /// This peer is neither called nor heard any more.
+    /// Closes both connections to `peer` and stops dialing it. Returns its state if it was known.
     fn forget_peer(&self, peer: NodeId) -> Option<KnownPeer> {
         self.joining.borrow_mut().remove(&peer);
         let known = self.known.borrow_mut().remove(&peer)?;
@@ -163,7 +171,8 @@ impl Peers {
         Some(known)
     }
 
-    /// The peer has left the cluster: parts from it, and says so should this incarnation call again.
+    /// Forgets a peer that has been removed from the cluster. If the same incarnation connects again, the
+    /// handshake notifies it of its removal.
     fn on_peer_removed(&self, peer: NodeId) {
         let Some(known) = self.forget_peer(peer) else { return };
         tracing::info!(peer = peer.0, "peer is no longer a member of the cluster");
@@ -175,8 +184,8 @@ impl Peers {
         }
     }
 
-    /// The peer is known to be dead: what its connection still holds is not heard any more. A leader that speaks after
-    /// its death would keep the others from electing a new one.
+    /// Closes the inbound connection of a peer that is known to be dead, and discards its unread messages.
+    /// Late messages from a dead leader would delay the election of a new one.
     pub(crate) fn close_inbound(&self, peer: NodeId) {
         if let Some(known) = self.known.borrow().get(&peer) {
             known.newest_inbound.send_replace(self.allocate_inbound_id());
@@ -187,7 +196,8 @@ impl Peers {
         self.next_inbound_id.replace(self.next_inbound_id.get() + 1)
     }
 
-    /// Queues a message for a peer.
+    /// Queues a message for a peer. The message is dropped and counted if the peer is unknown or its queue is
+    /// full.
     pub(crate) fn send(&self, to: NodeId, message: PeerMessage, send_mode: SendMode) {
         let queued =
             self.known.borrow().get(&to).is_some_and(|known| known.outbound.push(message, send_mode));
@@ -196,7 +206,7 @@ impl Peers {
         }
     }
 
-    /// What this node says of itself to `to`.
+    /// Returns this node's handshake, addressed to `to`.
     fn handshake_for(&self, to: NodeId) -> Handshake {
         Handshake {
             cluster_key: self.config.cluster_key,

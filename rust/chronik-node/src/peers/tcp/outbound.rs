@@ -1,5 +1,5 @@
-//! What a node has for one peer: a bounded queue of messages, and where it may be called. `calling` empties the one and
-//! heeds the other.
+//! The outbound state for one peer: a bounded message queue and the peer's candidate addresses. The task in
+//! `dialer` connects to those addresses and drains the queue.
 
 use std::cell::{Cell, RefCell};
 use std::pin::Pin;
@@ -17,31 +17,33 @@ use crate::limits;
 use crate::network::connection::output::FrameWriter;
 use crate::peers::SendMode;
 
-/// The sending side of a pair of nodes.
+/// The state that a node shares with the dialer task of one peer.
 pub(crate) struct Outbound {
     pub(super) peer: NodeId,
     pub(super) addresses: RefCell<PeerAddresses>,
     queue: RefCell<SendQueue>,
-    /// Whoever waits for something to be due.
+    /// The waker of the dialer task while it waits for a message to become due.
     dialer_waker: Cell<Option<Waker>>,
-    /// The sender's pause is under way, at whose end it takes what rests.
+    /// Whether the linger timer is running. When it fires, all queued messages become due.
     is_lingering: Cell<bool>,
-    /// When the two newest appends with entries were queued, the older one first.
+    /// The times at which the last two non-empty appends were queued, the older one first.
     last_append_times: Cell<(Instant, Instant)>,
-    /// Rings when the peer has shown that it is there, so that the next attempt need not wait.
+    /// Notified when the peer connects to this node, so that the dialer can skip its backoff.
     pub(super) peer_seen: Notify,
-    /// Rises with whatever the peer says on its own connection.
+    /// The number of reads on the peer's inbound connections. A value that stops changing indicates an
+    /// inactive peer.
     receive_count: Cell<u64>,
-    /// How much it had said when the log last had a line about its silence.
+    /// The value of `receive_count` when the peer's failure to connect back was last logged. It suppresses
+    /// repeated log lines.
     pub(super) inactivity_logged_at_count: Cell<Option<u64>>,
-    /// The incarnation that the peer gave last, on either connection.
+    /// The incarnation in the peer's latest handshake, inbound or outbound.
     pub(super) incarnation: watch::Sender<u64>,
-    /// Rings when there is nothing to call the peer for any more.
+    /// Notified to stop the dialer task.
     pub(super) ended: Notify,
 }
 
 impl Outbound {
-    /// The connection to a peer with this address in the configuration, if any.
+    /// Creates the outbound state for `peer`, with its configured address if it has one.
     pub(crate) fn new(peer: NodeId, configured: Option<String>) -> Rc<Outbound> {
         Rc::new(Outbound {
             peer,
@@ -58,7 +60,7 @@ impl Outbound {
         })
     }
 
-    /// Queues a message; false, and it is lost, when the queue is full.
+    /// Queues a message. Drops it and returns false if the queue is full.
     pub(crate) fn push(&self, message: PeerMessage, send_mode: SendMode) -> bool {
         if message.is_append() && !message.is_empty_append() {
             self.last_append_times.set((self.last_append_times.get().1, Instant::now()));
@@ -73,8 +75,8 @@ impl Outbound {
         queued
     }
 
-    /// Ready when something is to be sent. What may wait does so for a pause, where one append follows another so fast
-    /// that there will be more.
+    /// Polls until queued messages are due to be written. Messages that may linger wait for `linger_timer`,
+    /// but only while appends arrive so quickly that another one is likely to follow.
     pub(super) fn poll_due(&self, context: &mut Context<'_>, mut linger_timer: Pin<&mut Sleep>) -> Poll<()> {
         let has_lingered = self.is_lingering.get() && linger_timer.as_mut().poll(context).is_ready();
         if has_lingered {
@@ -87,7 +89,8 @@ impl Outbound {
             if has_lingered || !queue.can_linger() || !expects_more_appends() {
                 return Poll::Ready(());
             }
-            // One that is under way serves whatever rests when it ends: to set a timer costs more than the pause saves.
+            // Do not restart a running timer. It flushes everything that is queued when it fires, and setting
+            // a timer for each message would cost more than batching saves.
             if !self.is_lingering.replace(true) {
                 linger_timer.as_mut().reset(Instant::now() + limits::PEER_APPEND_LINGER);
                 if linger_timer.poll(context).is_ready() {
@@ -99,49 +102,49 @@ impl Outbound {
         Poll::Pending
     }
 
-    /// Where the peer is called first.
+    /// Returns the address that is dialed first, or an empty string if there is none.
     pub(crate) fn address(&self) -> String {
         self.addresses.borrow().all().next().unwrap_or_default().to_owned()
     }
 
-    /// Whether somebody has said that the peer is called there.
+    /// Whether `address` is one of the peer's candidate addresses.
     pub(super) fn has_address(&self, address: &str) -> bool {
         self.addresses.borrow().all().any(|known| known == address)
     }
 
-    /// Somebody says where the peer is called; the next attempt heeds it.
+    /// Records an address for the peer, which the next connection attempt takes into account.
     pub(super) fn record_address(&self, source: AddressSource, address: &str) {
         self.addresses.borrow_mut().record(source, address);
     }
 
-    /// Nobody wants to call the peer any more.
+    /// Stops the dialer task.
     pub(crate) fn end(&self) {
         self.ended.notify_one();
     }
 
-    /// The peer has called this node, in this incarnation: it can be called, and who was connected to another one is
-    /// not connected to anybody.
+    /// Records that the peer has connected to this node, which shows that it is up. If its incarnation has
+    /// changed, the outbound connection leads to a dead process and the dialer reconnects.
     pub(crate) fn on_inbound_connection(&self, incarnation: u64) {
         self.incarnation.send_if_modified(|known| std::mem::replace(known, incarnation) != incarnation);
         self.peer_seen.notify_one();
     }
 
-    /// The peer says something.
+    /// Records that bytes have arrived from the peer.
     pub(crate) fn on_bytes_received(&self) {
         self.receive_count.set(self.receive_count.get() + 1);
     }
 
-    /// How much the peer has said.
+    /// Returns the number of reads from the peer so far.
     pub(crate) fn receive_count(&self) -> u64 {
         self.receive_count.get()
     }
 
-    /// Moves what is next to the writing half.
+    /// Moves the next queued messages to `output`, up to the size of one write.
     pub(super) fn fill(&self, output: &mut FrameWriter) {
         self.queue.borrow_mut().fill(output);
     }
 
-    /// Loses what is queued; how many messages.
+    /// Drops all queued messages and returns their number.
     pub(super) fn clear(&self) -> usize {
         self.queue.take().len()
     }

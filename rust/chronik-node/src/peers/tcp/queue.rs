@@ -1,10 +1,12 @@
-//! Messages that wait to be written to a peer, in two queues: heartbeats go before records.
+//! The messages that wait to be written to one peer, in two priority classes.
 //!
-//! A heartbeat that waits behind megabytes of records costs a leader its groups. But one that overtakes records of its
-//! own group would make Raft send them again, since its answer says that all before it has arrived; so it keeps its
-//! place.
+//! Urgent messages, such as heartbeats and votes, overtake appends and snapshots. A heartbeat that waited
+//! behind megabytes of records would let followers time out and start elections. The exception is a heartbeat
+//! whose own Raft group has messages in the normal queue. Raft takes the heartbeat response to mean that all
+//! earlier appends have arrived or were lost, and would send them again, so such a heartbeat queues behind
+//! them.
 //!
-//! Appends of one group that wait together become one, which is answered once.
+//! Consecutive queued appends of one group are merged into one, so the follower acknowledges them once.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -16,17 +18,18 @@ use crate::limits;
 use crate::network::connection::output::FrameWriter;
 use crate::peers::SendMode;
 
-/// The two lines. Within each of them order is kept.
+/// An urgent and a normal queue, each in FIFO order.
 #[derive(Default)]
 pub(super) struct SendQueue {
     urgent: VecDeque<PeerMessage>,
     normal: VecDeque<QueuedMessage>,
-    /// How many of the others were ever taken out: where one of them is now follows from where it was.
+    /// The total number of messages dequeued from `normal`. Subtracting it from an absolute position gives an
+    /// index into `normal`.
     normal_dequeued: u64,
     normal_bytes: usize,
-    /// Where the last message of each partition is among the others.
+    /// The absolute position of each partition's last message in `normal`.
     last_of_partition: BTreeMap<PartitionKey, u64>,
-    /// One of the others is to leave at once, or was while some of them waited.
+    /// Whether a `SendMode::Immediate` message has been added to `normal` since it was last empty.
     has_immediate: bool,
 }
 
@@ -36,7 +39,7 @@ struct QueuedMessage {
 }
 
 impl SendQueue {
-    /// Takes a message in; false, and it is lost, when its line is full.
+    /// Queues a message. Drops it and returns false if its queue is full or it exceeds the frame limit.
     pub(super) fn push(&mut self, mut message: PeerMessage, send_mode: SendMode) -> bool {
         let partition = partition_of(&message);
         let last = partition.and_then(|key| self.last_of_partition.get(&key).copied());
@@ -86,18 +89,19 @@ impl SendQueue {
         merged
     }
 
-    /// How many messages wait.
+    /// Returns the number of queued messages.
     pub(super) fn len(&self) -> usize {
         self.urgent.len() + self.normal.len()
     }
 
-    /// Whether all that waits may go with what comes next, and is not enough for a write.
+    /// Whether the write can be deferred: every queued message may linger, and together they are smaller than
+    /// one write.
     pub(super) fn can_linger(&self) -> bool {
         self.urgent.is_empty() && !self.has_immediate && self.normal_bytes < limits::PEER_WRITE_BYTES
     }
 
-    /// Moves messages to the writing half until it has enough for a write: what is urgent waits for no more than that
-    /// and the message in it that was begun.
+    /// Moves messages to `output`, urgent ones first, until it holds enough for one write. An urgent message
+    /// that arrives later waits for at most that amount plus the rest of the last message.
     pub(super) fn fill(&mut self, output: &mut FrameWriter) {
         while output.pending_bytes() < limits::PEER_WRITE_BYTES {
             let Some(message) = self.urgent.pop_front().or_else(|| self.pop_normal()) else { return };
@@ -146,7 +150,7 @@ mod tests {
         PartitionKey { topic: TopicId(7), partition: PartitionIndex(partition) }
     }
 
-    /// An append of a partition's leader, with so many entries of so many bytes behind `index`.
+    /// Returns an append for `partition` with `entries` entries of `bytes` bytes each, following `index`.
     fn append(partition: i32, index: u64, entries: u64, bytes: usize) -> PeerMessage {
         let mut message = raft::eraftpb::Message { index, ..Default::default() };
         message.set_msg_type(raft::eraftpb::MessageType::MsgAppend);
@@ -170,7 +174,8 @@ mod tests {
             assert!(queue.push(message, Linger));
         }
         assert_drains_to(&mut queue, &[append(0, 4, 3, 9), append(1, 4, 1, 9)]);
-        // Neither with what was sent, nor across a gap or another message, nor beyond the size of a write.
+        // Appends are not merged with one that was already sent, across an index gap or another message, or
+        // beyond the size of a write.
         let hibernate = PeerMessage::Replica(
             key(0),
             ReplicaMessage::Hibernate { term: Term(1), index: Index(10), checksum: None },

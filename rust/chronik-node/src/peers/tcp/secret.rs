@@ -1,8 +1,11 @@
-//! A secret that the nodes of a cluster share: before the hellos, each side proves to the other that it knows it.
+//! Mutual authentication of nodes with a shared secret, which runs before the handshake.
 //!
-//! The caller sends a number that nobody can foresee, the listener answers with another and its proof, the caller with
-//! its own proof. Of a stranger nothing else is read. A cluster gets its secret node by node: while it is not required,
-//! nodes that do not have it yet are called, and heard, as before.
+//! 1. The dialer sends a random nonce.
+//! 2. The listener responds with its own nonce and its proof, an HMAC over its role and both nonces.
+//! 3. The dialer verifies that proof and sends its own.
+//!
+//! Nothing else is read from a peer that fails to authenticate. To allow a rolling rollout, the secret can be
+//! optional: a node then still connects to nodes that do not have it yet, and accepts their connections.
 
 use chronik_broker::security::SharedSecret;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
@@ -11,30 +14,32 @@ use super::HandshakeError;
 use super::stream::write_and_flush;
 use crate::system::random::secret_random;
 
-/// What a proof begins with; as the length of a hello it is absurd, so that older nodes hang up.
+/// The first four bytes of the exchange. Read as the length of a handshake, the value is far too large, so a
+/// node without a secret closes the connection.
 const MAGIC: u32 = 0x4348_5253;
 const NONCE_BYTES: usize = 32;
 const DIALER_ROLE: &str = "caller";
 const LISTENER_ROLE: &str = "listener";
 
-/// The secret, and whether nodes without it are borne.
+/// The shared secret, and whether peers without it are rejected.
 #[derive(Debug, Clone)]
 pub(crate) struct PeerSecret {
     pub(crate) secret: SharedSecret,
     pub(crate) is_required: bool,
 }
 
-/// Who has called.
+/// The result of authenticating an inbound connection.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum DialerAuthentication {
-    /// Somebody who knows the secret.
+    /// The dialer proved that it knows the secret, or this node has no secret.
     Authenticated,
-    /// Somebody who began with a hello, of this length.
+    /// The secret is optional, and the dialer started directly with a handshake. Holds the handshake's length
+    /// prefix, which has already been read.
     Skipped(u32),
 }
 
 impl PeerSecret {
-    /// Proves to a listener that this node knows the secret, and has it prove the same.
+    /// Runs the dialer's side of the exchange: verifies the listener's proof, then sends this node's.
     pub(super) async fn authenticate_as_dialer(
         &self,
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
@@ -51,7 +56,7 @@ impl PeerSecret {
         Ok(write_and_flush(stream, &self.secret.compute_proof(DIALER_ROLE, &nonces)).await?)
     }
 
-    /// Has a caller prove that it knows the secret.
+    /// Runs the listener's side of the exchange: sends this node's proof, then verifies the dialer's.
     pub(super) async fn authenticate_as_listener(
         &self,
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
@@ -105,7 +110,7 @@ mod tests {
             for (theirs, is_correct) in [("tiger", true), ("lion", false)] {
                 let (mut near, mut far) = duplex(1_024);
                 let (dialer, listener) = (secret(theirs, true), secret("tiger", true));
-                // Whoever refuses hangs up.
+                // Each future owns its stream, so the side that rejects the proof also closes the connection.
                 let dialer_result = async move { dialer.authenticate_as_dialer(&mut near).await };
                 let listener_result = async move { listener.authenticate_as_listener(&mut far).await };
                 let (dialer_result, listener_result) = tokio::join!(dialer_result, listener_result);
@@ -128,13 +133,13 @@ mod tests {
             let own = Handshake { from: PEER, ..peer_handshake(5) };
             let [optional, required] = [false, true]
                 .map(|is_required| PeerSecurity { secret: Some(secret("tiger", is_required)), tls: None });
-            // A listener that has no secret yet is called as before, and nobody else's is believed.
+            // A listener without a secret can be dialed only while the secret is optional.
             let unsecured_node = TestNode::start(BTreeMap::new()).await;
             let address = unsecured_node.address.to_string();
             assert!(dial::dial(&address, &own, &optional).await.is_ok());
             assert!(dial::dial(&address, &own, &required).await.is_err());
             unsecured_node.scope.end().await;
-            // One that has it hears those without, until it is required.
+            // A listener with a secret accepts dialers without one only while the secret is optional.
             let optional_node = TestNode::start_with_security(optional.clone()).await;
             let (_, _stream) = optional_node.connect_as_peer(peer_handshake(6)).await;
             wait_until(|| optional_node.peers.known.borrow().contains_key(&PEER)).await;

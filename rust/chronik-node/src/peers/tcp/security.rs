@@ -1,6 +1,9 @@
-//! How nodes prove to each other that they belong together: by mutual TLS, by a shared secret inside it, or by either.
+//! Authentication between nodes, with mutual TLS, a shared secret, or both. With both, the secret is proved
+//! inside the TLS connection.
 //!
-//! The authorities of the nodes are never taken from the settings for clients: whoever they certify is a node.
+//! The trusted certificate authorities are never taken from the client listener settings, because any holder
+//! of a certificate that they sign is accepted as a node.
+//!
 //! Tests: tests/server/test_security.py.
 
 use std::collections::BTreeMap;
@@ -26,10 +29,10 @@ const CRL: &str = "chronik.raft.ssl.crl.location";
 const TLS_REQUIRED: &str = "chronik.raft.ssl.required";
 const SECRET: &str = "chronik.raft.secret";
 const SECRET_REQUIRED: &str = "chronik.raft.secret.required";
-/// The first byte of TLS; neither a hello nor a proof begins so.
+/// The first byte of a TLS connection. Neither a peer handshake nor the secret exchange starts with it.
 const TLS_HANDSHAKE_RECORD: u8 = 22;
 
-/// What a node demands of its peers; by default nothing.
+/// The authentication that a node requires of its peers. The default is none.
 #[derive(Clone, Default)]
 pub(crate) struct PeerSecurity {
     pub(super) secret: Option<PeerSecret>,
@@ -37,12 +40,13 @@ pub(crate) struct PeerSecurity {
 }
 
 impl PeerSecurity {
-    /// Reads the settings, and their files.
+    /// Reads the `chronik.raft.*` security settings and loads the files that they name.
     ///
     /// # Errors
-    /// What is missing or wrong.
+    /// A setting is missing or invalid, or a file cannot be loaded.
     pub(crate) fn read(config: &BTreeMap<String, String>) -> Result<PeerSecurity, String> {
-        // Trimmed, as nodes have it whose configuration went through the catalogue.
+        // Trim values as the configuration catalogue does, so that a caller that bypasses it gets the same
+        // secret as the nodes.
         let option = |name: &str| config.get(name).map(|text| text.trim()).filter(|text| !text.is_empty());
         let flag = |name: &str| option(name).map(|text| text.eq_ignore_ascii_case("true"));
         let file = |name: &'static str| option(name).map(|path| Store::file(name, path));
@@ -91,15 +95,17 @@ impl PeerSecurity {
     }
 }
 
-/// Mutual TLS. Files that change are read again.
+/// Mutual TLS between nodes. Key and trust stores are reloaded when their files change.
 pub(super) struct PeerTls {
     context: Arc<TlsContext>,
-    /// False while a cluster is moved to it: nodes that do not have it yet are called, and heard, in the clear.
+    /// False during a rolling migration to TLS. Connections to and from nodes that do not use TLS yet then
+    /// fall back to plaintext.
     pub(super) is_required: bool,
 }
 
 impl PeerTls {
-    /// Does the handshake with a node that is called at `address`, whose host its certificate has to name.
+    /// Performs the TLS handshake as the client. The peer's certificate must be valid for the host of
+    /// `address`.
     pub(super) async fn connect(
         &self,
         address: &str,
@@ -113,7 +119,8 @@ impl PeerTls {
         Ok(PeerStream::Tls(Box::new(stream.into())))
     }
 
-    /// Does the handshake with a caller. Of a stranger nothing else is read.
+    /// Performs the TLS handshake as the server. A plaintext connection is rejected without being read if TLS
+    /// is required, and is returned unchanged otherwise.
     pub(super) async fn accept(&self, socket: TcpStream) -> Result<PeerStream, HandshakeError> {
         let mut first = [TLS_HANDSHAKE_RECORD];
         socket.peek(&mut first).await?;

@@ -1,4 +1,5 @@
-//! A connection between two nodes, in the clear or encrypted. TLS may hold bytes back until it is flushed.
+//! A plaintext or TLS connection between two nodes. A TLS stream may buffer written bytes until it is
+//! flushed.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -19,7 +20,7 @@ pub(super) enum PeerStream {
 }
 
 impl PeerStream {
-    /// The socket, for its options.
+    /// Returns the underlying TCP socket, for setting socket options.
     pub(super) fn socket(&self) -> &TcpStream {
         match self {
             PeerStream::Plain(socket) => socket,
@@ -67,7 +68,8 @@ impl AsyncWrite for PeerStream {
     }
 }
 
-/// Writes what the other side waits for.
+/// Writes `bytes` and flushes the stream, so that a TLS stream does not hold back data that the other side is
+/// waiting for.
 pub(super) async fn write_and_flush(stream: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
     stream.write_all(bytes).await?;
     stream.flush().await

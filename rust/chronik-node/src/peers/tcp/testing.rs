@@ -1,4 +1,5 @@
-//! One node's peer connections without the node, and a peer that the test plays itself.
+//! Test helpers that run a node's peer connections without the rest of the node. The test itself acts as the
+//! peer.
 
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
@@ -17,16 +18,16 @@ use crate::shard::task_scope::TaskScope;
 use crate::telemetry::logs::NodeLog;
 use crate::telemetry::stats::IoCounters;
 
-/// The node.
+/// The node under test.
 pub(super) const LOCAL_NODE: NodeId = NodeId(1);
-/// Who the test is.
+/// The peer that the test acts as.
 pub(super) const PEER: NodeId = NodeId(2);
-/// Where nobody listens.
+/// An address on which nothing listens.
 pub(super) const CLOSED_PORT: &str = "127.0.0.1:1";
-/// Longest wait for anything.
+/// The timeout for every wait in a test.
 pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What the peer says of itself.
+/// Returns the test peer's handshake for the given incarnation.
 pub(super) fn peer_handshake(incarnation: u64) -> Handshake {
     Handshake {
         cluster_key: 7,
@@ -41,7 +42,7 @@ pub(super) fn peer_handshake(incarnation: u64) -> Handshake {
     }
 }
 
-/// A node's peer listener, of a node that was told where these others live.
+/// The peer listener and the dialers of the node under test.
 pub(super) struct TestNode {
     pub(super) peers: Rc<Peers>,
     pub(super) scope: Rc<TaskScope>,
@@ -50,7 +51,7 @@ pub(super) struct TestNode {
 }
 
 impl TestNode {
-    /// A node that bears a silent peer for as long as a test may take.
+    /// Starts a node with the given peer addresses, and an inactivity timeout that no test reaches.
     pub(super) async fn start(addresses: BTreeMap<NodeId, String>) -> TestNode {
         TestNode::start_with_timeout(addresses, 10 * TEST_TIMEOUT).await
     }
@@ -62,7 +63,7 @@ impl TestNode {
         TestNode::start_with_options(addresses, inactivity_timeout, PeerSecurity::default()).await
     }
 
-    /// A node whose cluster has a secret.
+    /// Starts a node that has the given security settings and no configured peers.
     pub(super) async fn start_with_security(security: PeerSecurity) -> TestNode {
         TestNode::start_with_options(BTreeMap::new(), 10 * TEST_TIMEOUT, security).await
     }
@@ -94,7 +95,8 @@ impl TestNode {
         TestNode { peers, scope, address, levels }
     }
 
-    /// Calls with this hello; what the listener says of itself, and the connection, which it may end.
+    /// Connects to the node and sends `handshake`. Returns the node's handshake and the connection, which the
+    /// node may then close.
     pub(super) async fn connect_as_peer(&self, handshake: Handshake) -> (Handshake, TcpStream) {
         let mut stream = TcpStream::connect(self.address).await.unwrap();
         handshake.send(&mut stream).await.unwrap();
@@ -103,7 +105,8 @@ impl TestNode {
     }
 }
 
-/// Answers the next call of the node, as the peer in this incarnation.
+/// Accepts the node's next outbound connection and completes the handshake as the peer with the given
+/// incarnation.
 pub(super) async fn accept_as_peer(listener: &TcpListener, incarnation: u64) -> TcpStream {
     let accepted = async {
         let (mut stream, _) = listener.accept().await.unwrap();
@@ -127,7 +130,7 @@ pub(super) async fn is_closed(stream: &mut TcpStream) -> bool {
     end.is_ok_and(|read| read.is_ok_and(|count| count == 0))
 }
 
-/// Until what the listener does beside the call is done.
+/// Waits until `condition` holds, which lets the node's background tasks run. Panics after [`TEST_TIMEOUT`].
 pub(super) async fn wait_until(condition: impl Fn() -> bool) {
     let until = async {
         while !condition() {
