@@ -1,17 +1,17 @@
-//! Which Kafka APIs this broker offers, and in which versions. `dispatch` has a handler for each.
+//! The Kafka APIs and versions that this broker advertises. `dispatch` has a handler for each of them.
 
 use chronik_wire::api::ApiKey;
 use chronik_wire::messages::api_versions::ApiVersion;
 
 use crate::release::Release;
 
-/// The APIs that an ApiVersions response lists for a release.
+/// Returns the APIs that an ApiVersions response lists for a release.
 pub(crate) fn api_versions(release: Release) -> Vec<ApiVersion> {
     ApiKey::ALL.iter().filter_map(|api| api_version(release, *api)).collect()
 }
 
-/// The APIs that accompany UNSUPPORTED_VERSION in an ApiVersions response. Since Kafka 2.4 (KIP-511) they tell the
-/// client which version of ApiVersions to retry with; older releases list none.
+/// Returns the APIs that accompany UNSUPPORTED_VERSION in an ApiVersions response. Since Kafka 2.4 (KIP-511)
+/// they tell the client which version of ApiVersions to retry with; older releases list none.
 pub(crate) fn fallback_versions(release: Release) -> Vec<ApiVersion> {
     api_version(release, ApiKey::ApiVersions).filter(|_| release >= Release(2, 4)).into_iter().collect()
 }

@@ -1,4 +1,5 @@
-//! How far a node is with work that takes long. Whoever does it says so here, and any thread may ask.
+//! Tracks the progress of a node's long-running background tasks. The tasks report their progress here, and
+//! any thread may read it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,21 +8,21 @@ use chronik_wire::messages::describe_log_dirs::WorkProgress;
 use chronik_wire::types::{NodeId, PartitionKey};
 use parking_lot::Mutex;
 
-/// Work that takes long.
+/// A kind of background task whose progress is reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BackgroundTaskKind {
-    /// A node that starts opens its logs.
+    /// A starting node opens its logs.
     Opening,
-    /// A replica that a reassignment adds gets the log.
+    /// A replica that was added by a reassignment copies the log.
     Moving,
-    /// A replica that fell behind gets what it has missed.
+    /// A replica that fell behind receives the entries that it missed.
     CatchingUp,
-    /// A log is compacted.
+    /// A log is being compacted.
     Compacting,
 }
 
 impl BackgroundTaskKind {
-    /// Every kind.
+    /// All kinds of background tasks.
     pub const ALL: [BackgroundTaskKind; 4] = [
         BackgroundTaskKind::Opening,
         BackgroundTaskKind::Moving,
@@ -29,7 +30,7 @@ impl BackgroundTaskKind {
         BackgroundTaskKind::Compacting,
     ];
 
-    /// Its name in answers, metrics and the log.
+    /// Returns the name used in responses, metrics and log lines.
     pub fn name(self) -> &'static str {
         match self {
             BackgroundTaskKind::Opening => "opening",
@@ -39,7 +40,7 @@ impl BackgroundTaskKind {
         }
     }
 
-    /// What its progress is counted in.
+    /// Returns the unit in which progress is measured.
     pub fn unit(self) -> &'static str {
         match self {
             BackgroundTaskKind::Opening => "replicas",
@@ -48,7 +49,8 @@ impl BackgroundTaskKind {
         }
     }
 
-    /// How many of these are of this kind, how much of them is done, and how much there is in all.
+    /// Returns the number of tasks of this kind in `all`, the sum of their completed work and the sum of
+    /// their total work.
     pub fn summarize(self, all: &[WorkProgress]) -> (usize, i64, i64) {
         let of_this_kind = all.iter().filter(|work| work.kind == self.name());
         of_this_kind
@@ -73,10 +75,11 @@ impl BackgroundTaskKind {
     }
 }
 
-/// How much is done, of how much.
+/// The completed and the total amount of work.
 type DoneAndTotal = (u64, u64);
 
-/// What a node does to its own logs; of each kind a shard has one piece of work at most.
+/// The progress of the tasks that a node runs on its own logs. A shard runs at most one task of each kind at
+/// a time.
 #[derive(Debug, Default)]
 pub struct BackgroundTasks {
     opening: Mutex<BTreeMap<usize, DoneAndTotal>>,
@@ -86,26 +89,27 @@ pub struct BackgroundTasks {
 }
 
 impl BackgroundTasks {
-    /// A shard has found so many replicas on the disk.
+    /// Records that a shard has found `replicas` replicas on the disk to open.
     pub(crate) fn begin_opening(&self, shard: usize, replicas: u64) {
         self.opening.lock().insert(shard, (0, replicas));
     }
 
-    /// It is through with so many more of them.
+    /// Records that a shard has finished opening `replicas` more replicas.
     pub(crate) fn note_opened(&self, shard: usize, replicas: u64) {
         if let Some((done, total)) = self.opening.lock().get_mut(&shard) {
             *done = done.saturating_add(replicas).min(*total);
         }
     }
 
-    /// How many of the replicas on the disk are open, and how many there are; `None` when all are.
+    /// Returns how many of the replicas on the disk are open and how many there are in total; `None` once all
+    /// are open.
     pub fn opening_progress(&self) -> Option<DoneAndTotal> {
         let (done, total) =
             self.opening.lock().values().fold((0, 0), |sum, shard| (sum.0 + shard.0, sum.1 + shard.1));
         (done < total).then_some((done, total))
     }
 
-    /// Whether logs of a shard are being read.
+    /// Records whether a shard is currently reading logs in order to open them.
     pub(crate) fn set_reading(&self, shard: usize, is_reading: bool) {
         let mut reading = self.reading.lock();
         if is_reading {
@@ -115,12 +119,13 @@ impl BackgroundTasks {
         }
     }
 
-    /// Whether the opening waits for the disk. Else what is not open waits for metadata that names it.
+    /// Whether any shard is reading logs in order to open them. If not, replicas that are still unopened are
+    /// waiting for the metadata that assigns them.
     pub fn is_reading_logs(&self) -> bool {
         !self.reading.lock().is_empty()
     }
 
-    /// How far the compaction of a partition is; `None` when it is over.
+    /// Records the progress of a partition's compaction; `None` when it has finished.
     pub fn note_compaction(&self, key: PartitionKey, progress: Option<DoneAndTotal>) {
         let mut compactions = self.compactions.lock();
         match progress {
@@ -129,7 +134,7 @@ impl BackgroundTasks {
         };
     }
 
-    /// All that is under way.
+    /// Returns the progress of all running tasks.
     pub fn progress(&self, node: NodeId, image: &MetaImage) -> Vec<WorkProgress> {
         let opening = self
             .opening_progress()

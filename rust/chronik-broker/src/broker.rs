@@ -1,5 +1,6 @@
-//! One shard's broker, as whoever embeds it sees it: requests of clients, messages of other nodes, time and the log come
-//! in here and go to the part they are for.
+//! The public interface of one shard's broker. The I/O layer or the simulator passes in client requests,
+//! messages from other nodes, timer events and the results of log tasks, and [`Broker`] routes each to the
+//! responsible component.
 
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
@@ -33,14 +34,15 @@ use crate::request::DispatchResult;
 use crate::runtime::{Runtime, random_u128};
 use crate::shard_context::ShardContext;
 
-/// A node's broker on one of its shards.
+/// The broker of one node on one of its shards.
 pub struct Broker {
     parts: Rc<BrokerParts>,
     shard: usize,
 }
 
 impl Broker {
-    /// The broker of shard `shard`. On shard 0 this opens the metadata replica, so that it exists before any listener.
+    /// Creates the broker of shard `shard`. On shard 0 this also opens the metadata replica, so that the
+    /// replica exists before any listener accepts a connection.
     pub fn new(
         node: Arc<NodeState>,
         shard: usize,
@@ -63,17 +65,18 @@ impl Broker {
         Ok(Rc::new(Broker { parts, shard }))
     }
 
-    /// The state shared with the node's other shards.
+    /// Returns the state shared with the node's other shards.
     pub fn node(&self) -> &Arc<NodeState> {
         &self.parts.node
     }
 
-    /// The way to this node's replicas.
+    /// Returns the handle that gives access to this node's replicas on all shards.
     pub fn hosts(&self) -> &Hosts {
         &self.parts.hosts
     }
 
-    /// Starts what runs beside requests: following the metadata and, on shard 0, joining the cluster.
+    /// Starts the background tasks: reconciling this shard's replicas with the metadata and, on shard 0,
+    /// joining the cluster.
     pub fn start(&self) {
         let BrokerParts { node, hosts, runtime, cluster, controller, partitions, .. } = &*self.parts;
         runtime.spawn(Box::pin(Rc::clone(partitions).reconcile_forever()));
@@ -91,14 +94,17 @@ impl Broker {
         }
     }
 
-    /// Serves one request frame (without its length prefix). The answer is the response frame in pieces, without its
-    /// length prefix, or nothing for a produce with `acks=0`.
+    /// Handles one request frame. Returns the response frame in chunks, or `None` for a Produce with
+    /// `acks=0`. Neither frame includes the length prefix.
     pub fn handle(&self, connection: &Connection, frame: Bytes) -> impl Future<Output = DispatchResult> {
         dispatch::handle(Rc::clone(&self.parts), connection, frame)
     }
 
-    /// Has a node, which may be this one, serve a request frame with the rights of a client, or with all. It counts as
-    /// no client's request. `None` if there is no answer within `wait_ms`.
+    /// Sends a request frame to `node`, which may be this node, and returns the response frame, or `None` if
+    /// there is none within `wait_ms`.
+    ///
+    /// The request is authorized as `client`; without one it has all permissions. It is not treated as a
+    /// client request, so it is not intercepted, timed or recorded on the timeline.
     pub async fn send_request(
         &self,
         node: NodeId,
@@ -112,23 +118,25 @@ impl Broker {
             .await
     }
 
-    /// The replicas of this node, and its disk.
+    /// Returns the current state of this node's replicas and disk.
     pub async fn inventory(&self) -> Inventory {
         inspection::inventory(&self.parts.hosts).await
     }
 
-    /// The long work that this node does, or sees to as a leader.
+    /// Returns the progress of this node's long-running tasks, including the catch-up of followers of the
+    /// partitions that it leads.
     pub async fn progress(&self) -> Vec<WorkProgress> {
         inspection::all_progress(&self.parts.node, &self.parts.hosts).await
     }
 
-    /// How the I/O layer may order a request; malformed ones are ordinary.
+    /// Returns how the I/O layer must order a request within its connection. A frame without a readable API
+    /// key is [`RequestClass::Ordered`].
     pub fn request_class(frame: &Bytes) -> RequestClass {
         dispatch::request_class(frame)
     }
 
-    /// Has the controller create `topics`, each on its own, and waits until every live node can serve them. With
-    /// `validate_only` nothing is changed.
+    /// Creates `topics` through the controller and waits until every live node can serve them. Each topic
+    /// succeeds or fails independently. With `validate_only` nothing is changed.
     pub async fn create_topics(
         &self,
         topics: Vec<NewTopic>,
@@ -138,7 +146,7 @@ impl Broker {
         self.parts.topics.create(topics, validate_only, deadline_ms).await
     }
 
-    /// Starts to move the replicas off a node, and returns warnings about the consequences.
+    /// Starts moving the replicas off a node, and returns warnings about the consequences.
     ///
     /// # Errors
     /// [`RemovalError`], for example if a partition or the metadata would be left without a live majority.
@@ -176,7 +184,7 @@ impl Broker {
         self.parts.cluster.raise_level(level, validate_only, deadline_ms).await
     }
 
-    /// Has the controller apply `action` and returns what it replied.
+    /// Submits `action` to the controller and returns its reply.
     pub async fn call_controller(
         &self,
         action: Action,
@@ -185,39 +193,44 @@ impl Broker {
         self.parts.controller.call(action, deadline_ms).await
     }
 
-    /// Waits until every live node has applied metadata up to `applied` and knows a leader for every partition of
-    /// `topics`. False when a node did not get there in time.
+    /// Waits until every live node has applied the metadata up to `applied` and knows a leader for every
+    /// partition of `topics`. Returns false if a node has not done so by `deadline_ms`.
     pub async fn await_topics(&self, applied: Offset, topics: &[TopicId], deadline_ms: u64) -> bool {
         self.parts.controller.await_topics(applied, topics, deadline_ms).await
     }
 
-    /// Every heartbeat interval, on shard 0: says "alive", and notices who does not.
+    /// Sends heartbeats to the other nodes, detects unresponsive ones and maintains the disk history. Must be
+    /// called on shard 0 once per heartbeat interval.
     pub fn on_heartbeat(&self, now_ms: u64) {
         self.parts.cluster.on_heartbeat_interval(now_ms);
         self.parts.cluster.maintain_disk_history();
     }
 
-    /// Another node has said something. Runs on shard 0.
+    /// Records that a message was received from `node`, which shows that it is alive. Must be called on shard
+    /// 0.
     pub fn on_peer_contact(&self, node: NodeId) {
         self.parts.cluster.record_contact(node);
     }
 
-    /// It is known for certain that a node has died or was stopped.
+    /// Records that `node` is known to have crashed or stopped, without waiting for the peer timeout.
     pub fn on_peer_stopped(&self, node: NodeId) {
         self.parts.cluster.on_peer_stopped(node);
     }
 
-    /// Takes a message from another node; runs on shard 0.
+    /// Handles a message from another node. Must be called on shard 0.
     pub fn on_node_message(&self, from: NodeId, message: NodeMessage) {
         incoming::dispatch_node_message(&self.parts, from, message);
     }
 
-    /// A task on a log of this shard ended. If it found damage, the replica has stopped and is to be replaced.
+    /// Handles the result of a background task on one of this shard's logs. If the task found corruption, the
+    /// replica has stopped and is queued for replacement.
     pub fn on_log_task_done(&self, report: LogTaskReport) {
         self.parts.damaged_replicas.on_log_task_done(report);
     }
 
-    /// After a turn: announces what this shard's replicas have come to lead, or lead no longer.
+    /// Processes what this shard's replicas reported during a turn: corrupt replicas, completed reassignments
+    /// and leadership changes. Leadership changes are announced to the other nodes, and start or stop
+    /// coordinators. Must be called after each turn.
     pub fn announce_leader_changes(&self) {
         self.parts.cluster.check_disk_activity();
         if !self.parts.hosts.own().borrow().has_reports() {
@@ -238,7 +251,8 @@ impl Broker {
     }
 }
 
-/// The way from a request of another node to this broker's handlers, for as long as they are there.
+/// Returns the callback that dispatches forwarded requests to this broker's handlers. The callback yields
+/// `None` once the broker has been dropped.
 fn local_dispatcher(parts: Weak<BrokerParts>) -> LocalRequestHandler {
     Box::new(move |client, frame| {
         let parts = parts.upgrade();

@@ -1,4 +1,5 @@
-//! What a node is told at its start. Everything that may change later lives in the metadata image.
+//! The configuration that a node receives at startup. Everything that can change at run time is in the
+//! metadata image.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,72 +13,78 @@ use crate::interception::Interceptions;
 use crate::produce::producer_id_base::ProducerIdBase;
 use crate::timeline::Timeline;
 
-/// A node's fixed configuration.
+/// The static configuration of a node.
 #[derive(Debug, Clone)]
 pub struct BrokerConfig {
-    /// This node.
+    /// The id of this node.
     pub node: NodeId,
-    /// A random number drawn at this start of the process.
+    /// A random number that identifies this start of the node.
     pub incarnation: u64,
-    /// Every node that the cluster is bootstrapped with; all vote in the metadata group. This node is one of them,
-    /// unless it came later.
+    /// The nodes that the cluster is bootstrapped with, all of which vote in the metadata group. Includes
+    /// this node, unless it joined later.
     pub voters: Vec<NodeId>,
-    /// The voter that campaigns at once when the metadata group starts for the first time.
+    /// The voter that campaigns immediately when the metadata group starts for the first time.
     pub designated: NodeId,
-    /// Address that Metadata gives to clients.
+    /// The address that Metadata responses advertise to clients.
     pub advertised: Endpoint,
-    /// Whether clients that nobody has asked for a name may do everything, whatever entries there are.
+    /// Whether the principal `ANONYMOUS` of unauthenticated clients is a super user, so that ACLs do not
+    /// apply to it.
     pub anonymous_is_super_user: bool,
-    /// How the ordinary listener talks.
+    /// The security protocol of the default listener.
     pub protocol: SecurityProtocol,
-    /// Addresses for clients of its named listeners.
+    /// The advertised addresses of the named listeners, by listener name.
     pub listeners: BTreeMap<String, Endpoint>,
-    /// Address of the pinned listener, if there is one.
+    /// The pinned address, if the node has a pinned listener.
     pub pinned: Option<Endpoint>,
-    /// Where other processes call this node; `None` if they need no address.
+    /// The address at which nodes in other processes connect to this node; `None` if no such address is
+    /// needed.
     pub peer: Option<Endpoint>,
-    /// Nodes that this one begins with, beside those the cluster was bootstrapped with, until it is registered.
+    /// Seed nodes that this node contacts, in addition to `voters`, until it is registered.
     pub contacts: Vec<NodeId>,
-    /// Whether the cluster is asked to count on this node's disk, should it know another one under its id.
+    /// Whether this node requests that the cluster admit its disk in place of a different disk that is
+    /// registered under the same node id.
     pub requests_admission: bool,
-    /// The highest cluster level that this node supports: [`Level::LATEST`], except in tests. With [`Level::V1`] the
-    /// node stands in for release 0.1, which neither announces nor follows a level.
+    /// The highest cluster level that this node supports: [`Level::LATEST`], except in tests. With
+    /// [`Level::V1`] the node emulates release 0.1, which neither announces nor follows a level.
     pub max_level: Level,
-    /// The node's rack.
+    /// The rack of this node, by which clients are directed to a nearby replica (KIP-392).
     pub rack: Option<String>,
-    /// A random 22-character id, proposed as the cluster's when it has none yet.
+    /// A random 22-character id that this node proposes as the cluster id if the cluster has none yet.
     pub cluster_id_proposal: String,
-    /// Kafka broker configuration by its Kafka names, checked by the catalogue.
+    /// The static broker configuration by Kafka's key names, already validated against the configuration
+    /// catalogue.
     pub broker_config: BTreeMap<String, String>,
-    /// Whether followers serve fetches at all (`CHRONIK_FETCH_FROM_FOLLOWERS`).
+    /// Whether followers serve fetches (`CHRONIK_FETCH_FROM_FOLLOWERS`).
     pub fetch_from_followers: bool,
-    /// Longest wait at the read gate (`CHRONIK_FETCH_FOLLOWER_MAX_WAIT_MS`).
+    /// The maximum time that a request waits at the read gate (`CHRONIK_FETCH_FOLLOWER_MAX_WAIT_MS`).
     pub gate_cap_ms: u64,
-    /// A peer that was silent for longer than this is not listed as live.
+    /// A peer from which nothing was received for longer than this is no longer considered live.
     pub peer_timeout_ms: u64,
-    /// How many shards this node has.
+    /// The number of shards of this node.
     pub shards: usize,
-    /// Requests that a test wants counted, delayed or refused; one for all nodes of its cluster.
+    /// The rules by which a test counts, delays or fails requests. Shared by all nodes of the cluster.
     pub interceptions: Arc<Interceptions>,
-    /// Where the producer ids of this cluster begin.
+    /// The base from which this cluster's producer ids are allocated.
     pub producer_id_base: Arc<ProducerIdBase>,
-    /// When the cluster was opened from a snapshot file, on the broker clock. No data counts as older than that.
+    /// The broker clock time at which the cluster was opened from a snapshot file, if it was. For retention
+    /// and expiry, no data is treated as older than this.
     pub ages_from_ms: Option<i64>,
-    /// Where it notes what happens; one for all nodes of a cluster that somebody may look back at.
+    /// The timeline that records events, if the cluster has one. Shared by all nodes of the cluster.
     pub timeline: Option<Arc<Timeline>>,
 }
 
-/// What the directory of a node is called that keeps everything in memory.
+/// The log directory that a node without a disk reports to clients.
 const IN_MEMORY_LOG_DIR: &str = "memory";
 
 impl BrokerConfig {
-    /// The broker settings that result from this configuration and the dynamic configuration in `image`.
+    /// Returns the broker settings that result from this configuration and the dynamic configuration in
+    /// `image`.
     pub(crate) fn settings(&self, image: &MetaImage) -> BrokerSettings {
         image.broker_settings(self.node, &self.broker_config)
     }
 
-    /// The directory of this node's replicas, as clients are told: the first of `log.dirs`, which the I/O layer fills
-    /// in for a node with a disk.
+    /// Returns the log directory that is reported to clients: the first entry of `log.dirs` or `log.dir`. The
+    /// I/O layer sets `log.dirs` for a node with a disk.
     pub(crate) fn log_dir(&self) -> String {
         let configured = ["log.dirs", "log.dir"].iter().find_map(|name| self.broker_config.get(*name));
         let first = configured.and_then(|dirs| dirs.split(',').map(str::trim).find(|dir| !dir.is_empty()));

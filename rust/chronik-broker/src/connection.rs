@@ -1,4 +1,4 @@
-//! What the broker knows of the connection a request came over.
+//! The broker's state for one client connection, and the reasons for closing a connection.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,40 +14,44 @@ use crate::internal_rpc::message::ForwardedClient;
 use crate::runtime::Runtime;
 use crate::share_groups::ConnectionShareSessions;
 
-/// One client connection, as the I/O layer accepted it. Its clones are the same connection.
+/// A connection that the I/O layer has accepted. Clones share the same state.
 #[derive(Debug, Clone)]
 pub struct Connection {
-    /// Names the connection in logs; unique per node.
+    /// Identifies the connection in logs; unique per node.
     pub id: u64,
-    /// The client's address.
+    /// The client's address; the port is 0 for a forwarded request.
     pub peer: SocketAddr,
-    /// Accepted on the node's pinned address: Metadata names this node for everything it hosts.
+    /// Whether the connection was accepted on the node's pinned address. Metadata responses then advertise
+    /// only this node.
     pub pinned: bool,
-    /// The named listener it came through: Metadata gives the addresses of the same listener at every node.
+    /// The named listener that accepted the connection. Metadata responses advertise every node's address for
+    /// the same listener.
     pub listener: Option<Arc<str>>,
-    /// No client's connection: another node passes a client's request on.
+    /// Whether this is a placeholder for a request forwarded by a node, rather than a real client connection.
     pub(crate) is_forwarded: bool,
-    /// It may do everything: the program that runs the node asks, or another node that has looked at the rights.
+    /// Whether authorization is skipped, because the request comes from the process that runs the node, or
+    /// from a node that has already authorized it.
     pub(crate) is_trusted: bool,
-    /// Held by the produce that is about to append; fair, so that produces append in the order in which they came.
+    /// Held by the Produce request that is about to append. The lock is fair, so requests append in arrival
+    /// order.
     produce_order: Arc<Mutex<()>>,
     mute: Arc<MuteState>,
-    /// Who speaks on it.
+    /// The authentication state, including the client's principal.
     pub(crate) auth: Arc<AuthenticationState>,
-    /// The share sessions opened over it.
+    /// The share sessions opened on this connection.
     pub(crate) share_sessions: Arc<ConnectionShareSessions>,
 }
 
-/// When the connection's next request may be looked at.
+/// Delays a connection's requests, for quota throttling or an interception.
 #[derive(Debug, Default)]
 struct MuteState {
     until_ms: AtomicU64,
-    /// Held by the first request that waits; fair, so that requests go on in the order in which they came.
+    /// Held by the first waiting request. The lock is fair, so requests resume in arrival order.
     wait_order: Mutex<()>,
 }
 
 impl Connection {
-    /// A connection that has sent nothing yet.
+    /// Creates the state of a newly accepted connection that requires no authentication.
     pub fn new(id: u64, peer: SocketAddr, pinned: bool) -> Connection {
         Connection {
             id,
@@ -63,33 +67,35 @@ impl Connection {
         }
     }
 
-    /// A connection whose client has to log in before anything else.
+    /// Requires the client to authenticate with SASL before it sends other requests.
     pub fn with_sasl(self, settings: Arc<SaslSettings>) -> Connection {
         Connection { auth: Arc::new(AuthenticationState::requiring_sasl(settings)), ..self }
     }
 
-    /// A connection whose client has shown by a certificate that it is `principal`.
+    /// Marks the client as authenticated as `principal` by its TLS certificate.
     pub fn with_certificate_principal(self, principal: &str) -> Connection {
         Connection { auth: Arc::new(AuthenticationState::authenticated(principal, true)), ..self }
     }
 
-    /// Whether the client may ask for more than its login.
+    /// Whether the client has completed authentication, or needs none.
     pub fn is_authenticated(&self) -> bool {
         self.auth.is_complete()
     }
 
-    /// True for the connection of an application: not that of another node or of the program that runs this node.
+    /// Whether this is an application's connection, rather than that of another node or of the process that
+    /// runs this node.
     pub fn is_client(&self) -> bool {
         !self.is_forwarded && !self.is_trusted
     }
 
-    /// What a request comes over of the program that runs the node, which may do everything.
+    /// Creates the connection for requests from the process that runs the node. They have all permissions.
     pub fn in_process() -> Connection {
         let unspecified_address = SocketAddr::from(([0, 0, 0, 0], 0));
         Connection { is_trusted: true, ..Connection::new(0, unspecified_address, false) }
     }
 
-    /// What a request comes over that another node passes on.
+    /// Creates the placeholder connection for a forwarded request. The request is authorized as `client`;
+    /// without one it has all permissions.
     pub(crate) fn for_forwarded_request(client: Option<ForwardedClient>) -> Connection {
         let connection = client.map_or_else(Connection::in_process, |client| {
             let auth = Arc::new(AuthenticationState::authenticated(&client.principal, false));
@@ -98,15 +104,17 @@ impl Connection {
         Connection { is_forwarded: true, ..connection }
     }
 
-    /// Leaves further requests of this connection alone until `until_ms`: its client is over a quota.
+    /// Delays this connection's requests until `until_ms`, because the client exceeded a quota or an
+    /// interception delays it.
     pub(crate) fn mute_until(&self, until_ms: u64) {
         self.mute.until_ms.fetch_max(until_ms, Ordering::Relaxed);
     }
 
-    /// Waits until the connection is not muted. Does not suspend if it is not and nobody waits.
+    /// Waits until the connection is no longer muted. Does not yield if it is not muted and no earlier
+    /// request is waiting.
     pub(crate) async fn wait_until_unmuted(&self, runtime: &dyn Runtime) {
         if self.mute.until_ms.load(Ordering::Relaxed) == 0 {
-            // Never muted, so that nobody waits whom this request could overtake.
+            // The connection was never muted, so there is no waiting request that this one could overtake.
             return;
         }
         let _guard = self.mute.wait_order.lock().await;
@@ -116,24 +124,25 @@ impl Connection {
         }
     }
 
-    /// Waits until every produce that came before on this connection has appended. Does not suspend if they have.
+    /// Waits until every earlier Produce request on this connection has appended. Does not yield if they all
+    /// have.
     pub(crate) async fn lock_produce_order(&self) -> MutexGuard<'_, ()> {
         self.produce_order.lock().await
     }
 }
 
-/// Why a connection must be closed instead of answered.
+/// The reason why the broker closes a connection, usually without sending a response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CloseReason {
-    /// The bytes are no request of the protocol.
+    /// The frame is not a valid Kafka request.
     #[error("malformed request: {0}")]
     Malformed(String),
-    /// A key or version this broker does not speak, outside what ApiVersions can express.
+    /// The broker does not support the API key or version. Only ApiVersions can report this in a response.
     #[error("unsupported request: API key {api_key}, version {version}; send ApiVersions first")]
     Unsupported {
-        /// The key as received.
+        /// The API key as received.
         api_key: i16,
-        /// The version as received.
+        /// The API version as received.
         version: i16,
     },
     /// A request that the Kafka release selected by `chronik.kafka.version` does not support.
@@ -146,19 +155,22 @@ pub enum CloseReason {
         /// The release, such as `2.8`.
         release: String,
     },
-    /// A produce with `acks=0` failed; closing makes the client refresh its metadata, as with Kafka.
+    /// A Produce request with `acks=0` failed. As in Kafka, closing the connection makes the client refresh
+    /// its metadata.
     #[error("a Produce request with acks=0 failed with {}", chronik_wire::error_code::ErrorCode(*.0))]
     UnacknowledgedProduceFailed(i16),
-    /// A client that is not let in; the answer says so.
+    /// Authentication failed. The connection closes after a response that reports the error.
     #[error("authentication failed")]
     AuthenticationFailed {
-        /// What it is told before the connection ends; without its length prefix.
+        /// The response frame to send before closing, without its length prefix.
         response: Vec<Bytes>,
     },
-    /// A request that only a client may send that has logged in, and whose login still counts.
+    /// The request requires authentication, but the client has not authenticated or its SASL session has
+    /// expired.
     #[error("{0} request without a valid SASL session; authenticate first")]
     NotAuthenticated(ApiKey),
-    /// Users and rights may have changed while the node was down.
+    /// The node cannot yet authenticate or authorize the client, because users and ACLs may have changed
+    /// while it was down.
     #[error(
         "this node has not caught up with the cluster's users and ACLs since it started; use another node"
     )]
@@ -169,17 +181,17 @@ pub enum CloseReason {
     /// A test has made the cluster unreachable for the client.
     #[error("the test made the cluster unreachable for this client")]
     Unreachable,
-    /// The request can be answered with no error code of its own.
+    /// The request failed in a way that its response has no error code for.
     #[error("{0}")]
     CannotRespond(&'static str),
 }
 
-/// How a request may be ordered against others of its connection.
+/// How a request is ordered relative to the other requests of its connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RequestClass {
-    /// May start while earlier produces of the connection are unfinished: produces append in the order in which they
-    /// started.
+    /// May start while earlier Produce requests of the connection are still in flight. They append in the
+    /// order in which they started.
     Produce,
-    /// Starts when every earlier request of the connection has been answered.
+    /// Starts only after the responses to all earlier requests of the connection.
     Ordered,
 }

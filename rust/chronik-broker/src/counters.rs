@@ -1,4 +1,4 @@
-//! What the broker counts. Counters, not log lines, are how a test proves which path a request took.
+//! The broker's counters. Tests use them, rather than log lines, to prove which path a request took.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,18 +9,18 @@ use crate::timings::{Histogram, RequestTimings};
 
 macro_rules! counters {
     ($($(#[$meta:meta])* $name:ident,)*) => {
-        /// One node's counters; shared with whoever reads them from outside.
+        /// The counters of one node. Any thread may read them.
         #[derive(Debug, Default)]
         pub struct BrokerCounters {
             $($(#[$meta])* pub $name: AtomicU64,)*
-            /// How long requests of clients take, and how they fail.
+            /// The latencies and error counts of client requests.
             pub request_timings: RequestTimings,
-            /// How long fetches wait at the read gate.
+            /// The time that fetches wait at the read gate.
             pub gate_timings: Histogram,
         }
 
         impl BrokerCounters {
-            /// Adds every counter, by name, to `into`.
+            /// Inserts the current value of every counter into `into`, by name.
             pub fn snapshot(&self, into: &mut BTreeMap<String, u64>) {
                 $(into.insert(stringify!($name).to_owned(), self.$name.load(Ordering::Relaxed));)*
             }
@@ -29,100 +29,104 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Partition answers of a Fetch served without an error by this node as leader, hint-only answers excluded.
+    /// Partitions in Fetch responses that this node served without an error as the leader, excluding
+    /// redirects to a preferred read replica.
     fetches_served_as_leader,
-    /// Partition answers of a Fetch served without an error by this node as follower.
+    /// Partitions in Fetch responses that this node served without an error as a follower.
     fetches_served_as_follower,
-    /// Partition answers of a Fetch that only named a preferred read replica.
+    /// Partitions in Fetch responses that only named a preferred read replica.
     preferred_replica_hints,
-    /// Partition answers of a Fetch refused because the read gate could not be passed.
+    /// Partitions in Fetch responses that were not served because the read gate failed.
     fetches_refused_by_gate,
     /// Fetches that were parked as long polls.
     fetches_parked,
-    /// Reads that had to fetch something from the disk first.
+    /// Reads that had to load data from the disk first.
     cold_reads,
     /// Fetch sessions created.
     fetch_sessions_created,
-    /// Fetch sessions evicted to make room.
+    /// Fetch sessions evicted from a full session cache.
     fetch_sessions_evicted,
-    /// Batches appended by produce requests at this node.
+    /// Batches appended by Produce requests at this node.
     batches_appended,
-    /// Records in these batches.
+    /// Records in the batches appended by Produce requests.
     records_appended,
-    /// Bytes of these batches.
+    /// Bytes in the batches appended by Produce requests.
     bytes_appended,
-    /// Bytes of batches that fetches of clients were served.
+    /// Bytes of record batches returned to clients' fetches.
     bytes_fetched,
-    /// Repeated idempotent batches answered with their original offset.
+    /// Duplicate batches of idempotent producers that were acknowledged with their original offset.
     batches_deduplicated,
-    /// Batches whose transaction's coordinator was asked first.
+    /// Produce requests whose transaction was verified with the transaction coordinator before the append.
     transactions_verified,
-    /// Offsets of transactions that were not taken, because their transaction ended between the question and the
-    /// append.
+    /// Transactional offset commits that were dropped because the transaction ended between its verification
+    /// and the append.
     verifications_lapsed,
-    /// Times that damaged replicas of this node were replaced by new ones.
+    /// Times that corrupt replicas of this node were replaced by new ones.
     replicas_replaced,
     /// Times this node found that its disk was restored from an older copy or cloned.
     disk_rollbacks,
-    /// Markers committed at the ends of transactions, repeated ones included.
+    /// Transaction markers committed, including duplicates.
     transaction_markers_written,
-    /// Produced batches refused.
+    /// Produced batches that were rejected.
     batches_refused,
-    /// Requests answered or closed.
+    /// Request frames received, including malformed ones.
     requests,
     /// Requests that could not be decoded.
     requests_malformed,
-    /// Commands carried to the controller.
+    /// Commands submitted to the controller.
     controller_calls,
-    /// ListOffsets partition answers served.
+    /// Partitions served in ListOffsets responses.
     offset_lists_served,
-    /// Partition answers refused because the client's leader epoch is of the past (FENCED_LEADER_EPOCH).
+    /// Partitions rejected because the client's leader epoch is stale (FENCED_LEADER_EPOCH).
     epochs_fenced,
-    /// Partition answers refused because the client's leader epoch is not known here yet (UNKNOWN_LEADER_EPOCH).
+    /// Partitions rejected because the client's leader epoch is newer than this replica's
+    /// (UNKNOWN_LEADER_EPOCH).
     epochs_unknown,
-    /// Partition answers of a Fetch that tell a client where its log and this one part.
+    /// Partitions in Fetch responses that reported a diverging epoch to the client.
     epochs_diverging,
-    /// Partition answers refused because the offset is out of range (OFFSET_OUT_OF_RANGE).
+    /// Partitions rejected because the offset is out of range (OFFSET_OUT_OF_RANGE).
     offsets_out_of_range,
-    /// Partition answers refused because there is no such topic, said behind the metadata gate
+    /// Partitions rejected because they do not exist, as confirmed at the metadata read gate
     /// (UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID).
     topics_unknown,
-    /// Partition answers refused because the storage of the replica here failed or is full (KAFKA_STORAGE_ERROR).
+    /// Partitions rejected because the local replica's storage has failed or is full (KAFKA_STORAGE_ERROR).
     storage_refusals,
-    /// Produces received on the pinned address and carried to the leader.
+    /// Produce requests received on the pinned address and forwarded to the leader.
     produces_forwarded,
-    /// Times a coordinator of groups or transactions became active at this node.
+    /// Times that a group, transaction or share coordinator became active at this node.
     coordinators_opened,
     /// Batches that coordinators at this node appended to their logs.
     coordinator_batches,
     /// Requests rejected because the state of a coordinator, or the metadata, would have exceeded its size limit.
     state_limit_rejections,
-    /// Times that markers of a transaction could not be written everywhere and were ordered again.
+    /// Times that the markers of a transaction could not be written to all partitions and were retried.
     marker_retries,
-    /// Requests to a coordinator that came to a node that is not theirs, or not yet.
+    /// Coordinator requests rejected because this node is not the coordinator, or the coordinator is still
+    /// loading.
     coordinator_refusals,
-    /// Requests to a coordinator received on the pinned address and carried to it.
+    /// Coordinator requests received on the pinned address and forwarded to the coordinator's node.
     coordinator_forwards,
     /// Share sessions opened.
     share_sessions_opened,
-    /// Times this node took over a share-partition from what is written down.
+    /// Times that this node loaded a share-partition's state from the share coordinator in order to lead it.
     share_partitions_loaded,
     /// ShareFetch requests that waited for records.
     share_fetches_parked,
-    /// What members said of the records of a partition, taken and written down.
+    /// Share acknowledgements that succeeded, counted once per partition and request.
     share_acknowledgements,
-    /// What members said and was refused, or could not be written down.
+    /// Share acknowledgements that were rejected or could not be persisted, counted once per partition and
+    /// request.
     share_acknowledgements_refused,
-    /// Times that records were taken back because a member held them for too long.
+    /// Times that records were released because their acquisition locks expired.
     share_locks_expired,
-    /// Times that a member asked for more time.
+    /// Times that a member renewed acquisition locks.
     share_locks_renewed,
-    /// Writes to the share coordinator.
+    /// Writes of share-partition state sent to the share coordinator.
     share_state_writes,
 }
 
 impl BrokerCounters {
-    /// Counts a partition's answer by its error code, as far as there is a counter for it.
+    /// Counts the error code of one partition in a response, if there is a counter for that code.
     pub(crate) fn count_partition_error(&self, code: ErrorCode) {
         let counter = match code {
             ErrorCode::FENCED_LEADER_EPOCH => &self.epochs_fenced,
@@ -136,7 +140,7 @@ impl BrokerCounters {
     }
 }
 
-/// Adds one.
+/// Increments a counter by one.
 pub(crate) fn count(counter: &AtomicU64) {
     add(counter, 1);
 }

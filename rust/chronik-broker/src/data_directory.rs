@@ -1,9 +1,10 @@
 //! Checks a node's data directory at startup, so that a node never mistakes missing files for a new disk.
 //!
-//! The identity, the replica registry and the metadata log vouch for each other. A new disk gets the registry first,
-//! then the identity, then the metadata log. A missing registry is rebuilt from the metadata log; this is also how a
-//! directory of release 0.1 gets one. Release 0.1 does not update the registry, so it is completed in the same way after a
-//! rollback to that release. Without one of the other two, the node does not start.
+//! The disk identity, the replica registry and the metadata log are checked against each other. On a new disk
+//! the registry is written first, then the identity, then the metadata log. A missing registry is rebuilt
+//! from the metadata log; this is also how a directory of release 0.1 gets one. Release 0.1 does not update
+//! the registry, so it is completed in the same way after a rollback to that release. If the identity or the
+//! metadata log is missing from a used disk, the node does not start.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,22 +23,23 @@ use crate::partitions::corrupt_replicas::REPLICAS_MIN;
 use crate::partitions::reconcile::{directory_name, parse_directory_name};
 use crate::stored::read_metadata;
 
-/// The operator creates this file to have the next start discard whatever is corrupt.
+/// The directory and name of the file that an operator creates to make the next start discard corrupt data.
 const ACCEPT_DATA_LOSS: (&str, &str) = ("node", "accept-data-loss");
 
-/// The losses that the operator has accepted.
+/// The data loss that the operator has accepted, according to the content of `node/accept-data-loss`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum AcceptedLoss {
-    /// An empty file: those of partitions that have too few replicas to be repaired from peers.
+    /// The file is empty: accept loss only in partitions that have too few replicas to be repaired from
+    /// peers.
     Irreplaceable,
-    /// The content `all`: those of every partition, and disk rollbacks.
+    /// The file contains `all`: accept loss in every partition, and accept disk rollbacks.
     All,
 }
 
 const METADATA: ReplicaId = (PartitionKey::META, 0);
 
-/// Rejects a used disk that has lost its identity, and prepares a new one. Runs before the identity is opened, which
-/// creates a missing one.
+/// Rejects a used disk that has lost its identity, and prepares a new disk. Must run before the identity is
+/// opened, because opening creates a missing identity.
 ///
 /// # Errors
 /// The identity is missing or corrupt, or the disk fails.
@@ -139,7 +141,8 @@ impl DataDirectory<'_> {
         Ok(Some(AcceptedLoss::Irreplaceable))
     }
 
-    /// The number of nodes in the cluster, according to the identity and the readable part of the metadata log.
+    /// Returns the number of nodes in the cluster, according to the identity and the readable part of the
+    /// metadata log.
     fn node_count(&self) -> Result<usize, LogError> {
         let mut nodes: BTreeSet<_> = self.membership.initial_members().into_keys().collect();
         match read_metadata(self.disk) {
@@ -157,8 +160,12 @@ impl DataDirectory<'_> {
         self.membership.with_bootstrap(|bootstrap| bootstrap.levels().active) == Level::V1
     }
 
-    /// The level alone is no sufficient reason to rebuild the registry: a replica that was assigned just before a crash
-    /// would be reported as lost. A node that never syncs cannot tell, because it does not write the record either.
+    /// Whether release 0.1 was the last to use this directory, which shows in a metadata log without a
+    /// last-segment record. A node that never syncs cannot detect this, because it does not write that record
+    /// either.
+    ///
+    /// Cluster level 1 alone is not a sufficient reason to rebuild the registry: a replica that was assigned
+    /// just before a crash would be reported as lost.
     fn was_last_used_by_release_0_1(&self) -> Result<bool, LogError> {
         if !self.is_at_level_1() || self.sync == SyncMode::Never {
             return Ok(false);
@@ -178,7 +185,8 @@ impl DataDirectory<'_> {
         Ok(())
     }
 
-    /// Adds to `replicas` those that the node's own metadata log assigns to it, because any of those may have voted.
+    /// Builds a registry from `replicas` and the replicas that the local metadata log assigns to this node,
+    /// because any of those may have voted.
     fn rebuild_registry(
         &self,
         mut replicas: BTreeSet<ReplicaId>,
@@ -206,7 +214,7 @@ impl DataDirectory<'_> {
         tracing::info!(node = local_node.0, %cause, "rebuilding the list of this node's replicas from its metadata log");
         let registry = ReplicaRegistry::new(Arc::clone(self.disk), replicas);
         match registry.store() {
-            // A node must start on a full disk. The next change stores the registry.
+            // A node must be able to start on a full disk. The next change stores the registry.
             Ok(()) | Err(LogError::DiskFull { .. }) => Ok(registry),
             Err(error) => Err(error),
         }
@@ -216,7 +224,8 @@ impl DataDirectory<'_> {
         let mut replicas = &replicas_with_directory(&**self.disk)? | &registry.replicas();
         replicas.remove(&METADATA);
         if accepted == AcceptedLoss::Irreplaceable {
-            // A salvaged replica votes as the same member, so leave the others to be replaced.
+            // A salvaged replica votes as the same Raft member despite its lost entries. Salvage only where
+            // the cluster cannot replace the replica.
             let image = read_metadata(self.disk)?;
             replicas.retain(|(key, _)| {
                 image.assignment(*key).is_some_and(|known| known.target_members().count() < REPLICAS_MIN)
@@ -235,10 +244,10 @@ impl DataDirectory<'_> {
         registry.remove(lost)
     }
 
-    /// Discards what is corrupt in a replica's log.
+    /// Discards the corrupt part of a replica's log.
     fn salvage(&self, (key, generation): ReplicaId) -> Result<(), LogError> {
         let dir = directory_name(key, generation);
-        // A diverged log is intact, and its partition has a majority without it.
+        // A diverged log needs no salvage: it is intact, and its partition has a majority without it.
         if self.disk.list(&dir)?.is_empty() || is_marked_diverged(&**self.disk, &dir)? {
             return Ok(());
         }

@@ -1,4 +1,4 @@
-//! From a frame to a handler and back. One table has the handler of every API that this broker speaks.
+//! Dispatches a request frame to the handler of its API. One table lists the handlers of all supported APIs.
 
 use std::rc::Rc;
 
@@ -23,7 +23,8 @@ use crate::request::{Context, DispatchResult};
 use crate::runtime::{LocalFuture, timeout_at};
 use crate::timeline::InFlightRequest;
 
-/// One row of the table: a key and what serves it. The versions are those of [`ApiKey::versions`].
+/// One row of the dispatch table: an API key and its handler. The supported versions are those of
+/// [`ApiKey::versions`].
 struct Api {
     key: ApiKey,
     run: fn(Context, RequestHeader, Reader) -> LocalFuture<EncodedResponse>,
@@ -31,7 +32,7 @@ struct Api {
 
 macro_rules! apis {
     ($($key:ident => $module:ident $(of $request:ident)? $(, $interception:ident)?;)*) => {
-        /// Every API this broker speaks.
+        /// The dispatch table, with one row for every supported API.
         static APIS: &[Api] = &[$(Api {
             key: ApiKey::$key,
             run: |context, header, reader| {
@@ -125,8 +126,8 @@ apis! {
     DeleteShareGroupOffsets => delete_share_group_offsets;
 }
 
-/// Serves one request frame (without its length prefix). The answer is the response frame in pieces, without its
-/// length prefix, or nothing for a produce with `acks=0`.
+/// Handles one request frame. Returns the response frame in chunks, or `None` for a Produce with `acks=0`.
+/// Neither frame includes the length prefix.
 pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, frame: Bytes) -> DispatchResult {
     count(&broker.node.counters.requests);
     connection.wait_until_unmuted(&*broker.runtime).await;
@@ -154,7 +155,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     let needs_access_check = !connection.is_authenticated()
         || !Permissions::is_connection_unrestricted(&broker.node.access, connection);
     if needs_access_check && !broker.node.membership.has_caught_up() {
-        // Boxed, as it is rare and every request's future would have room for it.
+        // Boxed, so that this rare case does not enlarge the future of every request.
         Box::pin(await_security_metadata(&broker, header.api)).await?;
     }
     let arrived_us = broker.runtime.now_us();
@@ -194,7 +195,8 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     }
 }
 
-/// Puts a request on the timeline, where there is one. Of the process's own requests, only successful changes appear.
+/// Starts recording a request on the timeline, if there is one. Forwarded requests are not recorded. Of the
+/// process's own requests, only successful changes are.
 fn begin_trace<'a>(
     broker: &'a BrokerParts,
     connection: &Connection,
@@ -231,13 +233,13 @@ fn is_lookup(api: ApiKey) -> bool {
         || api.name().contains("Describe")
 }
 
-/// Waits until the node knows the users and rights of the time of its start. By older ones it would let in who has been
-/// removed, and refuse for good who has been added.
+/// Waits until the node has applied all changes to users and ACLs from before its start. With older metadata
+/// it would admit a deleted user, and reject a new user with an error that clients do not retry.
 async fn await_security_metadata(broker: &BrokerParts, api: ApiKey) -> Result<(), CloseReason> {
     if is_injected(Mutant::AuthorizedBeforeCatchingUp) {
         return Ok(());
     }
-    // The next produce of the connection could overtake one that waits here.
+    // A Produce request must not wait here, because the connection's next Produce could overtake it.
     if api == ApiKey::Produce {
         return Err(CloseReason::NotCaughtUp);
     }
@@ -250,7 +252,8 @@ async fn await_security_metadata(broker: &BrokerParts, api: ApiKey) -> Result<()
     has_caught_up.then_some(()).ok_or(CloseReason::NotCaughtUp)
 }
 
-/// How the I/O layer may order a request; malformed ones are ordinary.
+/// Returns how the I/O layer must order a request within its connection. A frame without a readable API key
+/// is [`RequestClass::Ordered`].
 pub(crate) fn request_class(frame: &Bytes) -> RequestClass {
     match frame.first_chunk::<2>() {
         Some(key) if i16::from_be_bytes(*key) == ApiKey::Produce as i16 => RequestClass::Produce,
@@ -258,7 +261,8 @@ pub(crate) fn request_class(frame: &Bytes) -> RequestClass {
     }
 }
 
-/// Only ApiVersions can say "unsupported" in a layout that every client reads; the rest is closed.
+/// Handles a request whose header cannot be read. Only ApiVersions can report an unsupported version in a
+/// layout that every client can parse; in all other cases the connection is closed.
 fn respond_to_bad_header(counters: &BrokerCounters, release: Release, error: &HeaderError) -> DispatchResult {
     match *error {
         HeaderError::UnsupportedVersion { api: ApiKey::ApiVersions, correlation_id, .. } => {
@@ -274,7 +278,7 @@ fn respond_to_bad_header(counters: &BrokerCounters, release: Release, error: &He
     }
 }
 
-/// The response that makes a client retry ApiVersions with a lower version.
+/// Builds the response that makes a client retry ApiVersions with a lower version.
 fn unsupported_api_versions(release: Release, correlation_id: i32) -> DispatchResult {
     unsupported_version_chunks(correlation_id, fallback_versions(release)).map(Some).map_err(|_| UNENCODABLE)
 }

@@ -1,4 +1,4 @@
-//! The one place where inner errors become Kafka error codes: one function per family of requests.
+//! Maps internal errors to Kafka error codes, with one function per kind of error or request.
 
 use crate::internal_rpc::controller::ControllerError;
 use crate::release::Release;
@@ -13,17 +13,17 @@ use chronik_wire::types::LeaderEpoch;
 pub(crate) const METADATA_UNCONFIRMED: &str =
     "This broker cannot confirm that its metadata is current. Retry with another broker.";
 
-/// First Fetch version whose clients know OFFSET_NOT_AVAILABLE.
+/// The first Fetch version whose clients handle OFFSET_NOT_AVAILABLE.
 const FETCH_KNOWS_OFFSET_NOT_AVAILABLE: i16 = 11;
-/// First Produce version whose clients know TRANSACTION_ABORTABLE.
+/// The first Produce version whose clients handle TRANSACTION_ABORTABLE.
 const PRODUCE_KNOWS_TRANSACTION_ABORTABLE: i16 = 11;
-/// First Produce version that adds partitions to its transaction by itself (KIP-890).
+/// The first Produce version that implicitly adds partitions to its transaction (KIP-890).
 pub(crate) const PRODUCE_ADDS_PARTITIONS: i16 = 12;
-/// First ListOffsets version whose clients know OFFSET_NOT_AVAILABLE.
+/// The first ListOffsets version whose clients handle OFFSET_NOT_AVAILABLE.
 const LIST_OFFSETS_KNOWS_OFFSET_NOT_AVAILABLE: i16 = 5;
 
-/// Replaces an error code that a request's version predates with the one that clients of that version handle. They
-/// treat an unknown code as fatal, even where the cause is transient.
+/// Replaces an error code that is newer than the request's version with the code that clients of that version
+/// handle. Clients treat an unknown code as fatal, even if the cause is transient.
 pub(crate) fn for_version(code: ErrorCode, api: ApiKey, version: i16) -> ErrorCode {
     match (code, api, version) {
         (ErrorCode::KAFKA_STORAGE_ERROR, ApiKey::Produce, ..=3)
@@ -47,7 +47,8 @@ pub(crate) fn for_release(code: ErrorCode, release: Release) -> ErrorCode {
     }
 }
 
-/// A gate that a Fetch could not pass. Up to version 10 every failure is 6: refresh the metadata.
+/// Returns the error code for a Fetch that failed at the read gate. Up to version 10, a replica that is
+/// behind also gets NOT_LEADER_OR_FOLLOWER, which makes the client refresh its metadata.
 pub(crate) fn from_fetch_gate_error(kind: GateErrorKind, version: i16) -> ErrorCode {
     match kind {
         GateErrorKind::Stopped => ErrorCode::KAFKA_STORAGE_ERROR,
@@ -60,8 +61,8 @@ pub(crate) fn from_fetch_gate_error(kind: GateErrorKind, version: i16) -> ErrorC
     }
 }
 
-/// A gate that ListOffsets could not pass: OFFSET_NOT_AVAILABLE from version 5, LEADER_NOT_AVAILABLE below, as Kafka
-/// does.
+/// Returns the error code for a ListOffsets request that failed at the read gate. As in Kafka, a transient
+/// failure is OFFSET_NOT_AVAILABLE from version 5 on, and LEADER_NOT_AVAILABLE before.
 pub(crate) fn from_list_offsets_gate_error(kind: GateErrorKind, version: i16) -> ErrorCode {
     match kind {
         GateErrorKind::Stopped => ErrorCode::KAFKA_STORAGE_ERROR,
@@ -75,16 +76,17 @@ pub(crate) fn from_list_offsets_gate_error(kind: GateErrorKind, version: i16) ->
     }
 }
 
-/// What was true of the replica that passed a gate must be true of the one that answers: a node that leaves a group and
-/// joins it again has another one in its place, which begins with nothing.
+/// Checks that the replica has applied the index at which the request passed the read gate. If the node left
+/// the partition's Raft group and rejoined it in the meantime, a new, empty replica has replaced the one that
+/// passed.
 pub(crate) fn check_gate_pass(pass: Index, view: &ReadView) -> Result<(), ErrorCode> {
-    // These bugs let readers pass too early, which would be made good here.
+    // These mutants let readers pass the gate too early, and this check would mask them.
     let is_early_pass_mutant =
         is_injected(Mutant::ApplyNotAwaited) || is_injected(Mutant::CommittedNotApplied);
     if view.applied < pass && !is_early_pass_mutant { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) } else { Ok(()) }
 }
 
-/// A gate that OffsetForLeaderEpoch could not pass.
+/// Returns the error code for an OffsetForLeaderEpoch request that failed at the read gate.
 pub(crate) fn from_leader_epoch_gate_error(kind: GateErrorKind) -> ErrorCode {
     match kind {
         GateErrorKind::Stopped => ErrorCode::KAFKA_STORAGE_ERROR,
@@ -93,7 +95,8 @@ pub(crate) fn from_leader_epoch_gate_error(kind: GateErrorKind) -> ErrorCode {
     }
 }
 
-/// A gate that DescribeProducers could not pass: what the replica has may be old.
+/// Returns the error code for a DescribeProducers request that failed at the read gate, so that the replica's
+/// producer state may be stale.
 pub(crate) fn from_describe_producers_gate_error(kind: GateErrorKind) -> ErrorCode {
     match kind {
         GateErrorKind::Stopped => ErrorCode::KAFKA_STORAGE_ERROR,
@@ -103,8 +106,9 @@ pub(crate) fn from_describe_producers_gate_error(kind: GateErrorKind) -> ErrorCo
     }
 }
 
-/// What a transaction's coordinator objected to, as a Produce of this version says it. Where the coordinator could not
-/// answer, the batch is to be repeated as it is: clients do so on 19, and ask for no metadata in vain.
+/// Maps an error from transaction verification to the code for a Produce response of this version. If the
+/// coordinator was unavailable, the result is NOT_ENOUGH_REPLICAS, on which clients retry the batch without a
+/// needless metadata refresh.
 pub(crate) fn from_verification_error(code: ErrorCode, version: i16) -> ErrorCode {
     match code {
         ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
@@ -123,7 +127,7 @@ pub(crate) fn from_verification_error(code: ErrorCode, version: i16) -> ErrorCod
     }
 }
 
-/// A replica that cannot be asked.
+/// Returns the error code for a replica that is stopped or otherwise unavailable on this node.
 pub(crate) fn from_replica_error(error: &ReplicaError) -> ErrorCode {
     match error {
         ReplicaError::Stopped { .. } => ErrorCode::KAFKA_STORAGE_ERROR,
@@ -131,7 +135,7 @@ pub(crate) fn from_replica_error(error: &ReplicaError) -> ErrorCode {
     }
 }
 
-/// Records that cannot be read although the range was checked: the bytes are damaged or the disk fails.
+/// Returns the error code for a failed log read. Corruption and disk failures are KAFKA_STORAGE_ERROR.
 pub(crate) fn from_read_error(error: &ReadError) -> ErrorCode {
     match error {
         ReadError::OutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
@@ -140,8 +144,8 @@ pub(crate) fn from_read_error(error: &ReadError) -> ErrorCode {
     }
 }
 
-/// A batch that was not appended, or whose fate is open. NOT_LEADER_OR_FOLLOWER only when nothing of it can ever
-/// commit.
+/// Returns the error code for an append that failed or whose result is unknown. NOT_LEADER_OR_FOLLOWER is
+/// used only if the batch can never commit.
 pub(crate) fn from_append_error(error: &AppendError) -> ErrorCode {
     match error {
         AppendError::NotLeader { .. } | AppendError::NotHosted(_) | AppendError::Overloaded(_) => {
@@ -155,30 +159,31 @@ pub(crate) fn from_append_error(error: &AppendError) -> ErrorCode {
         AppendError::InvalidProducerEpoch { .. } => ErrorCode::INVALID_PRODUCER_EPOCH,
         AppendError::CoordinatorFenced { .. } => ErrorCode::TRANSACTION_COORDINATOR_FENCED,
         AppendError::InvalidTransactionState { .. } => ErrorCode::INVALID_TXN_STATE,
-        // Clients repeat the batch on this code without asking for metadata: then it is verified anew.
+        // On this code clients retry the batch without refreshing their metadata, and the retry is verified
+        // again.
         AppendError::Unverified { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,
         AppendError::InvalidBatch => ErrorCode::INVALID_RECORD,
     }
 }
 
-/// A command that the controller did not carry out, or whose fate is open.
+/// Returns the error code for a controller command that failed or whose result is unknown.
 pub(crate) fn from_controller_error(error: &ControllerError) -> ErrorCode {
     match error {
-        // Every version of every request knows this code, and clients retry it. Only recent versions of three requests
-        // know THROTTLING_QUOTA_EXCEEDED.
+        // Every version of every request supports this code, and clients retry it. Only recent versions of
+        // three requests support THROTTLING_QUOTA_EXCEEDED.
         ControllerError::TimedOut { .. } | ControllerError::Overloaded(_) => ErrorCode::REQUEST_TIMED_OUT,
         ControllerError::TooLarge(_) => ErrorCode::POLICY_VIOLATION,
         ControllerError::Rejected(error) => error.code,
     }
 }
 
-/// The same with its text, for answers that have one.
+/// Converts a controller error to an error code and a message, for responses that carry both.
 pub(crate) fn to_item_error(error: &ControllerError) -> ItemError {
     ItemError { code: from_controller_error(error), message: error.to_string() }
 }
 
-/// A client that names the leader's epoch is told when it lags (FENCED_LEADER_EPOCH) or is ahead of this replica
-/// (UNKNOWN_LEADER_EPOCH).
+/// Validates the leader epoch in a request, unless the client sent none. Returns FENCED_LEADER_EPOCH if it is
+/// older than the replica's epoch, and UNKNOWN_LEADER_EPOCH if it is newer.
 pub(crate) fn check_leader_epoch(client_epoch: i32, replica_epoch: LeaderEpoch) -> Result<(), ErrorCode> {
     if client_epoch == LeaderEpoch::NONE.0 || client_epoch == replica_epoch.0 {
         Ok(())

@@ -1,4 +1,5 @@
-//! One request from its bytes to the bytes of its response: decoded, intercepted, authorized, handled, encoded.
+//! Executes one request: decodes it, applies interceptions, authorizes it, runs its handler and encodes the
+//! response.
 
 use std::any::Any;
 use std::future::Future;
@@ -19,13 +20,16 @@ use crate::interception::Interceptor;
 use crate::request::{Context, HandlerResult};
 use crate::timeline::RequestTrace;
 
-/// The pieces of an answer, if there is one, and the first error that it tells of.
+/// The chunks of the response frame, if there is a response, and the first error code in it.
 pub(crate) type EncodedResponse = Result<(Option<Vec<Bytes>>, ErrorCode), CloseReason>;
 
 pub(crate) const UNENCODABLE: CloseReason = CloseReason::CannotRespond("the response cannot be encoded");
 
-/// Decodes, handles, encodes. The frame's buffer is released before the handler runs, so that a produced batch can
-/// have it to itself. There is a copy of this for every API, so it holds only what depends on the request's type.
+/// Decodes a request, authorizes and handles it, and encodes the response.
+///
+/// The frame's buffer is released before the handler runs, so that a produced batch can own the buffer
+/// exclusively. This function is monomorphized for every API, so it contains only the code that depends on
+/// the request type.
 pub(crate) async fn run<Q, F>(
     context: Context,
     header: RequestHeader,
@@ -41,7 +45,8 @@ where
     encode(&header, observer, authorize_and_handle(context, request, handler).await?)
 }
 
-/// As [`run`], for requests that an interception can only fail as a whole.
+/// Like [`run`], but also applies interceptions. Used for requests that an interception can only fail as a
+/// whole.
 pub(crate) async fn run_intercepted<Q, F>(
     mut context: Context,
     header: RequestHeader,
@@ -98,7 +103,8 @@ pub(crate) fn report_malformed(counters: &BrokerCounters, error: &dyn std::fmt::
     CloseReason::Malformed(error.to_string())
 }
 
-/// Shows a request and its response to the timeline, where there is one, with the metadata that names their topics.
+/// Records a request and its response on the timeline, if there is one. Holds the metadata image that
+/// resolves their topic ids to names.
 struct TimelineObserver(Option<(RequestTrace, Arc<MetaImage>)>);
 
 impl TimelineObserver {

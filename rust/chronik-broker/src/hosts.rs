@@ -1,7 +1,7 @@
-//! The way from a request to the replica it concerns, whichever shard of this node holds it.
+//! Gives a request access to its replica, on whichever shard of this node holds that replica.
 //!
-//! A partition lives on one shard for ever (by its key), so `with` either runs at once or crosses threads exactly once
-//! each way.
+//! A partition's key determines its shard permanently, so [`Hosts::with`] either runs the task immediately or
+//! crosses threads exactly once in each direction.
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -15,16 +15,16 @@ use chronik_replica::Host;
 use chronik_wire::types::PartitionKey;
 use tokio::sync::oneshot;
 
-/// Work for another shard's host.
+/// A closure to run on another shard's host.
 pub type HostTask = Box<dyn FnOnce(&mut Host) + Send>;
 
-/// Carries work to another shard. Never blocks; a shard that is gone drops the task.
+/// Sends tasks to another shard.
 pub trait ShardSender: Send + Sync {
-    /// Hands over the task.
+    /// Queues the task without blocking. If the shard has stopped, the task is dropped.
     fn send(&self, task: HostTask);
 }
 
-/// The hosts of one node, seen from one shard.
+/// One shard's handle to all hosts of its node.
 #[derive(Clone)]
 pub struct Hosts {
     own: Rc<RefCell<Host>>,
@@ -32,10 +32,10 @@ pub struct Hosts {
     senders: Rc<Vec<Arc<dyn ShardSender>>>,
 }
 
-/// The result of a task given to a host.
+/// A future for the result of a task that was submitted to a host.
 #[derive(Debug)]
 pub enum HostReply<R> {
-    /// The task ran on this shard.
+    /// The task has already run on this shard.
     Local(Option<R>),
     /// The task runs on another shard.
     Remote(oneshot::Receiver<R>),
@@ -54,24 +54,25 @@ impl<R> Future for HostReply<R> {
     }
 }
 
-/// The shard that was asked is gone: the node is stopping.
+/// A task produced no result, because its shard has stopped with the node or the task panicked there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the shard of this partition has stopped")]
 pub struct ShardGone;
 
 impl Hosts {
-    /// A node with one shard.
+    /// Creates the handle for a node with one shard.
     pub fn single(host: Rc<RefCell<Host>>) -> Hosts {
         Hosts { own: host, own_shard: 0, senders: Rc::new(Vec::new()) }
     }
 
-    /// A node with several shards; `senders[own_shard]` is never used.
+    /// Creates the handle for a node with several shards. `senders[own_shard]` is never used.
     pub fn sharded(host: Rc<RefCell<Host>>, own_shard: usize, senders: Vec<Arc<dyn ShardSender>>) -> Hosts {
         assert!(own_shard < senders.len(), "shard {own_shard} is out of range for {} shards", senders.len());
         Hosts { own: host, own_shard, senders: Rc::new(senders) }
     }
 
-    /// The shard that holds a partition, out of `shards`. The metadata partition is on shard 0.
+    /// Returns the index of the shard that holds a partition, out of `shards`. The metadata partition is on
+    /// shard 0.
     pub fn shard_of(key: PartitionKey, shards: usize) -> usize {
         if shards <= 1 || key == PartitionKey::META {
             return 0;
@@ -81,8 +82,9 @@ impl Hosts {
         ((mixed >> 32) as usize) % shards
     }
 
-    /// Runs `task` against the host of `key`. The task is under way when this returns (and already done when the
-    /// shard is this one), so tasks keep the order in which they were given; awaiting only fetches the result.
+    /// Runs `task` on the host of partition `key`. When this returns, the task is already queued (or done, if
+    /// the partition is on this shard), so tasks run in the order of submission. Awaiting only retrieves the
+    /// result.
     pub fn with<R, F>(&self, key: PartitionKey, task: F) -> HostReply<R>
     where
         R: Send + 'static,
@@ -102,9 +104,9 @@ impl Hosts {
         let (result_sender, result) = oneshot::channel();
         if let Some(sender) = self.senders.get(shard) {
             sender.send(Box::new(move |host| {
-                // What breaks an invariant ends the request it belongs to, not the shard that runs it.
+                // A panic fails only the request that the task belongs to, not the shard that runs it.
                 if let Ok(result) = catch_unwind(AssertUnwindSafe(|| task(host))) {
-                    // The asker may have gone away; then nobody wants the answer.
+                    // The caller may have stopped waiting.
                     let _ = result_sender.send(result);
                 }
             }));
@@ -112,7 +114,7 @@ impl Hosts {
         HostReply::Remote(result)
     }
 
-    /// Runs `task` against the host of every shard of this node; does not wait for the others.
+    /// Runs `task` on the host of every shard of this node, without waiting for the other shards.
     pub fn for_each<F>(&self, task: F)
     where
         F: FnOnce(&mut Host) + Clone + Send + 'static,
@@ -125,7 +127,8 @@ impl Hosts {
         task(&mut self.own.borrow_mut());
     }
 
-    /// Asks the host of every shard of this node, in order of the shards. The tasks are under way when this returns.
+    /// Runs `task` on the host of every shard of this node, and returns the replies in shard order. All tasks
+    /// are queued or done when this returns.
     pub fn query_each<R, F>(&self, task: F) -> Vec<HostReply<R>>
     where
         R: Send + 'static,
@@ -134,7 +137,7 @@ impl Hosts {
         (0..self.senders.len().max(1)).map(|shard| self.run_on_shard(shard, task.clone())).collect()
     }
 
-    /// This shard's own host, for the I/O layer and for start-up.
+    /// Returns this shard's own host.
     pub fn own(&self) -> &Rc<RefCell<Host>> {
         &self.own
     }

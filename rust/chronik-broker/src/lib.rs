@@ -1,14 +1,16 @@
-//! Requests meet state: the Kafka APIs of one node, over its replicas and the cluster's metadata.
+//! The broker of one node: it implements the Kafka APIs on top of the node's replicas and the cluster
+//! metadata.
 //!
-//! The request path: the I/O layer hands a frame to [`Broker::handle`] (`dispatch`), which decodes it and runs the one
-//! handler of its API (`handlers/`). A handler finds the partition in the `metadata`, runs steps inside the partition's
-//! shard (`hosts`), and awaits only what a replica or the clock resolves.
+//! The I/O layer passes a request frame to [`Broker::handle`]. `dispatch` reads its header and runs the
+//! handler of its API (`handlers/`). A handler looks up the partition in the `metadata`, runs closures on the
+//! partition's shard (`hosts`), and awaits their results or a timeout.
 //!
-//! What handlers share has a folder by subject: `fetch`, `produce`, `admin`, the `coordinators` of groups and
-//! transactions, `share_groups`. Beside requests a node takes part in the `cluster`, brings its `partitions` in line
-//! with the metadata, and talks to the others (`internal_rpc`).
+//! Code that handlers share is grouped by subject: `fetch`, `produce`, `admin`, `coordinators` and
+//! `share_groups`. In addition to serving requests, a node takes part in the `cluster`, reconciles its
+//! `partitions` with the metadata, and exchanges messages with other nodes (`internal_rpc`).
 //!
-//! Must not: open sockets, files or threads, read a clock, spawn on a runtime. All of that is lent by [`Runtime`].
+//! This crate must not open sockets or files, start threads, read a clock or use an async runtime directly.
+//! Time, randomness and task spawning come from [`Runtime`], so that the same code runs in the simulator.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 

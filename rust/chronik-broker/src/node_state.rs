@@ -28,19 +28,20 @@ use crate::undecodable::Undecodable;
 
 /// The parts of a node's broker that its shards share.
 pub struct NodeState {
-    /// The fixed configuration.
+    /// The static configuration.
     pub config: Arc<BrokerConfig>,
-    /// Counters of this node.
+    /// The counters and latency histograms.
     pub counters: Arc<BrokerCounters>,
-    /// The progress of opening and compacting its logs.
+    /// The progress of opening and compacting the node's logs.
     pub background_tasks: Arc<BackgroundTasks>,
-    /// Whether it has stopped at a metadata command or coordinator record.
+    /// Records whether a replica has stopped at a metadata command or coordinator record that it cannot
+    /// decode.
     pub undecodable: Undecodable,
-    /// Its disk identity, registration and cluster level.
+    /// The node's disk identity, registration and cluster level.
     pub membership: Arc<NodeMembership>,
-    /// Its messages and calls to other nodes.
+    /// The outgoing messages and pending calls to other nodes.
     pub rpc: Arc<NodeRpc>,
-    /// Its authorizer and audit log.
+    /// The authorizer and the audit log.
     pub access: Arc<AccessControl>,
     pub(crate) metadata: Arc<MetadataState>,
     pub(crate) view: Arc<SharedView>,
@@ -53,8 +54,8 @@ pub struct NodeState {
 }
 
 impl NodeState {
-    /// The state of a node that has just started. `wake` notifies the I/O layer that the outbox is not empty, or that a
-    /// shard has opened replicas.
+    /// Creates the state of a node that has just started. `wake` notifies the I/O layer that the outbox is
+    /// not empty, or that a shard has opened replicas.
     pub fn new(
         config: BrokerConfig,
         counters: Arc<BrokerCounters>,
@@ -83,17 +84,17 @@ impl NodeState {
         })
     }
 
-    /// The newest applied metadata.
+    /// Returns the newest applied metadata.
     pub fn image(&self) -> Arc<MetaImage> {
         self.metadata.image()
     }
 
-    /// A receiver of every new image.
+    /// Returns a receiver that is notified of every new image.
     pub fn subscribe_image(&self) -> watch::Receiver<Arc<MetaImage>> {
         self.metadata.subscribe()
     }
 
-    /// The broker settings that are in effect now.
+    /// Returns the broker settings that are currently in effect.
     pub fn settings(&self) -> BrokerSettings {
         self.config.settings(&self.image())
     }
@@ -103,7 +104,8 @@ impl NodeState {
         self.view.with(access)
     }
 
-    /// The Kafka release that this node presents on a connection. Only clients are limited to the configured one.
+    /// Returns the Kafka release that this node presents on a connection. Only clients are limited to the
+    /// configured release.
     pub(crate) fn release_for(&self, connection: &Connection) -> Release {
         if connection.is_client() { self.release } else { Release::LATEST }
     }

@@ -1,4 +1,5 @@
-//! What one shard's broker consists of. Handlers ask the parts; each part owns its state and was given what it needs.
+//! The components of one shard's broker. Handlers call these components; each owns its state and receives its
+//! dependencies at construction.
 
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
@@ -28,54 +29,55 @@ use crate::share_groups::{ShareCoordinatorClient, ShareLeaders};
 
 /// The parts of a node's broker on one of its shards.
 pub(crate) struct BrokerParts {
-    /// What this node's shards share.
+    /// The state shared by all shards of this node.
     pub(crate) node: Arc<NodeState>,
-    /// The way to this node's replicas.
+    /// Gives access to this node's replicas on all shards.
     pub(crate) hosts: Hosts,
-    /// Time, chance and a place to run futures.
+    /// Provides clocks, randomness and task spawning.
     pub(crate) runtime: Rc<dyn Runtime>,
-    /// This node's part in the cluster.
+    /// Exchanges heartbeats, leadership announcements and membership information with the other nodes.
     pub(crate) cluster: Rc<Cluster>,
-    /// Asks the controller.
+    /// Submits commands to the controller and passes the metadata read gate.
     pub(crate) controller: Rc<ControllerClient>,
-    /// Has other nodes serve requests.
+    /// Sends Kafka requests to other nodes.
     pub(crate) peers: Rc<PeerRequests>,
     /// Finds the partitions that requests name.
     pub(crate) lookup: TopicLookup,
-    /// Settings of topics.
+    /// Resolves the configuration of topics.
     pub(crate) topic_configs: TopicConfigs,
     /// Creates and deletes topics.
     pub(crate) topics: Rc<TopicAdmin>,
-    /// Changes configuration.
+    /// Alters the dynamic configuration.
     pub(crate) configs: ConfigAdmin,
-    /// Reads logs.
+    /// Reads logs, moving reads that need the disk off the shard's thread.
     pub(crate) logs: Rc<LogReader>,
     /// Fetch sessions (KIP-227).
     pub(crate) fetch_sessions: RefCell<FetchSessionCache>,
-    /// Ids for idempotent producers.
+    /// Allocates ids for idempotent producers.
     pub(crate) producer_ids: ProducerIdAllocator,
-    /// Finds coordinators.
+    /// Finds coordinators and sends requests to them.
     pub(crate) coordinators: Rc<CoordinatorFinder>,
-    /// Asks whether partitions belong to transactions.
+    /// Verifies with the transaction coordinator that partitions belong to a transaction.
     pub(crate) transactions: TransactionVerifier,
-    /// Asks the share coordinators.
+    /// Reads and writes share-partition state at the share coordinators.
     pub(crate) share_states: Rc<ShareCoordinatorClient>,
-    /// Hands out the records of share groups.
+    /// Runs the share-partition leaders, which deliver records to the members of share groups.
     pub(crate) share_leaders: Rc<ShareLeaders>,
-    /// The coordinators that run here.
+    /// Runs the coordinators on this shard.
     pub(crate) own_coordinators: Rc<Coordinators>,
-    /// Keeps this shard's replicas in line with the metadata.
+    /// Reconciles this shard's replicas with the metadata.
     pub(crate) partitions: Rc<Partitions>,
-    /// Takes other nodes out of the cluster.
+    /// Removes other nodes from the cluster.
     pub(crate) removal: Removal,
-    /// Tells the controller how reassignments come along.
+    /// Reports completed reassignments to the controller.
     pub(crate) reassignment_reports: Rc<ReassignmentReports>,
-    /// Has damaged replicas replaced.
+    /// Requests the replacement of corrupt replicas.
     pub(crate) damaged_replicas: Rc<CorruptReplicas>,
 }
 
 impl BrokerParts {
-    /// The parts of shard `shard`. `local_dispatcher` makes the way back from a request of another node to the handlers.
+    /// Creates the parts of shard `shard`. `local_dispatcher` builds the callback that passes forwarded
+    /// requests to this broker's handlers.
     pub(crate) fn new(
         context: ShardContext,
         shard: usize,

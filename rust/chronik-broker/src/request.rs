@@ -1,4 +1,4 @@
-//! One request on its way through the broker, beside what its message says.
+//! The context that accompanies a request through the broker, and the result types of dispatch and handlers.
 
 use std::rc::Rc;
 
@@ -11,66 +11,68 @@ use crate::parts::BrokerParts;
 use crate::release::Release;
 use crate::timeline::RequestTrace;
 
-/// What a handler gets beside the request.
+/// The information that a handler receives in addition to the request message.
 #[derive(Clone)]
 pub(crate) struct Context {
-    /// The broker of this shard.
+    /// The components of this shard's broker.
     pub(crate) broker: Rc<BrokerParts>,
-    /// Where the request came from.
+    /// The connection on which the request arrived.
     pub(crate) connection: Connection,
-    /// What the client may do.
+    /// The client's permissions.
     pub(crate) permissions: Permissions,
-    /// The request's version.
+    /// The API version of the request.
     pub(crate) version: i16,
-    /// The client's name of itself.
+    /// The client id from the request header.
     pub(crate) client_id: Option<String>,
-    /// Monotonic time of arrival: deadlines count from here.
+    /// The monotonic arrival time, from which the request's deadlines are computed.
     pub(crate) arrived_ms: u64,
-    /// The request's size, its header included.
+    /// The size of the request, including its header.
     pub(crate) frame_bytes: usize,
-    /// Its place on the timeline, where there is one.
+    /// The request's trace, if the request is recorded on a timeline.
     pub(crate) trace: Option<RequestTrace>,
 }
 
-/// What comes back for a frame: the pieces of the answer, if there is one.
+/// The result of dispatching a frame: the chunks of the response frame, no response (`acks=0`), or a reason
+/// to close the connection.
 pub(crate) type DispatchResult = Result<Option<Vec<Bytes>>, CloseReason>;
 
-/// A response, no response (`acks=0`), or a connection to close.
+/// The result of a handler: a response, no response (`acks=0`), or a reason to close the connection.
 pub(crate) type HandlerResult<T> = Result<Option<T>, CloseReason>;
 
 impl Context {
-    /// The Kafka release that the node presents to the sender of this request.
+    /// Returns the Kafka release that the node presents to the sender of this request.
     pub(crate) fn release(&self) -> Release {
         self.broker.node.release_for(&self.connection)
     }
 
-    /// Tells the timeline what the request does or waits for from now on.
+    /// Adds a step to the request's trace. `text` describes what the request does or waits for from now on.
     pub(crate) fn trace_step(&self, text: &'static str) {
         if let Some(trace) = &self.trace {
             trace.step(self.broker.runtime.now_us(), text);
         }
     }
 
-    /// The deadline of a request that names its own time-out. Negative and absurd values are cut to the bounds.
+    /// Returns the deadline of a request with a timeout field. The timeout is clamped between 0 and
+    /// [`limits::REQUEST_TIMEOUT_MS_MAX`].
     pub(crate) fn deadline_ms(&self, timeout_ms: i32) -> u64 {
         let timeout_ms = u64::try_from(timeout_ms).unwrap_or(0).min(limits::REQUEST_TIMEOUT_MS_MAX);
         self.arrived_ms + timeout_ms
     }
 
-    /// The deadline of an administrative request that names no time-out.
+    /// Returns the deadline of an admin request without a timeout field.
     pub(crate) fn admin_deadline_ms(&self) -> u64 {
         self.arrived_ms + limits::ADMIN_TIMEOUT_MS
     }
 
-    /// The deadline of the metadata gate for requests that describe the cluster. A node that is cut off must say so
-    /// soon, or clients that ask it never learn of the others; six times the silence after which a peer counts as
-    /// gone is ample for an election. Never above the cap.
+    /// Returns the deadline at the metadata read gate for requests that describe the cluster. A partitioned
+    /// node must fail them quickly, or its clients never turn to the other nodes. Six peer timeouts are ample
+    /// for an election. The timeout never exceeds `gate_cap_ms`.
     pub(crate) fn metadata_deadline_ms(&self) -> u64 {
         let config = &self.broker.node.config;
         self.arrived_ms + config.gate_cap_ms.min(limits::METADATA_GATE_PEER_TIMEOUTS * config.peer_timeout_ms)
     }
 
-    /// The deadline of the read gate for requests without a time-out of their own.
+    /// Returns the deadline at the read gate for requests without a timeout field.
     pub(crate) fn gate_deadline_ms(&self) -> u64 {
         self.arrived_ms + self.broker.node.config.gate_cap_ms
     }

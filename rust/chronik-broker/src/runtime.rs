@@ -1,6 +1,6 @@
-//! What runs the broker: time, sleep, randomness and a place to run futures.
+//! The interface through which the broker gets time, timers, randomness and task spawning.
 //!
-//! The broker itself reads no clock and spawns nothing, so the same code runs under tokio and under a simulator.
+//! The broker uses no clock or executor directly, so the same code runs under tokio and in the simulator.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -8,45 +8,48 @@ use std::pin::Pin;
 use chronik_security::SecretRandom;
 use tokio::sync::oneshot;
 
-/// A future that lives on one shard.
+/// A boxed future that stays on one shard, so it need not be `Send`.
 pub type LocalFuture<T> = Pin<Box<dyn Future<Output = T>>>;
 
-/// What runs the broker. One per node and shard.
+/// The clocks, random source and executor of the broker. There is one per node and shard.
 pub trait Runtime {
-    /// Monotonic milliseconds; decides every deadline.
+    /// Returns the monotonic time in milliseconds, on which request deadlines are based.
     fn now_ms(&self) -> u64;
-    /// Microseconds of a clock that all nodes with one timeline share; only measures, and decides nothing.
+    /// Returns the time in microseconds on a clock shared by all nodes of a timeline. It is used only for
+    /// measurements, never for decisions.
     fn now_us(&self) -> u64 {
         self.now_ms().saturating_mul(1_000)
     }
-    /// The broker clock in milliseconds since the Unix epoch: real time plus a test's offset. Never decides a read.
+    /// Returns the broker clock in milliseconds since the Unix epoch: real time plus a test's offset. The
+    /// consistency of reads never depends on it.
     fn wall_ms(&self) -> i64;
-    /// The clock that time-outs of groups and transactions run on, in milliseconds: monotonic time plus what a test has
-    /// put it forward. Never goes back.
+    /// Returns the clock for group, transaction and acquisition lock timeouts, in milliseconds: monotonic
+    /// time plus the amount by which a test has advanced it. It never goes backwards.
     fn clock_ms(&self) -> i64 {
         i64::try_from(self.now_ms()).unwrap_or(i64::MAX)
     }
-    /// Completes when a test puts that clock forward after this call.
+    /// Completes when a test next advances [`Runtime::clock_ms`].
     fn clock_advanced(&self) -> LocalFuture<()> {
         Box::pin(std::future::pending())
     }
     /// Completes when `now_ms` has reached `at_ms`.
     fn sleep_until(&self, at_ms: u64) -> LocalFuture<()>;
-    /// A random number, for IDs and jitter.
+    /// Returns a random number for ids and jitter.
     fn random_u64(&self) -> u64;
-    /// A value that clients must not be able to predict.
+    /// Returns a random value that clients must not be able to predict.
     fn secret_random(&self) -> SecretRandom;
     /// Runs a future on this shard.
     fn spawn(&self, future: LocalFuture<()>);
-    /// Runs work that waits for the disk, away from the shard where there are threads for it.
+    /// Runs work that blocks on the disk: on another thread if the runtime has one for this, otherwise
+    /// inline.
     fn run_blocking(&self, work: Box<dyn FnOnce() + Send>) -> LocalFuture<()> {
         work();
         Box::pin(std::future::ready(()))
     }
 }
 
-/// Waits for `future` until `at_ms`; `None` when the time came first. The future is polled first, so an answer that
-/// is already there always wins.
+/// Waits for `future` until the deadline `at_ms`, and returns `None` on timeout. The future is polled first,
+/// so a result that is ready always takes precedence over the timeout.
 pub(crate) async fn timeout_at<T>(
     runtime: &dyn Runtime,
     at_ms: u64,
@@ -59,18 +62,19 @@ pub(crate) async fn timeout_at<T>(
     }
 }
 
-/// Runs a future as a task of its own. False if it panicked.
+/// Runs a future as a separate task and waits for it. Returns false if it panicked.
 pub(crate) async fn run_in_task(runtime: &dyn Runtime, future: impl Future<Output = ()> + 'static) -> bool {
     let (end, ended) = oneshot::channel();
     runtime.spawn(Box::pin(async move {
         future.await;
-        // Whoever started it waits here.
+        // The receiver is gone if the caller has stopped waiting.
         let _ = end.send(());
     }));
     ended.await.is_ok()
 }
 
-/// Completes when the clock of time-outs shows `at_ms`; never without one.
+/// Completes when [`Runtime::clock_ms`] reaches `at_ms`, including when a test advances that clock. Never
+/// completes if `at_ms` is `None`.
 pub(crate) async fn sleep_until_clock(runtime: &dyn Runtime, at_ms: Option<i64>) {
     let Some(at_ms) = at_ms else { return std::future::pending().await };
     loop {
@@ -88,7 +92,7 @@ pub(crate) async fn sleep_until_clock(runtime: &dyn Runtime, at_ms: Option<i64>)
     }
 }
 
-/// A fresh 128-bit identity.
+/// Returns a random 128-bit number for use as an id.
 pub(crate) fn random_u128(runtime: &dyn Runtime) -> u128 {
     (u128::from(runtime.random_u64()) << 64) | u128::from(runtime.random_u64())
 }

@@ -1,4 +1,4 @@
-//! What the parts of a shard's broker are made with.
+//! The dependencies from which the parts of a shard's broker are constructed.
 
 use std::rc::Rc;
 use std::sync::Arc;

@@ -1,12 +1,12 @@
-//! A background task of which at most one runs at a time.
+//! Runs at most one instance of a background task at a time.
 
 use std::future::Future;
 use std::rc::Rc;
 
 use crate::runtime::Runtime;
 
-/// Whether the task runs is derived from a reference that it holds. Unlike a flag that the task clears, this stays
-/// correct when the task panics or is dropped.
+/// Detects whether its task is running from a reference count that the task holds. Unlike a flag that the
+/// task clears, this stays correct when the task panics or is dropped.
 #[derive(Debug, Default)]
 pub(crate) struct SingleTask(Rc<()>);
 

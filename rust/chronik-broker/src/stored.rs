@@ -1,4 +1,4 @@
-//! What the files of a node's disk mean, for a program that looks at them without a broker.
+//! Interprets the files on a node's disk without a running broker, for offline tools and startup checks.
 
 use std::sync::Arc;
 
@@ -13,16 +13,17 @@ use chronik_wire::types::PartitionKey;
 use crate::metadata::state::{MetadataState, MetadataStateMachine};
 use crate::partitions::reconcile::{directory_name, parse_directory_name};
 
-/// The partition, and which of its replicas on this disk, whose directory has this name; `None` for any other name.
+/// Returns the partition and the generation of the replica that a directory belongs to; `None` if the name is
+/// not that of a replica directory.
 pub fn partition_of_directory(directory: &str) -> Option<(PartitionKey, u32)> {
     parse_directory_name(directory)
 }
 
-/// The cluster's metadata as far as this disk has it: the newest snapshot that can be read, and the log behind it.
+/// Rebuilds the cluster metadata from this disk: the newest readable snapshot and the log entries after it.
 ///
-/// All entries count, committed or not: the disk does not say at once how far the log was committed, and a topic that
-/// somebody has a directory of was created by one of them. Damage is passed over; whoever looks at the files of the
-/// metadata partition is told of it.
+/// All entries are applied, committed or not, because the commit index on the disk may lag, and a topic that
+/// has a directory on this disk was created by one of them. Corrupt entries are skipped; inspecting the files
+/// of the metadata partition reports them.
 ///
 /// # Errors
 /// The disk fails.
@@ -41,7 +42,7 @@ pub fn read_metadata(disk: &Arc<dyn Disk>) -> Result<Arc<MetaImage>, LogError> {
             continue;
         }
         for found in files.entries(position, from)?.into_iter().flatten().flatten() {
-            // The controller takes commands in the order of their offsets only.
+            // The controller accepts commands only in increasing offset order.
             if found.entry.kind == EntryKind::Batch && found.entry.base_offset > metadata.image().offset {
                 // Unlike a replica, an offline reader shows whatever it can decode.
                 let _ = state_machine.apply(&found.entry.data, found.entry.base_offset, found.entry.index);

@@ -1,5 +1,6 @@
-//! What brokers run on in tests: no sockets, threads or clocks. Time stands still until a test moves it, and every task is
-//! polled in every pass, so that nothing can be slow or flaky because of the machine.
+//! A deterministic runtime and a default configuration for broker tests, without sockets, threads or real
+//! clocks. Time advances only when the test advances it, and every task is polled in every pass, so results
+//! do not depend on the speed of the machine.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -19,29 +20,29 @@ use crate::runtime::{LocalFuture, Runtime};
 
 const FIRST_PORT: u16 = 10_000;
 
-/// Time, chance and new tasks, shared by all nodes of a test.
+/// The clock, random source and newly spawned tasks that all nodes of a test share.
 #[derive(Default)]
 pub struct SteppedTime {
-    /// Milliseconds since the start; only the test moves it.
+    /// Milliseconds since the start. Only the test advances it.
     pub now_ms: Cell<u64>,
-    /// How long work on another thread takes, in milliseconds; with 0 it is done at once.
+    /// The simulated duration of `run_blocking` work in milliseconds; with 0 it runs at the first poll.
     pub blocking_ms: Cell<u64>,
     random: Cell<u64>,
     new_tasks: RefCell<Vec<(NodeId, LocalFuture<()>)>>,
 }
 
 impl SteppedTime {
-    /// What runs the broker of a node.
+    /// Returns the runtime for one node.
     pub fn runtime(self: &Rc<Self>, node: NodeId) -> Rc<dyn Runtime> {
         Rc::new(SteppedRuntime { node, time: Rc::clone(self) })
     }
 
-    /// Tasks spawned since the last call, and whose they are.
+    /// Returns the tasks spawned since the last call, each with its node.
     pub fn take_tasks(&self) -> Vec<(NodeId, LocalFuture<()>)> {
         self.new_tasks.take()
     }
 
-    /// Whether there are any.
+    /// Whether tasks were spawned since the last call of [`SteppedTime::take_tasks`].
     pub fn has_tasks(&self) -> bool {
         !self.new_tasks.borrow().is_empty()
     }
@@ -61,7 +62,8 @@ impl Future for Sleep {
     type Output = ();
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        // Every task is polled in every pass, but a set of futures within one polls only those that were woken.
+        // Every task is polled in every pass, but a combinator such as `FuturesUnordered` polls only the
+        // futures that were woken.
         context.waker().wake_by_ref();
         if self.time.now_ms.get() >= self.at_ms { Poll::Ready(()) } else { Poll::Pending }
     }
@@ -105,7 +107,8 @@ impl Runtime for SteppedRuntime {
     }
 }
 
-/// The configuration of a node in a cluster of `voters`, the first of which leads new groups.
+/// Returns the configuration of a node in a cluster of `voters`. The first voter is the designated leader of
+/// the metadata group.
 pub fn broker_config(node: NodeId, voters: &[NodeId], incarnation: u64, gate_cap_ms: u64) -> BrokerConfig {
     let endpoint = |port| Endpoint { host: "127.0.0.1".to_owned(), port };
     BrokerConfig {

@@ -1,4 +1,4 @@
-//! How long things take, in buckets that any thread may add to and read.
+//! Latency histograms that any thread may update and read.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,45 +7,45 @@ use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use parking_lot::Mutex;
 
-/// Durations, counted by the first bound that they do not exceed.
+/// A histogram of durations. Each is counted in the first bucket whose upper bound it does not exceed.
 #[derive(Debug, Default)]
 pub struct Histogram {
-    /// One for each bound, and one for what is above all.
+    /// One bucket per bound, and an overflow bucket.
     buckets: [AtomicU64; Histogram::BOUNDS_US.len() + 1],
     sum_us: AtomicU64,
 }
 
 impl Histogram {
-    /// The bounds, in microseconds.
+    /// The inclusive upper bounds of the buckets, in microseconds.
     pub const BOUNDS_US: [u64; 15] = [
         100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
         5_000_000, 30_000_000,
     ];
 
-    /// Counts one.
+    /// Records one duration.
     pub fn add(&self, duration_us: u64) {
         let bucket = Histogram::BOUNDS_US.partition_point(|bound| *bound < duration_us);
         self.buckets[bucket].fetch_add(1, Ordering::Relaxed);
         self.sum_us.fetch_add(duration_us, Ordering::Relaxed);
     }
 
-    /// How many are in each bucket; the last is that above all bounds.
+    /// Returns the count of each bucket, not cumulative. The last is the overflow bucket.
     pub fn buckets(&self) -> impl Iterator<Item = u64> {
         self.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed))
     }
 
-    /// All durations together, in microseconds.
+    /// Returns the sum of all durations, in microseconds.
     pub fn sum_us(&self) -> u64 {
         self.sum_us.load(Ordering::Relaxed)
     }
 }
 
-/// The requests of clients, by API.
+/// The latencies and error counts of client requests, by API.
 #[derive(Debug)]
 pub struct RequestTimings {
-    /// At the number of each key.
+    /// Indexed by API key.
     durations: Box<[Histogram]>,
-    /// Bounded by the APIs and the errors that this broker has.
+    /// Counts by API name and error code. The size is bounded by the number of APIs and error codes.
     errors: Mutex<BTreeMap<(&'static str, ErrorCode), u64>>,
 }
 
@@ -60,7 +60,7 @@ impl Default for RequestTimings {
 }
 
 impl RequestTimings {
-    /// A request has ended, with this as the first error of its response.
+    /// Records a completed request. `error` is the first error code in its response.
     pub(crate) fn add(&self, api: ApiKey, duration_us: u64, error: ErrorCode) {
         self.durations(api).add(duration_us);
         if error.is_error() {
@@ -68,12 +68,12 @@ impl RequestTimings {
         }
     }
 
-    /// From the arrival of a request until its response is ready.
+    /// Returns the histogram of the time from the arrival of a request until its response is ready.
     pub fn durations(&self, api: ApiKey) -> &Histogram {
         &self.durations[api as usize]
     }
 
-    /// How many responses told of an error, by the name of the API and the first error.
+    /// Returns the number of responses with an error, by API name and first error code.
     pub fn errors(&self) -> BTreeMap<(&'static str, ErrorCode), u64> {
         self.errors.lock().clone()
     }

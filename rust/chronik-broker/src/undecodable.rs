@@ -1,4 +1,5 @@
-//! Remembers that a state machine of this node met data that it cannot decode, so that the node reports not ready.
+//! Records that a state machine of this node encountered data that it cannot decode, so that the node reports
+//! itself as not ready.
 
 use std::sync::{Arc, OnceLock};
 
@@ -7,17 +8,17 @@ use chronik_log::Index;
 use chronik_replica::{StateMachine, StateMachineError};
 use chronik_wire::types::Offset;
 
-/// The first such error since the node started. Only a restart with another release can resolve it.
+/// The first decoding error since the node started. Only a restart with another release can resolve it.
 #[derive(Debug, Clone, Default)]
 pub struct Undecodable(Arc<OnceLock<StateMachineError>>);
 
 impl Undecodable {
-    /// The error, if there was one.
+    /// Returns the error, if there was one.
     pub fn error(&self) -> Option<&StateMachineError> {
         self.0.get()
     }
 
-    /// Wraps a state machine so that its errors are remembered here.
+    /// Wraps a state machine so that its errors are recorded here.
     pub(crate) fn watch(&self, state_machine: Box<dyn StateMachine>) -> Box<dyn StateMachine> {
         Box::new(WatchedStateMachine { state_machine, undecodable: self.clone() })
     }

@@ -1,4 +1,5 @@
-//! What is advertised is served: every key in every version, and nothing else.
+//! Tests of request dispatch: every advertised API version is served, and unsupported or malformed requests
+//! are rejected. Also covers requests for unknown topics.
 
 use crate::harness::client::{fetch_request, produce_request, single_record};
 use crate::harness::{Options, TestCluster};
@@ -19,7 +20,8 @@ fn cluster() -> TestCluster {
     cluster
 }
 
-/// Sends a request in every advertised version that has a layout; the answer has to decode in the same version.
+/// Sends a request in every decodable version of its API, and checks that each response decodes in the same
+/// version. Adds the API key to `called_keys`.
 fn call_every_version<R: Request>(
     cluster: &mut TestCluster,
     called_keys: &mut Vec<i16>,
@@ -189,7 +191,7 @@ fn metadata_request_with_a_huge_array_length_is_malformed() {
     )
     .expect("encodes")
     .concat();
-    // Header of a flexible Metadata, then an array that claims almost 2^32 topics.
+    // The header of a flexible Metadata request, followed by an array length of almost 2^32 topics.
     let mut frame = header[4..15].to_vec();
     frame.extend([0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0]);
     assert!(matches!(handle_frame(&mut cluster, frame.into()), Err(CloseReason::Malformed(_))));
@@ -226,7 +228,7 @@ fn fetch_with_the_old_id_of_a_recreated_topic_gets_unknown_topic_id() {
     assert_eq!(cluster.fetch(NODE, "t", 0, 0).high_watermark, 0, "the new topic is empty");
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that the scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

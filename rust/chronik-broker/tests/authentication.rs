@@ -1,5 +1,5 @@
-//! Clients that have to say who they are: nothing is served before, a refusal is slow and final, credentials count at
-//! every node.
+//! Tests of SASL authentication. Only ApiVersions and the SASL APIs are served before it, a failure is
+//! delayed and closes the connection, and credentials are valid at every node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -74,7 +74,7 @@ fn only_api_versions_and_sasl_are_served_before_authentication() {
         Ok(ErrorCode::NONE)
     );
     assert!(client.is_authenticated() && is_served(&mut cluster, &client));
-    // Once is enough, and for good.
+    // The session does not expire, so re-authentication is not allowed.
     assert_eq!(sasl_handshake(&mut cluster, &client, "PLAIN"), Ok(ErrorCode::ILLEGAL_SASL_STATE));
 }
 
@@ -123,7 +123,7 @@ fn scram_credentials_set_at_one_node_apply_at_the_others() {
         mechanism: 1,
         iterations,
         salt: Bytes::from_static(b"salt"),
-        // What SCRAM-SHA-256 makes of "lion" and that salt in 4,096 rounds.
+        // The SCRAM-SHA-256 salted password for "lion" with this salt and 4,096 iterations.
         salted_password: Bytes::from(chronik_broker::security::salted_password(
             Mechanism::ScramSha256,
             "lion",
@@ -171,7 +171,7 @@ fn oauthbearer_session_expires_with_its_token() {
             .expect("settings");
     let client = sasl_connection(oauth_settings);
     let authenticate = |cluster: &mut TestCluster, seconds: i64| {
-        // The wall clock of these clusters, at a full second since tokens know no others.
+        // The simulated wall clock, rounded down because token timestamps are in whole seconds.
         let now_ms = (1_700_000_000_000 + cluster.now_ms() as i64) / 1_000 * 1_000;
         let token = issuer.issue_token("alice", now_ms, now_ms + seconds * 1_000).expect("a token");
         assert_eq!(sasl_handshake(cluster, &client, "OAUTHBEARER"), Ok(ErrorCode::NONE));

@@ -1,4 +1,5 @@
-//! What a client may do: every API is refused without its rights, and without each one of them, and served with them.
+//! Tests of ACL enforcement. Every API is denied if any one of its required permissions is missing, and
+//! served with all of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +39,8 @@ fn mallory() -> Connection {
     connection(false).with_certificate_principal("User:mallory")
 }
 
-/// Adds an entry for everything of a kind, as somebody who may.
+/// Creates a literal ACL for `User:mallory`. The request comes from the harness's anonymous client, which is
+/// a super user.
 fn add_acl(cluster: &mut TestCluster, permission: Permission, name: &str, permission_type: i8) {
     add_acl_for(cluster, "User:mallory", permission, name, permission_type);
 }
@@ -88,12 +90,13 @@ fn has_authorization_error(response: impl std::fmt::Debug) -> bool {
     format!("{response:?}").contains("AUTHORIZATION_FAILED")
 }
 
-/// Whether mallory is refused.
+/// Whether `User:mallory` gets an authorization error for the newest version of the request.
 fn is_denied<R: Request>(cluster: &mut TestCluster, request: &R) -> bool {
     has_authorization_error(call_as(cluster, &mallory(), *R::KEY.decodable_versions().end(), request))
 }
 
-/// Asks without each right that the broker's table has for an API, and with all; the rights that were missed.
+/// Returns the required permissions of `api` whose absence causes the request to be denied, omitting one at a
+/// time. Also asserts that the request is allowed with all of them.
 fn enforced_permissions(
     cluster: &mut TestCluster,
     api: ApiKey,
@@ -129,7 +132,8 @@ fn every_api_requires_exactly_the_permissions_in_the_table() {
             }));
         }};
     }
-    // First the resources that the requests of the harness do not name: those delete the topic.
+    // First cover the resources that `each_request!` does not name. That macro must run last, because it
+    // deletes the topic.
     let (name, id) = (|| "orders".to_owned(), || Some("x".to_owned()));
     let mut transactional =
         produce_request("orders", 0, single_record("v").producer(1, 0, 0).transactional(), -1, 1_000);
@@ -188,7 +192,7 @@ fn every_api_requires_exactly_the_permissions_in_the_table() {
         call_as(cluster, &member, 1, &fetch);
         has_authorization_error(call_as(cluster, &member, 1, &acknowledge))
     }));
-    // Later versions are for brokers.
+    // Use version 3, because later versions are only for brokers.
     let mut added = AddPartitionsToTxnRequest::default();
     push_default(&mut push_default(&mut added.v3_and_below_topics).partitions);
     enforced.extend(enforced_permissions(&mut cluster, ApiKey::AddPartitionsToTxn, &|cluster| {
@@ -202,7 +206,7 @@ fn every_api_requires_exactly_the_permissions_in_the_table() {
     assert_eq!(unenforced, [], "requests were served without these permissions");
 }
 
-/// Gives an empty list its first item.
+/// Adds a default item to an empty list and returns it.
 fn push_default<T: Default>(items: &mut Vec<T>) -> &mut T {
     items.push(T::default());
     &mut items[0]
@@ -432,7 +436,8 @@ fn allow_everyone_and_super_users_settings_are_applied() {
     assert!(can_read(&mut open));
     add_acl(&mut open, (Read, Topic), "orders", DENY);
     assert!(!can_read(&mut open));
-    // Other topics are still free, and producers need an id to write to them.
+    // A cluster ACL withholds IDEMPOTENT_WRITE, but topics without ACLs are still writable, so InitProducerId
+    // is allowed.
     add_acl(&mut open, (Describe, Cluster), "", ALLOW);
     assert!(!is_denied(&mut open, &InitProducerIdRequest::default()));
     assert!(can_read(&mut cluster(&[("super.users", "User:root;User:mallory")])));
@@ -455,7 +460,7 @@ fn regex_subscription_matches_only_describable_topics_through_any_node() {
         &FindCoordinatorRequest { coordinator_keys: vec!["g".to_owned()], ..Default::default() },
     );
     cluster.advance_ms(100);
-    // Two of the nodes carry the request to the third.
+    // Two of the three nodes forward the request to the coordinator.
     let assigned = |cluster: &mut TestCluster| {
         [1, 2, 3].map(|node| {
             let request = ConsumerGroupHeartbeatRequest {

@@ -1,5 +1,7 @@
-//! Everything that a cluster of brokers is asked in these files, in one program: each of its own would take as long to
-//! build as the broker.
+//! The broker's integration tests, which run against the in-memory cluster of `harness`.
+//!
+//! They form a single test binary, because each separate binary would take as long to build as the broker
+//! itself.
 
 mod harness;
 

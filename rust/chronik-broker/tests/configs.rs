@@ -1,4 +1,5 @@
-//! Configuration: DescribeConfigs shows every key with its value, its source and its type; replicas act on it.
+//! Tests that DescribeConfigs reports each key with its value, source and type, and that dynamic broker
+//! configuration reaches the replicas.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Delegation tokens: made at one node, their bearers are their owners at every other, for as long as they count.
+//! Tests of delegation tokens (KIP-48). A token created at one node authenticates its bearer as the owner at
+//! any other node, until it expires.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -29,13 +30,14 @@ fn user(name: &str) -> Connection {
     connection(false).with_certificate_principal(&format!("User:{name}"))
 }
 
-/// Asks another node than the one at which clients log in.
+/// Sends the newest version of a request to node 3. Clients authenticate at node 1, so tokens must be
+/// replicated to work.
 fn call_as<R: Request>(cluster: &mut TestCluster, client: &Connection, request: &R) -> R::Response {
     let pending = cluster.start_request_on(client, NodeId(3), *R::KEY.decodable_versions().end(), request);
     cluster.run(pending).expect("open").expect("a response")
 }
 
-/// A token of alice that bob may renew, for three seconds.
+/// Creates a token that alice owns and bob may renew, with a maximum lifetime of three seconds.
 fn create_token(cluster: &mut TestCluster) -> CreateDelegationTokenResponse {
     let bob = create_delegation_token::CreatableRenewers {
         principal_type: "User".to_owned(),
@@ -48,7 +50,7 @@ fn create_token(cluster: &mut TestCluster) -> CreateDelegationTokenResponse {
     token
 }
 
-/// The connection of a token's bearer, if it is let in.
+/// Authenticates a new connection with a token over SCRAM-SHA-256. Returns `None` if authentication fails.
 fn authenticate_with_token(
     cluster: &mut TestCluster,
     token: &CreateDelegationTokenResponse,

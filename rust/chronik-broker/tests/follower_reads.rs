@@ -1,4 +1,5 @@
-//! Reads at every replica: what the gate promises, and proof that it was passed.
+//! Tests of linearizable reads at leaders and followers. They check the guarantees of the read gate, and use
+//! counters to confirm which replica served a read and that it passed the gate.
 
 use crate::harness::client::{FETCH_VERSION, fetch_request, values};
 use crate::harness::{Options, TestCluster};
@@ -46,7 +47,10 @@ fn every_replica_serves_acknowledged_records_and_counts_the_fetches() {
     assert_eq!(cluster.node(leader).served_as_leader(), 50);
 }
 
-/// A follower that has not heard of the newest commit: with the gate it waits, without it lies.
+/// Fetches the newest record at a follower that has not received it. Returns the response and the record's
+/// offset.
+///
+/// With the read gate the fetch fails; without it, the follower returns a stale, empty response.
 fn read_at_lagging_follower(options: &Options) -> (PartitionData, i64) {
     let (mut cluster, leader, followers) = cluster(options);
     cluster.send("t", "old");
@@ -155,7 +159,7 @@ fn a_thousand_parked_fetches_need_at_most_two_read_index_rounds() {
         .collect();
     let mut fetches = fetches;
     let mut responses = Vec::new();
-    // All of them arrive and park; then one record wakes them all.
+    // All fetches park first. A single record then wakes them all.
     let mut polls = 0;
     cluster.wait_for("all fetches to park", |cluster| {
         polls += 1;
@@ -201,7 +205,7 @@ fn leader_redirects_to_the_follower_in_the_clients_rack_without_watermarks() {
     let served = cluster.fetch_version(follower, FETCH_VERSION, request.clone());
     assert_eq!((values(&served), served.preferred_read_replica), (vec!["v".to_owned()], -1));
     assert_eq!(cluster.node(leader).served_as_leader(), 0, "a hint is not a served fetch");
-    // The pinned address means: read here.
+    // A fetch on the pinned address is never redirected.
     let pinned = cluster.start_request(leader, true, FETCH_VERSION, &request);
     let pinned = cluster.run(pinned).expect("open").expect("a response");
     assert_eq!(values(&pinned.responses[0].partitions[0]), vec!["v".to_owned()]);
@@ -219,7 +223,8 @@ fn leader_does_not_redirect_to_an_unresponsive_follower() {
     assert_eq!((values(&data), data.preferred_read_replica), (vec!["v".to_owned()], -1));
 }
 
-/// A fetch at the end by a client in `rack`, and how long it took.
+/// Fetches offset 1, the end of the log, as a client in `rack`. Returns the response and the elapsed
+/// milliseconds.
 fn fetch_from_rack(cluster: &mut TestCluster, node: NodeId, rack: &str) -> (PartitionData, u64) {
     let mut request = fetch_request("t", 1, 500);
     request.rack_id = rack.to_owned();
@@ -242,7 +247,7 @@ fn follower_redirects_rack_aware_client_to_the_leader_when_the_read_gate_fails()
     assert_no_records_or_watermarks(&data);
     assert!(took_ms >= 500, "the redirect waits for the gate's deadline: {took_ms}");
     assert_eq!(cluster.node(follower).served_as_follower(), before, "nothing was served");
-    // Without a rack the client did not choose this replica by one, and an error is what it understands.
+    // A client without a rack was not redirected to this replica, so it gets an error instead of a redirect.
     let (data, _) = fetch_from_rack(&mut cluster, follower, "");
     assert!(
         [ErrorCode::OFFSET_NOT_AVAILABLE, ErrorCode::NOT_LEADER_OR_FOLLOWER].contains(&data.error_code),
@@ -264,7 +269,7 @@ fn deposed_leader_does_not_redirect_clients_to_itself() {
     let (mut cluster, old, _) = cluster(&Options::default());
     cluster.send("t", "v");
     cluster.isolate(old);
-    // Once while it still believes to lead, and once after it has stepped down.
+    // Fetch once while the node still considers itself the leader, and once after it has stepped down.
     for _ in 0..2 {
         let (data, _) = fetch_from_rack(&mut cluster, old, &format!("rack-{old}"));
         assert!(
@@ -292,7 +297,7 @@ fn followers_reject_fetches_when_follower_fetching_is_disabled() {
 fn current_leader_is_returned_only_together_with_its_endpoint() {
     let (mut cluster, leader, followers) =
         cluster(&Options { followers_reject_fetches: true, ..Options::default() });
-    // A client of version 12 has no address for a node that its metadata do not list.
+    // Version 12 has no node endpoints, so the client might have no address for the leader.
     let old = cluster.call(followers[0], FETCH_VERSION, &fetch_request("t", 0, 0));
     assert_eq!(old.responses[0].partitions[0].error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     assert_eq!(old.responses[0].partitions[0].current_leader.leader_id, -1);
@@ -400,7 +405,7 @@ fn tail_mode_skips_the_read_gate_only_below_the_log_end() {
     assert_ne!(at_end.error_code, ErrorCode::NONE, "a read at the log end requires the gate: {at_end:?}");
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that each scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

@@ -1,4 +1,5 @@
-//! Groups: a coordinator per partition of `__consumer_offsets`, wherever that partition's leader is.
+//! Tests of the group coordinator with the classic protocol. Each partition of `__consumer_offsets` has one
+//! coordinator, which runs at that partition's leader.
 
 use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record};
 use crate::harness::{Options, TestCluster};
@@ -28,7 +29,7 @@ fn cluster() -> TestCluster {
         ("group.initial.rebalance.delay.ms", "0"),
         ("group.min.session.timeout.ms", "1"),
         ("offsets.topic.num.partitions", "2"),
-        // Smaller than a topic of clients may have them.
+        // This is below the minimum segment size of user topics.
         ("offsets.topic.segment.bytes", "4096"),
     ];
     let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
@@ -38,7 +39,7 @@ fn cluster() -> TestCluster {
 }
 
 impl TestCluster {
-    /// Asks a node for the group's coordinator until there is one.
+    /// Sends FindCoordinator to node `via` until a coordinator is available, and returns it.
     fn find_group_coordinator(&mut self, via: NodeId, pinned: bool) -> Coordinator {
         let request =
             FindCoordinatorRequest { coordinator_keys: vec![GROUP.to_owned()], ..Default::default() };
@@ -55,12 +56,12 @@ impl TestCluster {
         panic!("no coordinator in time");
     }
 
-    /// The node with the group's active coordinator.
+    /// Waits until the group's coordinator is active, and returns its node.
     fn await_group_coordinator(&mut self, via: NodeId) -> NodeId {
         for _ in 0..1_000 {
             let node = NodeId(self.find_group_coordinator(via, false).node_id);
             let retriable = [ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ErrorCode::NOT_COORDINATOR];
-            // A node that has just died may still be named.
+            // FindCoordinator may still return a node that has just been killed.
             if self.nodes.contains_key(&node) && !retriable.contains(&self.fetch_offset(node, "t", 0).0) {
                 return node;
             }
@@ -86,7 +87,7 @@ impl TestCluster {
         self.run(pending).expect("open").expect("a response")
     }
 
-    /// Joins as the only member and hands out the assignment. Returns the member and its generation.
+    /// Joins the group as its only member and completes SyncGroup. Returns the member id and the generation.
     fn join_alone(&mut self, node: NodeId, pinned: bool) -> (String, i32) {
         let first = self.join_group(node, pinned, "");
         assert_eq!(first.error_code, ErrorCode::MEMBER_ID_REQUIRED, "{first:?}");
@@ -119,7 +120,7 @@ impl TestCluster {
         self.call(node, 3, &request).error_code
     }
 
-    /// Commits an offset of a partition as `member`, or as nobody.
+    /// Commits an offset for partition 0 as `member`, or as a standalone consumer if it is `None`.
     fn commit_offset(
         &mut self,
         node: NodeId,
@@ -147,7 +148,7 @@ impl TestCluster {
         self.call(node, COMMIT_VERSION, &request).topics[0].partitions[0].error_code
     }
 
-    /// The group's error and the committed offset of a partition.
+    /// Returns the group-level error code and the committed offset of a partition, or -1 if there is none.
     fn fetch_offset(&mut self, node: NodeId, topic: &str, partition: i32) -> (ErrorCode, i64) {
         let request = OffsetFetchRequest {
             groups: vec![OffsetFetchRequestGroup {
@@ -304,7 +305,7 @@ fn clients_cannot_create_or_produce_to_consumer_offsets() {
     assert_eq!(result.error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that each scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
@@ -318,7 +319,8 @@ fn the_scenarios_above_kill_their_bugs() {
     );
 }
 
-/// Clients that ask all nodes of a fresh cluster concurrently, and use the coordinator immediately, see no error.
+/// Clients that send FindCoordinator to all nodes of a new cluster concurrently, and use the coordinator
+/// immediately, get no error.
 #[test]
 fn the_first_requests_wait_for_the_coordinator() {
     let mut cluster = cluster();
@@ -336,7 +338,8 @@ fn the_first_requests_wait_for_the_coordinator() {
     assert_eq!(joined.error_code, ErrorCode::MEMBER_ID_REQUIRED, "{joined:?}");
 }
 
-/// A node that restarts without contact to its peers knows no leaders. That is not a first election.
+/// A node that restarts without contact to its peers knows no leaders. It must not mistake that for the first
+/// election of a new coordinator partition, which FindCoordinator waits for.
 #[test]
 fn a_node_that_restarts_isolated_does_not_wait_for_a_coordinator() {
     let mut cluster = cluster();

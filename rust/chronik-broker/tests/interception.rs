@@ -1,4 +1,5 @@
-//! Requests that a test counts, delays or refuses: nothing of a refused request happens, whatever its API.
+//! Tests of interception rules, which count, delay or reject requests, or fail their responses. A request of
+//! any API can be rejected, and a rejected request has no effect.
 
 use crate::harness::client::{fetch_request, produce_request, single_record, values};
 use crate::harness::each_request;
@@ -32,7 +33,7 @@ fn leader(cluster: &TestCluster, topic: &str) -> NodeId {
     cluster.leader(cluster.key(topic, 0)).expect("a leader")
 }
 
-/// Records behind the gate of the leader.
+/// Returns the values in partition 0, fetched from its leader through the read gate.
 fn stored_values(cluster: &mut TestCluster, topic: &str) -> Vec<String> {
     let leader = leader(cluster, topic);
     values(&cluster.fetch(leader, topic, 0, 0))
@@ -65,7 +66,8 @@ fn topic_rule_does_not_affect_other_topics_in_the_request() {
     for api in [ApiKey::Fetch, ApiKey::Metadata] {
         intercept(&options, InterceptionRule { topic: topic.clone(), action, ..rule(api) });
     }
-    // By name in version 12 and by id in version 13; the second is an incremental fetch, which names nothing.
+    // Version 12 identifies topics by name and version 13 by id. In each, the second request is an
+    // incremental fetch that lists no topics.
     for version in [12, 13] {
         let mut request = fetch_request("orders", 0, 100);
         request.topics.extend(fetch_request("other", 0, 100).topics);
@@ -125,7 +127,7 @@ fn produces_behind_a_delayed_one_do_not_overtake_it() {
     });
     for response in cluster.run_all(pending.into_iter().collect()) {
         let response = response.expect("open").expect("a response");
-        // Their time-out of one second began after the delay.
+        // The one-second timeout of each request starts after the delay.
         assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
     }
     assert!(cluster.now_ms() >= began_ms + 2_000, "{} ms", cluster.now_ms() - began_ms);
@@ -139,7 +141,7 @@ fn forwarded_request_is_intercepted_only_once() {
     let counted = intercept(&options, rule(ApiKey::OffsetFetch));
     for node in [NodeId(1), NodeId(2), NodeId(3)] {
         let request = OffsetFetchRequest { group_id: "g".to_owned(), ..OffsetFetchRequest::default() };
-        // The coordinators' topic is made on first use, so that the answer may be "not yet".
+        // `__consumer_offsets` is created on first use, so the response may be a retriable error.
         let response = cluster.start_request(node, true, 5, &request);
         cluster.run(response).expect("open").expect("a response");
     }
@@ -165,7 +167,8 @@ fn a_produce_is_appended_although_its_response_fails_or_is_dropped() {
     assert_eq!(stored_values(&mut cluster, "orders"), ["failed", "dropped"]);
 }
 
-/// Every version of an API answers with the error it is told to answer with.
+/// Checks that every version of an API returns the error that an interception rule specifies. Adds the API
+/// key to `rejected_keys`.
 fn reject_every_version<R: Request>(
     cluster: &mut TestCluster,
     options: &Options,

@@ -1,4 +1,5 @@
-//! The cluster level: where it starts, when it rises, and what happens to records that a node cannot decode.
+//! Tests of the cluster level: the initial level, the conditions for raising it, and the handling of records
+//! that a node cannot decode.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::collections::BTreeSet;
@@ -31,7 +32,8 @@ fn is_at_level(cluster: &TestCluster, level: Level) -> bool {
     })
 }
 
-/// Appends a record at node 1, as another release might, and waits for the outcome.
+/// Appends a record directly at node 1, as another release might have written it, and waits until the append
+/// succeeds or fails.
 fn append_raw_record(cluster: &mut TestCluster, partition: PartitionKey, key: Option<&[u8]>, value: &[u8]) {
     let batch = BatchBuilder::new().record(0, key, Some(value)).build_mut().unwrap();
     let appended = cluster.node(ONE).host.borrow_mut().append(partition, batch, Acks::All, u64::MAX);
@@ -105,7 +107,7 @@ fn a_command_that_would_not_decode_is_not_proposed() {
 #[test]
 fn node_downgrade_during_a_level_raise_delays_it_until_the_next_upgrade() {
     let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
-    // Node 3 announces its support, but never learns that the rise has begun.
+    // Node 3 announces its support, but never learns that the raise has begun.
     cluster.advance_ms(500);
     cluster.cut_link(ONE, THREE);
     cluster.cut_link(TWO, THREE);

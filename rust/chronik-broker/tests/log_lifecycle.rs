@@ -1,4 +1,5 @@
-//! What becomes of records as time goes by: compaction under reads, retention, lookups by time.
+//! Tests of a log's lifecycle as clients see it: reads during compaction, retention, timestamp lookups and
+//! cold reads.
 
 use std::collections::BTreeMap;
 
@@ -50,7 +51,7 @@ fn apply_records(table: &mut KeyValueTable, data: &PartitionData) -> Option<i64>
     next
 }
 
-/// What a reader from the beginning to the end believes, read a little at a time, and how many fetches that took.
+/// Consumes the whole log in small fetches. Returns the latest value of each key and the number of fetches.
 fn read_table(cluster: &mut TestCluster, node: NodeId) -> (KeyValueTable, usize) {
     let (mut table, mut offset, mut fetches) = (KeyValueTable::new(), 0, 0);
     loop {
@@ -79,7 +80,7 @@ fn run_retention(cluster: &mut TestCluster, wall_ms: i64) {
     cluster.advance_ms(100);
 }
 
-/// The tombstones aside, whose time may have come.
+/// Returns the table without its tombstones, which compaction may remove.
 fn without_tombstones(table: &KeyValueTable) -> KeyValueTable {
     table
         .iter()
@@ -112,7 +113,7 @@ fn readers_at_leader_and_followers_see_every_key_while_the_log_is_compacted() {
             tasks.remove(&node);
             cluster.node(node).host.borrow_mut().on_log_task_done(report);
         }
-        // Written meanwhile, too.
+        // Keep producing while compaction runs.
         written.extend(produce_keyed_records(&mut cluster, 150 + rounds * 2, 2));
         for node in &nodes {
             assert_eq!(
@@ -159,7 +160,7 @@ fn timestamp_lookup_works_in_a_compacted_log() {
             split_batches(first.records.to_bytes()).next().expect("a batch").expect("a complete batch");
         let base = first.header().base_offset.0;
         assert!(base > 20, "superseded records were removed: {base}");
-        // The time of a record that is gone is answered by the first that is left.
+        // The timestamp of a removed record resolves to the first remaining record.
         assert_eq!(cluster.list_offset(node, "t", NOW_MS), (ErrorCode::NONE, base));
         assert_eq!(cluster.list_offset(node, "t", NOW_MS + 59), (ErrorCode::NONE, 59));
         assert_eq!(cluster.list_offset(node, "t", NOW_MS + 60), (ErrorCode::NONE, -1));
@@ -232,7 +233,7 @@ fn uncached_records_are_served_after_a_cold_read() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     produce_keyed_records(&mut cluster, 0, 5);
-    // The group falls asleep, and its log keeps nothing in memory.
+    // The Raft group hibernates, and its log keeps no entries in memory.
     cluster.advance_ms(3_000);
     let leader = cluster.leader(cluster.key("t", 0)).expect("a leader");
     let scope = FileScope::everywhere().with_suffix(".log");

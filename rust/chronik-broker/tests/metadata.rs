@@ -1,4 +1,4 @@
-//! What clients are told about the cluster: Metadata, DescribeCluster, DescribeTopicPartitions.
+//! Tests of Metadata, DescribeCluster and DescribeTopicPartitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,7 +54,7 @@ fn auto_create_off() -> Options {
     Options { config, ..Options::default() }
 }
 
-/// A topic whose one replica is on node 1.
+/// Creates a topic whose only replica is on node 1.
 fn create_on_node_one(cluster: &mut TestCluster, name: &str) {
     let request = CreateTopicsRequest {
         topics: vec![CreatableTopic {
@@ -207,7 +207,7 @@ fn auto_created_topic_is_in_the_first_response_and_known_to_every_node() {
     let request = topics_request(&["bad name", "__meta", "__consumer_offsets", "__x"], true);
     let response = cluster.call(NodeId(2), VERSION, &request);
     let codes: Vec<_> = response.topics.iter().map(|topic| topic.error_code).collect();
-    // Internal topics are the brokers' to create; a name that only looks like theirs is anybody's.
+    // Only brokers create internal topics. Clients may create any other name that starts with `__`.
     let invalid = ErrorCode::INVALID_TOPIC_EXCEPTION;
     assert_eq!(codes, [invalid, invalid, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::NONE]);
 }

@@ -1,4 +1,5 @@
-//! Files and directories that disappear: the replica neither votes nor serves, and its peers or the operator repair it.
+//! Tests of files and directories that disappear from a node's disk. The affected replica neither votes nor
+//! serves reads until it is replaced from its peers or the operator accepts the data loss.
 
 use std::sync::Arc;
 
@@ -10,10 +11,10 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use crate::harness::client::{single_record, values};
 use crate::harness::{Options, TestCluster};
 
-/// Longer than any election, and than the wait before a replica is replaced.
+/// Longer than any election, and longer than the delay before a replica is replaced.
 const LONG_MS: u64 = 5_000;
 
-/// A cluster whose topic `t` has small segments and, with several nodes, is led by node 2.
+/// Starts a cluster whose topic `t` has small segments and, if there are several nodes, is led by node 2.
 fn cluster(nodes: i32) -> (TestCluster, PartitionKey) {
     with_topics(TestCluster::start(nodes, &Options::default()))
 }
@@ -53,7 +54,10 @@ fn await_repair(cluster: &mut TestCluster, node: NodeId, key: PartitionKey, end:
     assert_eq!(values(&cluster.fetch(node, "t", 0, 500))[0], "value 0");
 }
 
-/// Nodes 2 and 3 acknowledge records that node 1 lacks. Node 3 then loses files while node 2 is down.
+/// Checks that no acknowledged record is lost when `delete` removes files from the disk of node 3.
+///
+/// Nodes 2 and 3 acknowledge records that node 1 lacks, and node 3 loses its files while node 2 is down. No
+/// leader may be elected until node 2 returns.
 fn assert_no_data_loss(delete: impl FnOnce(&MemDisk, PartitionKey)) {
     assert_no_data_loss_in(cluster(3), delete);
 }
@@ -95,7 +99,7 @@ fn a_missing_directory_is_detected_at_level_1_and_after_the_level_is_raised() {
     }
 }
 
-/// Leaves a disk like a node that has not created the replica of `key` yet.
+/// Makes a disk look as if the node had not yet created the replica of `key`.
 fn remove_and_unregister(disk: &MemDisk, key: PartitionKey) {
     disk.remove_dir(&directory(key)).expect("removed");
     let registry = ReplicaRegistry::open(Arc::new(disk.clone())).expect("a registry");
@@ -117,7 +121,7 @@ fn loss_of_a_replica_created_after_a_downgrade_is_detected_on_the_next_upgrade()
 
 #[test]
 fn at_level_1_a_replica_that_was_never_created_is_not_reported_as_lost() {
-    // A crash just after the assignment, and the first upgrade of a single node.
+    // Two cases: a crash just after the replica was assigned, and the first upgrade of a single node.
     for (nodes, is_first_upgrade) in [(3, false), (1, true)] {
         let (mut cluster, key) = with_topics(TestCluster::start_at_level_1(nodes, &Options::default()));
         let node = NodeId(nodes);
@@ -197,7 +201,7 @@ fn a_node_without_its_identity_or_metadata_does_not_start_and_deletes_nothing() 
 
 #[test]
 fn with_fewer_than_three_replicas_the_operator_can_accept_the_loss() {
-    // A single node loses the records. With two replicas, the other one has all that was committed.
+    // A single node loses the records. With two replicas, the other replica has every committed record.
     for (nodes, end) in [(1, 0), (2, 10)] {
         let ((mut cluster, key), node) = (cluster(nodes), NodeId(nodes));
         send_values(&mut cluster, 10);
@@ -296,7 +300,7 @@ fn replica_is_replaced_when_a_fetch_or_timestamp_lookup_finds_a_segment_missing(
     }
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that the scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

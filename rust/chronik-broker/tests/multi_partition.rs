@@ -1,5 +1,5 @@
-//! Requests over several partitions: each fails alone, none waits for another longer than it must, and limits hold
-//! over all of them.
+//! Tests of requests that cover several partitions. Each partition fails independently, a slow partition
+//! delays the others only briefly, and size limits and deadlines apply to the whole request.
 
 use crate::harness::client::{
     FETCH_VERSION, PRODUCE_VERSION, fetch_request, produce_request, single_record, values,
@@ -16,7 +16,7 @@ use chronik_wire::types::NodeId;
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
 
-/// Topic `a` is led by node 1, as the metadata is, and topic `b` by node 2.
+/// Starts a cluster in which node 1 leads the metadata group and topic `a`, and node 2 leads topic `b`.
 fn cluster(configs: &[(&str, &str)]) -> TestCluster {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("a", 1, configs);
@@ -92,7 +92,7 @@ fn a_failed_gate_in_tail_mode_does_not_lift_the_size_limit() {
     let mut cluster = cluster(&[("chronik.read.consistency", "tail")]);
     cluster.send("b", "first");
     cluster.advance_ms(50);
-    // Node 1 hears its leader and is not heard: records come, answers to barriers do not.
+    // Node 1 receives from the leader but cannot send to it, so it gets records but no ReadIndex responses.
     cluster.cut_link(ONE, TWO);
     let mut request = fetch_request("b", 1, 300);
     request.max_bytes = 1_000;
@@ -129,7 +129,7 @@ fn fetch_session_rotates_partitions_when_one_fills_most_of_each_response() {
         ..FetchPartition::default()
     };
     let mut request = fetch_request("t", 0, 0);
-    // Room for one batch and a half.
+    // The limit fits one and a half batches.
     (request.max_bytes, request.session_epoch) = (1_000, 0);
     request.topics[0].partitions = vec![fetch_partition(0, 0), fetch_partition(1, 0)];
     let mut next = [0, 0];
@@ -154,7 +154,7 @@ fn failed_topic_lookup_does_not_affect_other_topics_in_the_request() {
     let mut cluster = cluster(&[]);
     cluster.send("b", "v");
     cluster.advance_ms(200);
-    // Node 2 leads its topic with node 3 and cannot reach the leader of the metadata.
+    // Node 2 still has a quorum for topic `b` with node 3, but cannot reach the metadata leader.
     cut_both_ways(&mut cluster, ONE, TWO);
     let mut request = produce_request("b", 0, single_record("w"), -1, 2_000);
     request
@@ -234,7 +234,7 @@ fn pinned_address_returns_no_current_leader_hint() {
     }
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that the scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

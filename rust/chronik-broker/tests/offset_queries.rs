@@ -1,4 +1,5 @@
-//! Questions about offsets that have no answer, or none yet in the version they come in.
+//! Tests of offset queries that have no result: OffsetForLeaderEpoch for an unknown epoch, and ListOffsets
+//! with a special timestamp that the request's version does not support.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};

@@ -1,4 +1,5 @@
-//! Produces: acknowledged means committed, repeated means once, refused means nothing appended.
+//! Tests of Produce: an acknowledged batch is committed, a retried idempotent batch is appended only once,
+//! and a rejected batch is not appended.
 
 use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record, values};
 use crate::harness::{Options, TestCluster, connection};
@@ -151,7 +152,7 @@ fn batches_of_every_codec_are_fetched_byte_for_byte() {
         let offset = response.responses[0].partition_responses[0].base_offset;
         let fetched = cluster.fetch(follower, "t", offset, 0).records.to_bytes();
         assert_eq!(fetched.len(), sent.len());
-        // Bytes 0-7 are the offset and 12-15 the leader epoch; nothing else is ours to write.
+        // The broker may overwrite only the base offset (bytes 0-7) and the leader epoch (bytes 12-15).
         assert_eq!((&fetched[8..12], &fetched[16..]), (&sent[8..12], &sent[16..]), "{compression:?}");
     }
 }
@@ -172,7 +173,7 @@ fn a_produce_appends_before_its_first_suspension() {
         &produce_request("t", 0, idempotent_batch(1, "b"), -1, 1_000),
     ));
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
-    // Started in order, neither finished: what pipelining on one connection does.
+    // Start both requests in order without finishing either, as pipelining on one connection does.
     assert!(std::future::Future::poll(first.as_mut(), &mut context).is_pending());
     assert!(std::future::Future::poll(second.as_mut(), &mut context).is_pending());
     let second = cluster.run(second).expect("open").expect("a response");
@@ -206,7 +207,7 @@ fn produce_waiting_for_topic_metadata_is_not_overtaken() {
         let node = cluster.node(node).broker.node();
         node.image().topic("t").is_some() && node.view(|view| view.leader(key)).is_some()
     });
-    // It comes in before the first one has noticed.
+    // The second request arrives before the first one is polled again.
     assert!(std::future::Future::poll(second.as_mut(), &mut context).is_pending());
     let responses = cluster.run_all(vec![first, second]);
     let results = responses.into_iter().map(|response| {
@@ -217,7 +218,7 @@ fn produce_waiting_for_topic_metadata_is_not_overtaken() {
     assert_eq!(results.collect::<Vec<_>>(), [(ErrorCode::NONE, 1), (ErrorCode::NONE, 2)]);
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that the scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

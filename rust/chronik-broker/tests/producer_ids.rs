@@ -1,4 +1,4 @@
-//! InitProducerId and FindCoordinator.
+//! Tests of InitProducerId and FindCoordinator.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -82,11 +82,11 @@ fn every_version_finds_the_coordinators_of_groups_transactions_and_share_partiti
         (0..=6).flat_map(|version| [GROUP, TRANSACTION, SHARE].map(|kind| (version, kind)))
     {
         let is_batched = version >= 4;
-        // A share-partition has a name of three parts.
+        // The key of a share-partition has the form `group:topic-id:partition`.
         let keys = if key_type == SHARE { SHARE_PARTITIONS } else { ["g", "h"] }.map(str::to_owned);
         let request = FindCoordinatorRequest {
             key: if is_batched { String::new() } else { keys[0].clone() },
-            // Version 0 knows groups only.
+            // Version 0 supports only group coordinators.
             key_type: if version == 0 { GROUP } else { key_type },
             coordinator_keys: if is_batched { keys.to_vec() } else { Vec::new() },
         };

@@ -1,5 +1,8 @@
-//! Ten thousand times: an acknowledged produce, then at once Fetch and ListOffsets at each replica, while leadership
-//! moves, links are cut one way and nodes freeze. Never a stale end, never a false empty; an honest error is allowed.
+//! Randomized read-your-writes tests. Each round produces a record and, as soon as it is acknowledged, sends
+//! Fetch and ListOffsets to every replica.
+//!
+//! Meanwhile leadership moves, links are cut in one direction and nodes freeze. A read may fail with a
+//! retriable error, but must never return a stale end offset or omit the record.
 
 use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record, values};
 use crate::harness::{Options, TestCluster};
@@ -11,7 +14,8 @@ const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 /// Each attempt takes at least 20 ms of simulated time, so this allows many election timeouts.
 const PRODUCE_ATTEMPTS_MAX: usize = 1_000;
 
-/// What a run has seen.
+/// The results of one run: successful fetches per node, retriable errors, violations, and a bit for each node
+/// that acknowledged a produce.
 #[derive(Debug, Default)]
 struct RunStats {
     served: [u64; 3],
@@ -29,7 +33,8 @@ impl Random {
     }
 }
 
-/// One step of disorder: about one in `rounds_per_change` rounds changes something.
+/// With a probability of one in `rounds_per_change`, cuts a link, freezes a node, transfers leadership or
+/// heals all faults.
 fn maybe_change_faults(
     cluster: &mut TestCluster,
     random: &mut Random,
@@ -50,7 +55,7 @@ fn maybe_change_faults(
             cluster.freeze(node);
         }
         2 => {
-            // A transfer that cannot be started now is no fault.
+            // Ignore errors, because only the current leader can start a transfer.
             for from in NODES {
                 let _ = cluster.node(from).host.borrow_mut().transfer_leader(key, node);
             }
@@ -64,7 +69,8 @@ fn maybe_change_faults(
     }
 }
 
-/// Produces until acknowledged. Where no leader can be reached the disorder is ended.
+/// Retries a produce until it is acknowledged, and returns its offset. Heals all faults after six failed
+/// attempts.
 fn send_acknowledged(cluster: &mut TestCluster, key: PartitionKey, value: &str, stats: &mut RunStats) -> i64 {
     for attempt in 0..PRODUCE_ATTEMPTS_MAX {
         if attempt == 6 {

@@ -1,4 +1,5 @@
-//! Replicas that move between the nodes of a whole cluster, nodes that come and go, disks that are admitted again.
+//! Tests of partition reassignment, of adding and removing nodes, and of readmitting a node whose disk was
+//! replaced.
 
 use crate::harness::client::values;
 use crate::harness::{Options, TestCluster};
@@ -23,7 +24,7 @@ fn assignment(cluster: &TestCluster) -> Assignment {
     image(cluster, 2).topic("t").expect("the topic exists").partitions[0].clone()
 }
 
-/// Four nodes, the fourth of which joined later, and topic "t" with some records on the first three.
+/// Starts three nodes with five records in topic `t`, and then adds node 4, which has no replica of `t`.
 fn four_node_cluster() -> TestCluster {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
@@ -46,7 +47,8 @@ fn reassign(cluster: &mut TestCluster, topic: &str, replicas: Option<&[i32]>) ->
     response.responses[0].partitions[0].error_code
 }
 
-/// Replicas, adding and removing of what is being moved, as node `at` says.
+/// Returns the replicas, adding replicas and removing replicas of each reassignment in progress, according to
+/// node `at`.
 fn list_reassignments(cluster: &mut TestCluster, at: i32) -> Vec<(Vec<i32>, Vec<i32>, Vec<i32>)> {
     let request = ListPartitionReassignmentsRequest::default();
     let response = cluster.call(NodeId(at), 0, &request);
@@ -57,7 +59,7 @@ fn list_reassignments(cluster: &mut TestCluster, at: i32) -> Vec<(Vec<i32>, Vec<
 
 fn await_reassignment(cluster: &mut TestCluster) {
     cluster.wait_for("the end of the reassignment", |cluster| {
-        // A node that is emptied hears of nothing any more once it is.
+        // Skip draining nodes, because a node stops receiving metadata once it is drained.
         let newest = image(cluster, 2);
         let nodes = cluster.nodes.values().filter(|node| !newest.is_draining(node.id));
         nodes
@@ -70,7 +72,8 @@ fn hosts_replica(cluster: &TestCluster, node: i32, key: PartitionKey) -> bool {
     cluster.node(NodeId(node)).host.borrow().replica(key).is_some()
 }
 
-/// The voters of the metadata group as its leader has applied them.
+/// Returns the voters of the metadata group as its leader has applied them, or an empty list if there is no
+/// leader.
 fn metadata_voters(cluster: &TestCluster) -> Vec<i32> {
     let leader = cluster
         .nodes
@@ -106,13 +109,13 @@ fn partition_moves_to_a_new_node_and_the_reassignment_is_listed() {
     let data = cluster.fetch(FOUR, "t", 0, 1_000);
     assert_eq!(data.error_code, ErrorCode::NONE);
     assert_eq!(values(&data), ["0", "1", "2", "3", "4", "5"]);
-    // Any one of the three may die now.
+    // The partition now tolerates the failure of any one of its three replicas.
     cluster.kill(NodeId(1));
     cluster.wait_for("a leader without node 1", |cluster| {
         let view = |node: i32| cluster.node(NodeId(node)).broker.node().view(|view| view.leader(key));
         view(2).is_some_and(|(leader, _)| leader != NodeId(1))
     });
-    // And node 4 remembers who it is.
+    // Node 4 keeps its replica across a restart.
     cluster.kill(FOUR);
     cluster.restart(FOUR);
     cluster.wait_for("node 4 to reopen its replica", |cluster| hosts_replica(cluster, 4, key));
@@ -124,7 +127,7 @@ fn reassignments_are_validated_listed_by_partition_and_cancellable() {
     assert_eq!(reassign(&mut cluster, "x", Some(&[1])), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     assert_eq!(reassign(&mut cluster, "t", Some(&[1, 9])), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
     assert_eq!(reassign(&mut cluster, "t", None), ErrorCode::NO_REASSIGNMENT_IN_PROGRESS);
-    // Node 4 hears nothing, so the move does not end.
+    // Node 4 is isolated, so the reassignment cannot complete.
     cluster.isolate(FOUR);
     assert_eq!(reassign(&mut cluster, "t", Some(&[1, 2, 4])), ErrorCode::NONE);
     cluster.advance_ms(1_000);
@@ -139,7 +142,8 @@ fn reassignments_are_validated_listed_by_partition_and_cancellable() {
     assert_eq!(cluster.call(NodeId(1), 0, &list_request(0)).topics.len(), 1);
     assert!(cluster.call(NodeId(1), 0, &list_request(1)).topics.is_empty());
     assert_eq!(reassign(&mut cluster, "t", None), ErrorCode::NONE);
-    // Node 4 may have joined, for all that the controller knows; it goes when the group says that it is without it.
+    // The controller cannot rule out that node 4 has joined the Raft group, so the cancellation completes
+    // only when the group reports a membership without it.
     await_reassignment(&mut cluster);
     assert!(list_reassignments(&mut cluster, 1).is_empty());
     assert_eq!(assignment(&cluster).replicas, [1, 2, 3].map(NodeId));
@@ -163,7 +167,7 @@ fn added_node_becomes_a_metadata_voter_and_drained_node_leaves_the_quorum() {
     assert_eq!(cluster.call_controller(NodeId(1), Action::UnregisterBroker { id: three }), ReplyBody::Done);
     cluster.kill(three);
     assert_eq!(cluster.send("t", "5"), 5);
-    // The node that joined counts: with it another initial member may die.
+    // Node 4 counts toward the quorum, so the cluster survives the failure of another initial member.
     cluster.kill(NodeId(1));
     cluster.wait_for("a controller", |cluster| {
         cluster.nodes.values().all(|node| {
@@ -234,7 +238,7 @@ fn readmitted_wiped_node_votes_again_so_another_node_may_fail() {
     cluster.advance_ms(500);
     let data = cluster.fetch(three, "t", 0, 1_000);
     assert_eq!(values(&data), ["0", "1", "2", "3", "4", "5"]);
-    // It stays a voter over its restarts, with the metadata it has.
+    // Node 3 remains a voter after a restart, based on the metadata on its disk.
     cluster.kill(three);
     cluster.restart(three);
     cluster.wait_for("node 3 to reopen its replica", |cluster| hosts_replica(cluster, 3, key));
@@ -259,7 +263,7 @@ fn a_node_that_was_down_when_its_replica_moved_away_cleans_up() {
         !hosts_replica(cluster, 3, key)
             && remaining.iter().all(|name| !name.starts_with(&key.topic.to_string()))
     });
-    // It comes back as another member.
+    // Node 3 rejoins the partition as a new Raft member.
     assert_eq!(reassign(&mut cluster, "t", Some(&[1, 3, 4])), ErrorCode::NONE);
     await_reassignment(&mut cluster);
     assert_eq!(cluster.send("t", "5"), 5);
@@ -295,7 +299,8 @@ fn a_node_that_the_majority_needs_is_not_removed_at_either_level() {
         cluster.create_topic("t", 1, &[]);
         let error = start_removal(&mut cluster, 2).expect_err("node 3 is down");
         assert!(error.contains("partition t-0") && error.contains("node 3 is down"), "{error}");
-        // As if node 3 had failed after the check: the Raft leaders hold the steps back.
+        // Act as if node 3 had failed after the check. The Raft leaders must then delay the membership
+        // changes.
         cluster.call_controller(NodeId(1), Action::DrainBroker(DrainBroker { id: NodeId(2), live: vec![] }));
         let error = finish_removal(&mut cluster, 2).expect_err("node 3 is down");
         assert!(error.contains("waiting for partition t-0 to move; node 3 is down"), "{error}");

@@ -1,5 +1,5 @@
-//! What a topic asks of the records that are produced to it: whole, with keys and timestamps that suit it, under its
-//! codec.
+//! Tests of record validation on produce. Records must be decodable, must have the keys and timestamps that
+//! the topic requires, and are stored with the topic's compression codec.
 
 use bytes::{Bytes, BytesMut};
 use chronik_wire::batch::{
@@ -16,7 +16,7 @@ const NOW_MS: i64 = 1_700_000_000_000;
 const HOUR_MS: i64 = 3_600_000;
 const LEADER: NodeId = NodeId(1);
 
-/// Produces bytes that no builder makes.
+/// Produces a raw batch, so that a test can send bytes that `BatchBuilder` would not generate.
 fn produce_bytes(cluster: &mut TestCluster, batch: BytesMut) -> PartitionProduceResponse {
     let mut request = produce_request("t", 0, single_record("v"), -1, 1_000);
     request.topic_data[0].partition_data[0].records = Some(batch.freeze());
@@ -76,7 +76,7 @@ fn each_record_timestamp_is_checked_against_the_topic_bounds() {
     );
     let message = response.record_errors[0].batch_index_error_message.clone().expect("a reason");
     assert!(message.contains("is out of range"), "{message}");
-    // No timestamp at all is in nobody's way.
+    // A record without a timestamp (-1) is always accepted.
     assert_eq!(cluster.produce(LEADER, "t", batch_with_timestamps(&[now, -1])).error_code, ErrorCode::NONE);
     assert_eq!(cluster.fetch(LEADER, "t", 0, 0).high_watermark, 2);
 }
@@ -108,7 +108,7 @@ fn batch_with_undecodable_records_is_rejected_for_every_codec() {
         let header = chronik_wire::batch::HEADER_BYTES;
         let mut broken = BytesMut::from(&batch[..]);
         broken[header..].fill(0xff);
-        // Stamping writes a checksum that fits.
+        // Setting the timestamp recomputes the checksum, so only the records are invalid.
         stamp_create_time(&mut broken, NOW_MS);
         let response = produce_bytes(&mut cluster, broken);
         assert_eq!(response.error_code, ErrorCode::INVALID_RECORD, "{codec}: {response:?}");

@@ -1,4 +1,5 @@
-//! Nodes that come back: what belongs to an earlier incarnation must not reach into the present one.
+//! Tests of node restarts. Messages for an earlier incarnation must have no effect, the data of deleted
+//! topics is removed, and corrupt replicas are replaced.
 
 use crate::harness::client::{FETCH_VERSION, fetch_request, single_record, values};
 use crate::harness::{Options, TestCluster};
@@ -9,7 +10,8 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey, TopicId};
 
-/// A cluster with topic `t` led by node 2, so that neither the controller nor node 3 leads it.
+/// Starts a cluster whose topic `t` is led by node 2, which is neither the controller nor node 3, the node
+/// that the tests restart.
 fn cluster() -> TestCluster {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("first", 1, &[]);
@@ -26,7 +28,8 @@ fn read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate() 
     cluster.send("t", "old");
     cluster.advance_ms(100);
     let is_read_index_response = move |message: &PeerMessage| matches!(message, PeerMessage::Replica(message_key, ReplicaMessage::ReadIndexResponse { .. }) if *message_key == key);
-    // A heartbeat is under way, and behind it the answer to the first barrier of the follower's first incarnation.
+    // Hold a heartbeat in flight, followed by the response to the first ReadIndex request of the follower's
+    // first incarnation.
     cluster.hold_link(leader, follower);
     cluster.wait_for("a heartbeat", |cluster| {
         cluster.count_held(
@@ -47,13 +50,15 @@ fn read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate() 
     });
     cluster.kill(follower);
     cluster.restart(follower);
-    // The confirmation of its disk would wait on the held link.
+    // A restarted node ignores a peer's Raft messages until that peer has checked its disk history. That
+    // reply would be stuck on the held link, so skip the check.
     cluster.node(follower).host.borrow_mut().release_peer(leader);
     cluster.wait_for("the replica to be reopened", |cluster| {
         cluster.node(follower).host.borrow().view(key).is_ok()
     });
     let offset = cluster.send("t", "new");
-    // The heartbeat names the leader; the barrier of the second incarnation leaves; then the old answer arrives.
+    // The heartbeat tells the follower who leads, the second incarnation sends its ReadIndex request, and
+    // then the old response arrives.
     cluster.release_before(leader, follower, is_read_index_response);
     let fetch = cluster.start_request(follower, false, FETCH_VERSION, &fetch_request("t", offset, 0));
     let mut fetch = Box::pin(fetch);
@@ -81,8 +86,11 @@ fn directories(disk: &impl Disk) -> Vec<String> {
     disk.list_dirs().expect("the disk can be read")
 }
 
-/// Kills node 3 and leaves it with data of a topic that the metadata does not know: deleted so long ago that the node
-/// gets a snapshot instead of the deletion. Returns the directory.
+/// Kills node 3 and leaves a directory on its disk for a topic that is not in the metadata. Returns the
+/// directory's name.
+///
+/// This happens when a topic was deleted so long ago that the node receives a metadata snapshot instead of
+/// the deletion.
 fn kill_and_leave_an_orphan(cluster: &mut TestCluster) -> String {
     cluster.send("t", "v");
     cluster.advance_ms(100);
@@ -147,7 +155,7 @@ fn a_node_that_lost_its_metadata_deletes_nothing() {
     assert!(present.contains(&orphan), "{present:?}");
 }
 
-/// Kills node 3, lets `break_disk` at the directory of topic `t`, and starts the node again.
+/// Kills node 3, calls `break_disk` with its disk and the directory of topic `t`, and restarts the node.
 fn restart_with_broken_disk(break_disk: impl FnOnce(&MemDisk, FileScope)) -> TestCluster {
     let mut cluster = kill_and_break(break_disk);
     cluster.restart(NodeId(3));
@@ -164,7 +172,7 @@ fn kill_and_break(break_disk: impl FnOnce(&MemDisk, FileScope)) -> TestCluster {
     cluster
 }
 
-/// A bit of what the replica of `t` at node 3 has written is not as it was.
+/// Flips one bit in a segment file within `scope`.
 fn corrupt_segment(disk: &MemDisk, scope: FileScope) {
     assert!(disk.flip_random_bit(1, &scope.with_suffix(".log")).is_some(), "there is a segment to corrupt");
 }
@@ -173,7 +181,7 @@ fn corrupt_segment(disk: &MemDisk, scope: FileScope) {
 fn node_with_a_corrupt_replica_rejects_that_partition_and_serves_the_others() {
     let mut cluster = kill_and_break(corrupt_segment);
     let node = NodeId(3);
-    // Alone it can do nothing about it.
+    // While the node is isolated, the replica cannot be replaced.
     cluster.isolate(node);
     cluster.restart(node);
     cluster.advance_ms(3_000);
@@ -203,7 +211,8 @@ fn corrupt_replica_is_replaced_by_a_new_voter() {
     });
     assert_eq!(cluster.node(node).counter_values()["replicas_replaced"], 1);
     assert_eq!(cluster.fetch(node, "t", offset, 500).high_watermark, offset + 1);
-    // It makes a majority with one other, and has everything: the records from before the damage as well.
+    // The new replica forms a majority with one other replica, and also has the records from before the
+    // corruption.
     cluster.kill(NodeId(1));
     cluster.wait_for("another leader", |cluster| {
         let leader = cluster.node(NodeId(2)).broker.node().view(|view| view.leader(key));
@@ -236,7 +245,7 @@ fn logs_of_small_topics_open_without_waiting_for_large_topics() {
     assert!(open < 20, "{open} logs were opened by then");
 }
 
-/// Does all that is to be done about the logs of a node.
+/// Runs all pending long-running log tasks of a node to completion.
 fn run_log_tasks(cluster: &TestCluster, node: NodeId) {
     let node = cluster.node(node);
     loop {
@@ -279,7 +288,7 @@ fn corruption_missed_at_startup_is_detected_later_and_repaired() {
 fn corrupt_replica_is_not_replaced_until_the_others_form_a_majority() {
     let mut cluster = kill_and_break(corrupt_segment);
     let node = NodeId(3);
-    // Of the two that are well one is gone: nobody leads the partition.
+    // One of the two healthy replicas is down, so the partition has no leader.
     cluster.kill(NodeId(1));
     cluster.restart(node);
     let before = directories(&cluster.node(node).disk);
@@ -312,7 +321,7 @@ fn opening_a_replica_is_retried_until_file_descriptors_are_available() {
     assert_eq!(cluster.fetch(node, "t", offset, 500).high_watermark, offset + 1);
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that the scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {
@@ -325,8 +334,11 @@ fn the_scenarios_above_kill_their_bugs() {
     );
 }
 
-/// Node 3 removed the data of `t` as it was told, and its power went before it had written down by how much it was told
-/// more: it starts with an image that still has the topic. Returns the partition.
+/// Restarts node 3 in isolation, with topic `t` in its metadata image but without the topic's data. Returns
+/// the partition's key.
+///
+/// This is the state of a node that removed the data of a deleted topic, and lost power before it had durably
+/// recorded that the deletion was committed.
 fn restart_with_stale_metadata(cluster: &mut TestCluster) -> PartitionKey {
     let (node, key) = (NodeId(3), cluster.key("t", 0));
     cluster.advance_ms(100);

@@ -1,4 +1,5 @@
-//! A node whose disk was restored from an older copy does not vote until it has caught up.
+//! Tests of disk rollbacks: a node whose disk was restored from an older copy does not vote until it has
+//! caught up. `src/cluster/rollback.rs` explains the protocol.
 
 use crate::harness::client::{single_record, values};
 use crate::harness::{Options, TestCluster};
@@ -8,7 +9,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const RESTORED: NodeId = NodeId(3);
-/// Longer than any election, and than two epochs of a disk.
+/// Longer than any election, and longer than two disk epochs.
 const LONG_MS: u64 = 3_000;
 
 fn cluster(nodes: i32) -> TestCluster {
@@ -37,7 +38,7 @@ fn stop_and_restore_disk(cluster: &mut TestCluster, node: NodeId, copy: &DiskIma
     cluster.stopped_disk(node).restore(copy);
 }
 
-/// The leader of topic `t` as a node knows it.
+/// Returns the leader of topic `t` according to `node`.
 fn leader_at(cluster: &TestCluster, node: NodeId) -> Option<NodeId> {
     let state = cluster.node(node).broker.node();
     let (key, _) = state.image().topic("t")?.keyed_partitions().next()?;
@@ -72,7 +73,8 @@ fn a_restored_disk_elects_no_leader_that_lacks_an_acknowledged_record() {
     assert_eq!(rollback_counts(&cluster), [0, 1]);
     assert_eq!(leader_at(&cluster, NodeId(2)), None, "a node without the record leads");
 
-    // The peer has accepted the new lineage by now; the disk itself remembers that it must not vote.
+    // The peer has accepted the new lineage by now, so only the recovery flag on the disk keeps the node from
+    // voting.
     cluster.kill(RESTORED);
     cluster.stopped_disk(RESTORED).crash(UnsyncedPolicy::Drop);
     cluster.restart(RESTORED);
@@ -252,7 +254,7 @@ fn undetected_rollback_diverges_and_the_minority_is_replaced_but_keeps_its_files
     assert!(is_marked_diverged(&cluster.node(NodeId(1)).disk, &directory).unwrap());
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that the scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

@@ -1,5 +1,5 @@
-//! Share groups: several consumers of one partition, each record with one of them at a time, whatever becomes of the
-//! consumers, of the leader and of the share coordinator.
+//! Tests of ShareFetch and ShareAcknowledge (KIP-932). Several consumers read one partition, and each record
+//! is acquired by only one of them at a time, even if a consumer, the leader or the share coordinator fails.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -46,18 +46,18 @@ fn cluster_with(extra: &[(&str, &str)]) -> TestCluster {
     cluster
 }
 
-/// A cluster whose share groups begin with the first record.
+/// Starts a cluster whose share group begins at the earliest offset.
 fn cluster() -> TestCluster {
     let mut cluster = cluster_with(&[]);
     cluster.set_group_config("share.auto.offset.reset", "earliest");
     cluster
 }
 
-/// A consumer, as its client knows it.
+/// The client-side state of a share consumer.
 struct Member {
     name: String,
     connection: Connection,
-    /// The epoch of its next request.
+    /// The share session epoch of the next request.
     epoch: i32,
 }
 
@@ -71,14 +71,14 @@ impl Member {
         self.epoch - 1
     }
 
-    /// Goes on with a new connection and a new session.
+    /// Switches to a new connection and a new share session.
     fn reconnect(&mut self) {
         self.connection = connection(false);
         self.epoch = 0;
     }
 }
 
-/// First and last offset and what is said of those in between.
+/// The first offset, last offset and acknowledge types of an acknowledgement batch.
 type AckRange = (i64, i64, Vec<i8>);
 
 fn acknowledgement_batches(acks: &[AckRange]) -> Vec<AcknowledgementBatch> {
@@ -138,7 +138,7 @@ impl TestCluster {
         }
     }
 
-    /// The key of a topic's partition, whichever nodes live.
+    /// Returns the key of a partition from any running node. Unlike `key`, this works while node 1 is down.
     fn key_at_running_node(&self, topic: &str, partition: i32) -> PartitionKey {
         let node = self.nodes.values().next().expect("a running node");
         let id = node.broker.node().image().topic(topic).expect("the topic").id;
@@ -194,7 +194,8 @@ impl TestCluster {
         async move { pending.await.expect("the connection stays open").expect("a response") }
     }
 
-    /// One fetch of the only partition at a node; says `said` on the way.
+    /// Sends a ShareFetch for the only partition to `node`, with `acks` piggybacked, and returns the
+    /// partition's response.
     fn share_fetch_at(
         &mut self,
         node: NodeId,
@@ -227,7 +228,7 @@ impl TestCluster {
         self.run(pending).expect("open").expect("a response")
     }
 
-    /// Says something of records at the leader; the partition's code.
+    /// Sends a ShareAcknowledge to the leader, and returns the partition's error code.
     fn acknowledge(&mut self, member: &mut Member, acks: &[AckRange]) -> ErrorCode {
         let leader = self.share_leader();
         let epoch = member.next_epoch();
@@ -252,7 +253,7 @@ impl TestCluster {
         self.nodes.values().map(|node| node.counter_values()[name]).sum()
     }
 
-    /// The node that has the state of the group's only partition.
+    /// Returns the node of the share coordinator for the group's only partition.
     fn share_coordinator(&mut self) -> NodeId {
         let topic = self.key_at_running_node("t", 0);
         let name = ShareKey { group: GROUP.into(), topic: topic.topic, partition: topic.partition }.name();
@@ -262,7 +263,7 @@ impl TestCluster {
     }
 }
 
-/// Completes when everything that can happen has had a turn.
+/// Yields once, so that [`TestCluster::apply`] runs one step of the cluster.
 async fn yield_once() {
     let mut polled = false;
     std::future::poll_fn(
@@ -295,7 +296,7 @@ fn members_share_a_partition_and_accepted_records_are_not_redelivered() {
     );
     cluster.send_all(&["d"]);
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut two, &[], 1_000)), [3]);
-    // Said on the way, and with a request of its own.
+    // Acknowledge both ways: piggybacked on a ShareFetch, and with a ShareAcknowledge.
     let result = cluster.share_fetch(&mut one, &[(0, 1, vec![ACCEPT]), (2, 2, vec![REJECT])], 0);
     assert_eq!((result.acknowledge_error_code, result.acquired_records.len()), (ErrorCode::NONE, 0));
     assert_eq!(cluster.acknowledge(&mut two, &[(3, 3, vec![ACCEPT])]), ErrorCode::NONE);
@@ -325,7 +326,7 @@ fn released_record_wakes_another_member_and_has_a_higher_delivery_count() {
     let started_ms = cluster.now_ms();
     let (response, ack_response) = cluster.run(async {
         tokio::join!(waiting, async {
-            // The other one waits by then.
+            // Give the second member's fetch time to park.
             for _ in 0..20 {
                 yield_once().await;
             }
@@ -351,7 +352,7 @@ fn acquisition_lock_expires_unless_it_is_renewed() {
     assert_eq!(acquired_offsets(&response.responses[0].partitions[0]), [0, 1]);
     cluster.advance_ms(LOCK_MS / 2);
     assert_eq!(cluster.acknowledge(&mut one, &[(0, 0, vec![RENEW])]), ErrorCode::NONE);
-    // Whoever waits is woken when the time of the other record is over.
+    // The parked fetch is woken when the lock on the record that was not renewed expires.
     let result = cluster.share_fetch(&mut two, &[], 10_000);
     assert_eq!(acquired_values(&result), [(1, "b".to_owned(), 2)]);
     assert_eq!(cluster.counter_total("share_locks_expired"), 1);
@@ -381,10 +382,10 @@ fn closing_a_connection_or_session_releases_the_members_records() {
     let (mut one, mut two, mut three) = (Member::new("one"), Member::new("two"), Member::new("three"));
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut three, &[], 1_000)), [0, 1, 2]);
     assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 0)), []);
-    // Its connection breaks.
+    // Dropping the member closes its connection.
     drop(three);
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1, 2]);
-    // One closes its session with a last word.
+    // Member `one` closes its session (epoch -1) with a final acknowledgement.
     let leader = cluster.share_leader();
     let result = cluster.share_acknowledge(leader, &mut one, -1, &[(0, 0, vec![ACCEPT])]);
     assert_eq!(
@@ -402,7 +403,7 @@ fn immediate_reconnect_reloads_the_share_partition_only_once() {
     cluster.send_all(&["a", "b"]);
     let mut one = Member::new("one");
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1]);
-    // What it gives back is still being written down when the group is there again.
+    // The member reconnects while the release of its records is still being persisted.
     let leader = cluster.share_leader();
     assert_eq!(cluster.share_acknowledge(leader, &mut one, -1, &[]).error_code, ErrorCode::NONE);
     one.reconnect();
@@ -475,7 +476,7 @@ fn new_group_starts_at_the_latest_offset_and_keeps_it_across_failover() {
         "the group starts at the log end"
     );
     cluster.send_all(&["new"]);
-    // Decided and written down when it came: also a new leader begins there.
+    // The start offset was persisted at the first fetch, so a new leader starts there too.
     let leader = cluster.share_leader();
     cluster.kill(leader);
     let next = cluster.share_leader();
@@ -556,7 +557,8 @@ fn only_unaccepted_records_are_redelivered_after_leader_failover() {
             break;
         }
     }
-    // The second was handed out by the old leader, which told nobody; the last was released.
+    // Acquisitions are not persisted, so offset 1 has a delivery count of 1 again. The release of offset 3
+    // was persisted.
     assert_eq!(seen, BTreeMap::from([(1, 1), (3, 2)]));
 }
 
@@ -577,7 +579,7 @@ fn share_coordinator_failover_loses_no_acknowledgements() {
         assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [1, 2]);
     }
     cluster.kill(coordinator);
-    // Said while nobody has the state: it waits for the next coordinator.
+    // No coordinator is active now, so the acknowledgement waits for the next one.
     assert_eq!(
         cluster.acknowledge(&mut one, &[(1, 1, vec![ACCEPT]), (2, 2, vec![RELEASE])]),
         ErrorCode::NONE
@@ -605,13 +607,13 @@ fn acknowledgement_fails_without_a_coordinator_and_the_record_is_redelivered() {
     assert_ne!(code, ErrorCode::NONE, "the acknowledgement was not persisted");
     cluster.heal_links();
     cluster.advance_ms(2_000);
-    // Wherever the partition is led now, the record is not lost.
+    // The record must be redelivered, whichever node leads the partition now.
     let mut two = Member::new("two");
     let mut seen = BTreeSet::new();
     for _ in 0..200 {
         let at = cluster.share_leader();
         if at == leader {
-            // Still with its member, who gives it back.
+            // At the same leader the first member still holds the record, so release it.
             cluster.acknowledge_at(leader, &mut one, &[(0, 0, vec![RELEASE])]);
         }
         two.reconnect();
@@ -669,7 +671,7 @@ fn read_committed_group_skips_markers_and_aborted_records() {
     }
     assert_eq!(seen, [(1, "committed".to_owned(), 1), (4, "plain".to_owned(), 1)]);
     assert_eq!(cluster.acknowledge(&mut one, &[(1, 1, vec![ACCEPT]), (4, 4, vec![ACCEPT])]), ErrorCode::NONE);
-    // Nobody waits for the records between: the group is at the end.
+    // The aborted record and the markers need no acknowledgement, so the group has reached the log end.
     let mut two = Member::new("two");
     cluster.send_all(&["next"]);
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut two, &[], 1_000)), [5]);

@@ -1,4 +1,5 @@
-//! Share groups: who reads what, and how far a group is, over the wire and over the coordinator's death.
+//! Tests of share group membership and offset administration through the Kafka protocol, including
+//! coordinator failover.
 
 use crate::harness::{Options, TestCluster};
 use chronik_wire::error_code::ErrorCode;
@@ -56,7 +57,7 @@ fn assigned_partitions(response: &ShareGroupHeartbeatResponse) -> Vec<i32> {
 }
 
 impl TestCluster {
-    /// The node with the group's active coordinator.
+    /// Waits until the group's coordinator is active, and returns its node.
     fn await_share_group_coordinator(&mut self, via: NodeId) -> NodeId {
         let request = FindCoordinatorRequest {
             coordinator_keys: vec![GROUP.to_owned()],
@@ -65,7 +66,7 @@ impl TestCluster {
         for _ in 0..1_000 {
             let found = self.call(via, 4, &request).coordinators.remove(0);
             let node = NodeId(found.node_id);
-            // A node that has just died may still be named.
+            // FindCoordinator may still return a node that has just been killed.
             if found.error_code.is_none() && self.nodes.contains_key(&node) {
                 let retriable = [ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ErrorCode::NOT_COORDINATOR];
                 if !retriable.contains(&self.describe_share_group(node).error_code) {
@@ -113,7 +114,7 @@ impl TestCluster {
         self.call(node, 1, &request).groups.remove(0)
     }
 
-    /// Start and lag of partitions of `t`.
+    /// Returns the start offset and the lag of each given partition of `t`.
     fn start_offsets_and_lags(&mut self, node: NodeId, partitions: &[i32]) -> Vec<(i64, i64)> {
         let mut group = self.describe_share_offsets(node, Some(&[("t", partitions)]));
         assert_eq!(group.error_code, ErrorCode::NONE);

@@ -1,4 +1,5 @@
-//! The share coordinator over the wire: states of share-partitions, at the node that has them and at no other.
+//! Tests of the share coordinator's APIs. Only the coordinator of a share-partition serves its state, and
+//! that state survives failover.
 
 use crate::harness::{Options, TestCluster};
 use chronik_coordinator::share::ShareKey;
@@ -144,7 +145,8 @@ fn state_is_served_only_by_its_coordinator_and_survives_failover() {
     assert_eq!(persisted.state_batches, [batch]);
     let summary = cluster.read_state_summary(node);
     assert_eq!((summary.start_offset, summary.delivery_complete_count, summary.leader_epoch), (6, 2, 4));
-    // Whoever led before is fenced by whoever has read since, and everybody by a new state.
+    // A read with a newer leader epoch fences earlier leaders, and a new state epoch fences all writers of
+    // the old one.
     assert_eq!(cluster.write_state(node, (0, 3), 7, &[]), ErrorCode::FENCED_LEADER_EPOCH);
     assert_eq!(cluster.initialize_state(node, 1, 0), ErrorCode::NONE);
     assert_eq!(cluster.write_state(node, (0, 4), 7, &[]), ErrorCode::FENCED_STATE_EPOCH);

@@ -1,5 +1,5 @@
-//! Streams groups over the wire: an application gets its internal topics and its tasks with its first heartbeat, and
-//! keeps them over the coordinator's death.
+//! Tests of streams groups (KIP-1071) through the Kafka protocol. The first heartbeat creates an
+//! application's internal topics and assigns its tasks, and the assignment survives coordinator failover.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::find_coordinator::FindCoordinatorRequest;
@@ -27,7 +27,8 @@ fn cluster() -> TestCluster {
     cluster
 }
 
-/// An application that counts what is in `orders`.
+/// Returns the first heartbeat of an application that reads `orders` and has one changelog topic with the
+/// given `config`.
 fn join_request(member: &str, config: (&str, &str)) -> StreamsGroupHeartbeatRequest {
     let changelog = TopicInfo {
         name: CHANGELOG.to_owned(),
@@ -72,7 +73,7 @@ impl TestCluster {
         self.call(node, 0, &StreamsGroupDescribeRequest { group_ids, ..Default::default() }).groups.remove(0)
     }
 
-    /// The node with the application's active coordinator.
+    /// Waits until the application's coordinator is active, and returns its node.
     fn await_application_coordinator(&mut self) -> NodeId {
         let coordinator_keys = vec![APPLICATION.to_owned()];
         let request = FindCoordinatorRequest { coordinator_keys, ..Default::default() };
@@ -81,7 +82,7 @@ impl TestCluster {
             let found = self.call(via, 4, &request).coordinators.remove(0);
             let node = NodeId(found.node_id);
             let retriable = [ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ErrorCode::NOT_COORDINATOR];
-            // A node that has just died may still be named.
+            // FindCoordinator may still return a node that has just been killed.
             if found.error_code.is_none()
                 && self.nodes.contains_key(&node)
                 && !retriable.contains(&self.describe_application(node).error_code)
@@ -130,7 +131,7 @@ fn failed_internal_topic_creation_is_reported_with_the_reason() {
     let detail = &joined.status.as_ref().expect("a status")[0].status_detail;
     assert!(detail.contains(CHANGELOG) && detail.contains("cleanup.policy"), "{detail}");
     assert_eq!(joined.active_tasks, Some(Vec::new()));
-    // Somebody else creates it.
+    // Once the topic is created manually, the next heartbeat assigns the tasks.
     cluster.create_topic(CHANGELOG, 3, &[]);
     let next = cluster.call(node, 0, &heartbeat("a", joined.member_epoch));
     assert_eq!((status_codes(&next), next.active_tasks), (vec![], all_tasks()));

@@ -1,4 +1,5 @@
-//! CreateTopics and DeleteTopics: what a client can rely on once it has the answer.
+//! Tests of CreateTopics and DeleteTopics, in particular of what a client can rely on once it has the
+//! response.
 
 use std::collections::BTreeMap;
 
@@ -276,7 +277,8 @@ fn await_topics_resends_a_lost_request_to_a_peer() {
     let broker = cluster.node(NodeId(1)).broker.clone();
     let applied = broker.node().image().offset;
     let (started_ms, deadline_ms) = (cluster.now_ms(), cluster.now_ms() + 30_000);
-    // The first question of node 1 gets lost; nobody is down for it.
+    // The first request from node 1 to node 3 is lost, but the outage is too short for either node to be
+    // considered down.
     cluster.cut_link(NodeId(1), NodeId(3));
     let mut known = Box::pin(async move { broker.await_topics(applied, &[id], deadline_ms).await });
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
@@ -287,7 +289,7 @@ fn await_topics_resends_a_lost_request_to_a_peer() {
     assert!(cluster.now_ms() - started_ms < 1_000, "after {} ms", cluster.now_ms() - started_ms);
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that the scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

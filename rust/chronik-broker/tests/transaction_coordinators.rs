@@ -1,4 +1,5 @@
-//! Whole transactions: the coordinator begins, ends and remembers them, whatever becomes of the nodes.
+//! End-to-end tests of the transaction coordinator, which begins, completes and persists transactions despite
+//! node failures.
 
 use std::pin::pin;
 use std::task::{Context, Waker};
@@ -42,7 +43,8 @@ fn cluster() -> TestCluster {
     cluster
 }
 
-/// A producer as its client knows it.
+/// The client-side state of a transactional producer, with the next sequence number for each partition of
+/// `t`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Producer {
     id: i64,
@@ -50,13 +52,13 @@ struct Producer {
     sequences: [i32; 2],
 }
 
-/// A client that goes on until it is told something final, as real ones do.
+/// A transactional client that retries on retriable errors, as real clients do.
 impl TestCluster {
     fn any_running_node(&self) -> NodeId {
         *self.nodes.keys().next().expect("a running node")
     }
 
-    /// The coordinator of a key, as a live node names it.
+    /// Sends FindCoordinator until it returns a running node, and returns that node.
     fn find_coordinator(&mut self, key_type: i8, key: &str) -> NodeId {
         let request =
             FindCoordinatorRequest { key_type, coordinator_keys: vec![key.to_owned()], ..Default::default() };
@@ -71,7 +73,8 @@ impl TestCluster {
         panic!("no coordinator in time");
     }
 
-    /// Asks the coordinator of a key until the answer is final.
+    /// Calls `send_request` with the current coordinator of `key` until it returns a code that is not
+    /// retriable.
     fn retry_at_coordinator<T>(
         &mut self,
         (key_type, key): (i8, &str),
@@ -92,7 +95,7 @@ impl TestCluster {
         self.init_producer_from(None)
     }
 
-    /// A producer asks for an id, or for its own once more.
+    /// Sends InitProducerId, with the id and epoch of `current` if the producer already has them.
     fn init_producer_from(&mut self, current: Option<&Producer>) -> Producer {
         let request = InitProducerIdRequest {
             transactional_id: Some(TRANSACTIONAL_ID.to_owned()),
@@ -166,7 +169,8 @@ impl TestCluster {
         result.0
     }
 
-    /// The last stable offset of a partition and the number of aborted transactions below, as one node tells.
+    /// Returns a partition's last stable offset and the number of aborted transactions below it, from a
+    /// `read_committed` fetch at `node`.
     fn stable_state(&mut self, node: NodeId, partition: i32) -> (i64, usize) {
         let mut request = fetch_request("t", 0, 0);
         request.isolation_level = 1;
@@ -215,7 +219,8 @@ fn a_commit_is_visible_at_every_node_when_it_is_acknowledged() {
     );
 }
 
-/// The coordinator is cut off, and alone holds a partition of the transaction: it could write the marker there.
+/// The isolated coordinator hosts the only replica of a partition in the transaction. It could therefore
+/// write the marker, although it cannot commit its decision.
 #[test]
 fn no_marker_is_written_before_the_decision_is_committed() {
     let mut cluster = cluster();
@@ -300,7 +305,7 @@ fn timed_out_transaction_is_aborted() {
     cluster.advance_ms(4_000);
     assert_eq!(cluster.stable_state_at_every_node(0), vec![(2, 1); 3]);
     assert_ne!(cluster.end_transaction(&producer, true), ErrorCode::NONE, "too late");
-    // It may ask for its id again and go on (KIP-588).
+    // The producer can recover by calling InitProducerId with its current id and epoch (KIP-588).
     let mut again = cluster.init_producer_from(Some(&producer));
     assert_eq!(again.id, producer.id);
     assert!(again.epoch > producer.epoch);
@@ -389,7 +394,8 @@ fn offsets_verified_before_a_transaction_marker_are_not_appended_after_it() {
         (cluster.call(node, 3, &add).error_code, ())
     });
     assert_eq!(added.0, ErrorCode::NONE);
-    // The transaction's coordinator agrees, and while its word is under way the marker is written.
+    // The transaction coordinator confirms the transaction. While its reply is in flight, an abort marker is
+    // written.
     let is_verification_reply =
         |message: &PeerMessage| matches!(message, PeerMessage::Node(NodeMessage::ForwardReply { .. }));
     cluster.hold_link(txn_coordinator, group_coordinator);
@@ -432,7 +438,8 @@ fn offsets_verified_before_a_transaction_marker_are_not_appended_after_it() {
     assert_eq!(code, ErrorCode::NOT_COORDINATOR, "the client must retry");
     let counters = cluster.node(group_coordinator).counter_values();
     assert_eq!(counters["verifications_lapsed"], 1);
-    // The transaction goes on as far as its coordinator knows, so it is verified anew.
+    // The transaction coordinator still considers the transaction open, so the retry is verified
+    // successfully.
     let commit_result = cluster.retry_at_coordinator((GROUP, &group), |cluster, node| {
         let response = cluster.call(node, 3, &txn_offset_commit_request(&producer, &group));
         (response.topics[0].partitions[0].error_code, ())
@@ -494,7 +501,8 @@ fn thousands_of_transactions_that_time_out_together_are_aborted_in_batches() {
     };
     assert_eq!(cluster.call(node, 1, &in_state("Ongoing")).transaction_states.len(), COUNT);
 
-    // Nothing is committed while the deadlines pass, so the coordinator must stop after one portion.
+    // Nothing can commit while the transactions time out, so the coordinator must pause after the first batch
+    // of aborts.
     cluster.advance_ms(TIMEOUT_MS - 60);
     let batches = |cluster: &TestCluster| cluster.node(node).counter_values()["coordinator_batches"];
     let before = batches(&cluster);
@@ -504,7 +512,7 @@ fn thousands_of_transactions_that_time_out_together_are_aborted_in_batches() {
     let appended = batches(&cluster) - before;
     assert!((1..2_000).contains(&appended), "{appended} batches");
 
-    // A request waits for all deadlines that passed before it.
+    // A request is served only after all timeouts that expired before it have been processed.
     let ongoing = cluster.start_request(node, false, 1, &in_state("Ongoing"));
     followers.iter().for_each(|follower| cluster.release_link(node, *follower));
     assert_eq!(cluster.run(ongoing).unwrap().unwrap().transaction_states.len(), 0);
@@ -512,7 +520,7 @@ fn thousands_of_transactions_that_time_out_together_are_aborted_in_batches() {
     assert_eq!(cluster.call(node, 1, &in_state("CompleteAbort")).transaction_states.len(), COUNT);
 }
 
-/// With its bug planted the scenario fails.
+/// Checks that the scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

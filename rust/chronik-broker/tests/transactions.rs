@@ -1,5 +1,8 @@
-//! Transactions as clients see them, at every node: what is open is hidden, what was aborted is named, what was
-//! committed is there after the marker; and who may write, end and describe them.
+//! Tests of transactions at the partition level; the tests write the markers themselves. At every replica,
+//! `read_committed` fetches hide open transactions, list aborted ones, and return committed records after the
+//! marker.
+//!
+//! Also covers the validation of transactional batches and markers, and DescribeProducers.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -22,7 +25,8 @@ use chronik_wire::messages::write_txn_markers::{
 };
 use chronik_wire::types::NodeId;
 
-/// A cluster whose clients' word is taken for what belongs to a transaction, with a topic `t`.
+/// Starts a cluster with topic `t` and with transaction verification disabled, so that no coordinator is
+/// needed.
 fn cluster() -> TestCluster {
     let mut options = Options::default();
     options.config.insert("transaction.partition.verification.enable".to_owned(), "false".to_owned());
@@ -44,7 +48,7 @@ fn transactional_batch(producer: i64, epoch: i16, sequence: i32, value: &str) ->
     single_record(value).producer(producer, epoch, sequence).transactional()
 }
 
-/// Produces a batch in the name of a transaction; the code and the offset.
+/// Produces a batch with a transactional id, and returns the error code and the base offset.
 fn produce_transactional(cluster: &mut TestCluster, node: NodeId, batch: BatchBuilder) -> (ErrorCode, i64) {
     let mut request = produce_request("t", 0, batch, -1, 1_000);
     request.transactional_id = Some("mine".to_owned());
@@ -69,14 +73,15 @@ fn write_marker(cluster: &mut TestCluster, node: NodeId, marker: WritableTxnMark
     response.markers[0].topics[0].partitions[0].error_code
 }
 
-/// A fetch of committed records.
+/// Fetches partition 0 with the isolation level `read_committed`.
 fn fetch_read_committed(cluster: &mut TestCluster, node: NodeId, offset: i64, wait_ms: i32) -> PartitionData {
     let mut request = fetch_request("t", offset, wait_ms);
     request.isolation_level = 1;
     cluster.fetch_version(node, FETCH_VERSION, request)
 }
 
-/// What a consumer of committed records makes of an answer.
+/// Returns the values that a `read_committed` consumer would deliver, skipping control batches and aborted
+/// transactions.
 fn committed_values(data: &PartitionData) -> Vec<String> {
     let mut aborted = data.aborted_transactions.clone().expect("a list, possibly empty");
     aborted.sort_by_key(|transaction| transaction.first_offset);
@@ -100,7 +105,7 @@ fn committed_values(data: &PartitionData) -> Vec<String> {
     seen
 }
 
-/// What each node shows a consumer of committed records from the start.
+/// Returns, for each node, the values that a `read_committed` consumer gets from offset 0.
 fn committed_values_at_every_node(cluster: &mut TestCluster) -> Vec<Vec<String>> {
     let nodes: Vec<NodeId> = cluster.nodes.keys().copied().collect();
     nodes.into_iter().map(|node| committed_values(&fetch_read_committed(cluster, node, 0, 0))).collect()
@@ -165,7 +170,8 @@ fn read_committed_stops_at_the_oldest_open_transaction() {
         assert_eq!(committed_values(&data), ["first"]);
         assert_eq!((end_offset(&mut cluster, node, 1), end_offset(&mut cluster, node, 0)), (1, 4));
     }
-    // Between the last stable offset and the high watermark a reader waits, without an error.
+    // A fetch between the last stable offset and the high watermark waits and returns no records, rather than
+    // an error.
     let waiting = fetch_read_committed(&mut cluster, follower, 3, 50);
     assert_eq!((waiting.error_code, waiting.records.len()), (ErrorCode::NONE, 0));
     let mut request = fetch_request("t", 1, 5_000);

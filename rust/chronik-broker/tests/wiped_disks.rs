@@ -1,4 +1,5 @@
-//! A node whose disk was wiped follows without a vote; a cluster is bootstrapped once, by all of its nodes.
+//! Tests of wiped disks and of bootstrap. A node whose disk was wiped follows without a vote, and a cluster
+//! is bootstrapped only once, by all of its initial nodes.
 
 use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record, values};
 use crate::harness::{Options, TestCluster};
@@ -8,7 +9,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 /// Longer than any election.
 const LONG_MS: u64 = 3_000;
 
-/// A cluster whose topic `t` is led by node 2, with one record on all nodes.
+/// Starts a cluster whose topic `t` is led by node 2 and has one record.
 fn cluster() -> TestCluster {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("first", 1, &[]);
@@ -53,11 +54,12 @@ fn a_wiped_node_catches_up_and_serves_reads_without_a_vote() {
     let image = cluster.node(NodeId(1)).broker.node().image();
     let known: Vec<(NodeId, bool)> = image.brokers.values().map(|broker| (broker.id, broker.votes)).collect();
     assert_eq!(known, [(NodeId(1), true), (NodeId(2), true), (NodeId(3), false)]);
-    // It cannot lead: partitions begin elsewhere, or creating them would wait for a leader in vain.
+    // The wiped node cannot lead, so new partitions must start with another leader or their creation would
+    // time out.
     cluster.create_topic("new", 6, &[]);
     let leaders = (0..6).map(|partition| cluster.leader(cluster.key("new", partition)));
     assert!(leaders.into_iter().all(|leader| leader.is_some_and(|leader| leader != wiped)));
-    // It stays so over its restarts, and is fed again each time.
+    // After a restart the node still has no vote, and catches up again.
     cluster.kill(wiped);
     assert_eq!(cluster.send("t", "2"), 2);
     cluster.restart(wiped);
@@ -70,7 +72,7 @@ fn wiped_node_does_not_help_elect_a_leader_that_lacks_acknowledged_records() {
     let mut cluster = cluster();
     let (leader, lagging, wiped) = (NodeId(2), NodeId(1), NodeId(3));
     let key = cluster.key("t", 0);
-    // Node 1 hears nothing of it: nodes 2 and 3 acknowledge.
+    // Node 1 does not receive the record; nodes 2 and 3 acknowledge it.
     cluster.cut_link(leader, lagging);
     assert_eq!(cluster.send("t", "1"), 1);
     cluster.kill(wiped);
@@ -90,7 +92,7 @@ fn wiped_node_does_not_help_elect_a_leader_that_lacks_acknowledged_records() {
     assert_eq!(cluster.leader(key), Some(leader), "only the node with the record may lead");
     assert_eq!(cluster.send("t", "2"), 2);
     assert_catches_up(&mut cluster, wiped, 3);
-    // The others go on without each other's help as before, as long as two members run.
+    // Two voters are running again, so the lagging node catches up too.
     let data = cluster.fetch(lagging, "t", 0, 1_000);
     assert_eq!((data.error_code, data.high_watermark), (ErrorCode::NONE, 3));
 }
@@ -153,7 +155,7 @@ fn bootstrap_waits_for_all_three_initial_nodes() {
 
 #[test]
 fn nodes_that_die_during_the_bootstrap_complete_it_when_they_return() {
-    // Every instant of the first moments: whoever dies then comes back with what its disk holds.
+    // Kill each node at every step of the bootstrap. It restarts with whatever its disk holds at that point.
     for kill_after_ms in (0..60).step_by(5) {
         for victim in [1, 2, 3].map(NodeId) {
             let mut cluster = TestCluster::boot(3, &Options::default(), &[]);
@@ -171,7 +173,7 @@ fn nodes_that_die_during_the_bootstrap_complete_it_when_they_return() {
     }
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that each scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

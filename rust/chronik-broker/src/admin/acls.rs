@@ -1,7 +1,7 @@
-//! What the requests about access control entries have in common.
+//! Code shared by the handlers of CreateAcls, DescribeAcls and DeleteAcls.
 //!
-//! Entries exist where `authorizer.class.name` names an authorizer, as in Kafka; without one every request is refused
-//! with SECURITY_DISABLED. What they take from whom is the subject of `authorization`.
+//! As in Kafka, these requests fail with SECURITY_DISABLED unless `authorizer.class.name` is set. The
+//! `authorization` module enforces the ACLs.
 
 use chronik_metadata::{Acl, AclFilter, ItemError};
 use chronik_wire::error_code::ErrorCode;
@@ -9,7 +9,7 @@ use chronik_wire::error_code::ErrorCode;
 use crate::admin::configs::invalid_request;
 use crate::request::Context;
 
-/// A filter as the requests state it: numbers are Kafka's.
+/// An ACL filter as it arrives in a request. The numeric fields hold Kafka's codes and are not validated yet.
 pub(crate) struct RawAclFilter {
     pub(crate) resource_type: i8,
     pub(crate) pattern_type: i8,
@@ -21,7 +21,8 @@ pub(crate) struct RawAclFilter {
 }
 
 impl RawAclFilter {
-    /// The filter to look with. "Unknown" and what Kafka has no number for match nothing and are refused.
+    /// Converts this to an `AclFilter`. Fails with INVALID_REQUEST if a code is UNKNOWN (0) or is not defined
+    /// by Kafka.
     pub(crate) fn validate(self) -> Result<AclFilter, ItemError> {
         Ok(AclFilter {
             resource_type: validate_code("resourceType", self.resource_type, 7)?,
@@ -42,18 +43,20 @@ fn validate_code(field: &str, number: i8, max_code: u8) -> Result<u8, ItemError>
     })
 }
 
-/// A number of an entry; one that is no byte becomes 0, which the controller refuses.
+/// Converts a code in an ACL from its wire type. A negative code becomes 0 (UNKNOWN), which the controller
+/// rejects.
 pub(crate) fn acl_code_from_wire(number: i8) -> u8 {
     u8::try_from(number).unwrap_or(0)
 }
 
-/// The numbers of an entry as answers carry them: resource type, kind of name, operation and permission.
+/// Returns the resource type, pattern type, operation and permission type of an ACL, as they are sent in
+/// responses.
 pub(crate) fn acl_codes_to_wire(acl: &Acl) -> [i8; 4] {
     [acl.resource_type, acl.pattern_type, acl.operation, acl.permission]
         .map(|number| i8::try_from(number).unwrap_or(0))
 }
 
-/// Demands an authorizer.
+/// Fails with SECURITY_DISABLED unless an authorizer is configured.
 pub(crate) fn require_authorizer(context: &Context) -> Result<(), ItemError> {
     let config = &context.broker.node.config;
     let image = context.broker.node.image();

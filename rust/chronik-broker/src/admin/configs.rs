@@ -1,7 +1,8 @@
-//! Changing configuration: the one way for both requests that do it.
+//! Changes configs on behalf of AlterConfigs and IncrementalAlterConfigs.
 //!
-//! The controller decides, each resource on its own, all or nothing within one. A change is reported when every live
-//! node acts on it, so that whichever node is asked next shows it.
+//! The controller accepts or rejects each resource independently, and applies the changes to one resource
+//! atomically. Success is reported only after every live node has applied the change, so the client's next
+//! request sees it on any node.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,21 +20,22 @@ use crate::errors;
 use crate::internal_rpc::controller::{ControllerClient, ControllerError};
 use crate::metadata::state::MetadataState;
 
-/// Kafka's number of a topic as a resource.
+/// Kafka's config resource type for a topic.
 pub(crate) const TOPIC: i8 = 2;
-/// Kafka's number of a broker as a resource.
+/// Kafka's config resource type for a broker.
 pub(crate) const BROKER: i8 = 4;
-/// Kafka's number of a broker's loggers as a resource.
+/// Kafka's config resource type for a broker's loggers.
 pub(crate) const BROKER_LOGGER: i8 = 8;
-/// Kafka's number of client metrics as a resource.
+/// Kafka's config resource type for a client metrics subscription.
 pub(crate) const CLIENT_METRICS: i8 = 16;
-/// Kafka's number of a group as a resource.
+/// Kafka's config resource type for a group.
 pub(crate) const GROUP: i8 = 32;
 
-/// What a request asks of one resource, or why it cannot be asked.
+/// The requested change to one resource, or the error with which this node rejected it before contacting the
+/// controller.
 pub(crate) type CheckedConfigChange = Result<ConfigChange, ItemError>;
 
-/// Changes configuration by way of the controller.
+/// Validates config changes and submits them to the controller.
 pub(crate) struct ConfigAdmin {
     config: Arc<BrokerConfig>,
     metadata: Arc<MetadataState>,
@@ -49,7 +51,7 @@ impl ConfigAdmin {
         ConfigAdmin { config, metadata, controller }
     }
 
-    /// The resource that a request names.
+    /// Parses the resource type and name in a request.
     pub(crate) fn parse_resource(&self, kind: i8, name: &str) -> Result<ConfigResource, ItemError> {
         match kind {
             TOPIC => {
@@ -71,7 +73,8 @@ impl ConfigAdmin {
         }
     }
 
-    /// A broker's own configuration is changed where it is: that is where clients send it.
+    /// Parses a broker id, which must be this node's: clients send per-broker config changes to the broker
+    /// concerned.
     fn parse_broker_resource(&self, name: &str) -> Result<ConfigResource, ItemError> {
         let local_node = self.config.node;
         match name.parse().map(NodeId) {
@@ -83,8 +86,9 @@ impl ConfigAdmin {
         }
     }
 
-    /// The wish to change a resource. What a group asks for must keep within the bounds that this broker was started
-    /// with; the controller knows only what all brokers share.
+    /// Validates a change to a resource on this node. Group configs must stay within the bounds in this
+    /// broker's static configuration, which the controller cannot check because it knows only the configs
+    /// that all brokers share.
     pub(crate) fn validate_change(
         &self,
         resource: ConfigResource,
@@ -92,7 +96,7 @@ impl ConfigAdmin {
     ) -> CheckedConfigChange {
         let (image, config) = (self.metadata.image(), &self.config);
         if let ConfigUpdate::Incremental(ops) = &mut change {
-            // Nothing is left of a setting that nobody could make.
+            // Deleting an unknown key is a no-op, because the key can never have been set.
             ops.retain(|op| op.kind != ConfigOpKind::Delete || is_known_key(&resource, &op.name));
         }
         let change = ConfigChange { resource, change };
@@ -102,8 +106,8 @@ impl ConfigAdmin {
         Ok(change)
     }
 
-    /// Has the controller carry out the wishes that are in order, and waits until every live node acts on them. With
-    /// `validate_only` nothing is changed. One outcome per wish, in order.
+    /// Submits the valid changes to the controller and waits until every live node has applied them. With
+    /// `validate_only`, nothing is changed. Returns one result per input, in the same order.
     pub(crate) async fn alter(
         &self,
         checked_changes: Vec<CheckedConfigChange>,
@@ -172,7 +176,7 @@ fn is_known_key(resource: &ConfigResource, name: &str) -> bool {
     }
 }
 
-/// Says in the log which of a topic's settings are kept and change nothing.
+/// Logs a warning that lists the topic configs among `names` that are stored but have no effect.
 pub(crate) fn warn_of_ineffective_configs<'a>(topic: &str, names: impl Iterator<Item = &'a str>) {
     let ineffective = config_catalogue::topic_keys_without_effect(names).join(", ");
     if !ineffective.is_empty() {
@@ -180,12 +184,11 @@ pub(crate) fn warn_of_ineffective_configs<'a>(topic: &str, names: impl Iterator<
     }
 }
 
-/// Kafka has another code for a bad setting where a broker is concerned.
+/// Turns INVALID_CONFIG into INVALID_REQUEST, which is what Kafka returns for an invalid broker config.
 fn to_broker_config_error(error: ItemError) -> ItemError {
     if error.code == ErrorCode::INVALID_CONFIG { invalid_request(error.message) } else { error }
 }
 
-/// The error of a request that makes no sense.
 pub(crate) fn invalid_request(message: String) -> ItemError {
     ItemError { code: ErrorCode::INVALID_REQUEST, message }
 }

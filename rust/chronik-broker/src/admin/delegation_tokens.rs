@@ -1,4 +1,4 @@
-//! What the requests about delegation tokens have in common.
+//! Code shared by the handlers that create, renew, expire and describe delegation tokens (KIP-48).
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::metadata::view::MetadataView;
 use crate::request::Context;
 use crate::runtime::timeout_at;
 
-/// The cluster's tokens as one request finds them.
+/// The cluster's delegation tokens, read from one metadata image at one point in time for one request.
 pub(crate) struct DelegationTokens<'a> {
     context: &'a Context,
     key: DelegationKey,
@@ -20,7 +20,8 @@ pub(crate) struct DelegationTokens<'a> {
 }
 
 impl<'a> DelegationTokens<'a> {
-    /// The tokens, for a client that may ask about them.
+    /// Reads the tokens after passing the metadata read gate. Fails if the client may not send delegation
+    /// token requests, if no secret key is configured, or if the read gate times out.
     pub(crate) async fn for_request(context: &'a Context) -> Result<DelegationTokens<'a>, ErrorCode> {
         if !context.connection.auth.may_request_delegation_tokens() {
             return Err(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
@@ -34,12 +35,13 @@ impl<'a> DelegationTokens<'a> {
         Ok(DelegationTokens { context, key, image: metadata.image, now_ms: context.broker.runtime.wall_ms() })
     }
 
-    /// The secret of a token.
+    /// Returns the HMAC of a token, which is its secret.
     pub(crate) fn hmac(&self, id: &str) -> Vec<u8> {
         self.key.hmac(id)
     }
 
-    /// Those that are `predicate`, with their ids.
+    /// Returns the tokens that satisfy `predicate`, with their ids. Skips tokens that are due for removal and
+    /// tokens that were issued with another secret key.
     pub(crate) fn find_matching(
         &self,
         predicate: impl Fn(&str, &DelegationToken) -> bool,
@@ -50,7 +52,7 @@ impl<'a> DelegationTokens<'a> {
         })
     }
 
-    /// Makes a token; its id, and what is kept of it.
+    /// Creates a token, and returns its id and its stored form.
     pub(crate) async fn create(
         &self,
         owner: String,
@@ -104,12 +106,14 @@ impl<'a> DelegationTokens<'a> {
         Err(ErrorCode::POLICY_VIOLATION)
     }
 
-    /// Lets a token count for another period; until when that is.
+    /// Renews a token for `period_ms` from now, and returns its new expiry time. A period that is not
+    /// positive selects `delegation.token.expiry.time.ms`, which is also the maximum.
     pub(crate) async fn renew(&self, hmac: &[u8], period_ms: i64) -> Result<i64, ErrorCode> {
         self.expire_at(hmac, Some(self.renewed_until_ms(period_ms))).await
     }
 
-    /// Lets a token expire after a period, or with a negative one removes it; when that is.
+    /// Makes a token expire `period_ms` from now, or removes it immediately if the period is negative.
+    /// Returns the expiry time.
     pub(crate) async fn expire(&self, hmac: &[u8], period_ms: i64) -> Result<i64, ErrorCode> {
         self.expire_at(hmac, (period_ms >= 0).then(|| self.now_ms.saturating_add(period_ms))).await
     }
@@ -133,7 +137,7 @@ impl<'a> DelegationTokens<'a> {
         let reply = commit_and_propagate(self.context, action).await;
         let result = reply.and_then(|reply| reply.body.rejection().cloned().map_or(Ok(()), Err));
         result.map_err(|error| {
-            // These answers have no room for a message.
+            // Delegation token responses have no error message field, so the message is logged instead.
             tracing::info!(%error, "delegation token request failed");
             error.code
         })
@@ -143,12 +147,14 @@ impl<'a> DelegationTokens<'a> {
         self.bounded_period_end_ms(period_ms, "delegation.token.expiry.time.ms")
     }
 
-    /// The end of a period that a client wants and a setting bounds.
+    /// Returns the time `requested_ms` from now, with the period capped by the broker config `max_setting`. A
+    /// period that is not positive selects the maximum.
     fn bounded_period_end_ms(&self, requested_ms: i64, max_setting: &str) -> i64 {
         let bound_ms = self.setting(max_setting);
         self.now_ms.saturating_add(if requested_ms > 0 { requested_ms.min(bound_ms) } else { bound_ms })
     }
 
+    /// Returns the cutoff for removal: tokens that expired before this time are treated as deleted.
     fn forget_before_ms(&self) -> i64 {
         self.now_ms.saturating_sub(self.setting("delegation.token.expiry.check.interval.ms"))
     }
@@ -160,7 +166,7 @@ impl<'a> DelegationTokens<'a> {
     }
 }
 
-/// The type and the name of a principal, as answers have them.
+/// Splits a principal such as `User:alice` into its type and name, which are separate fields in responses.
 pub(crate) fn split_principal(principal: &str) -> (String, String) {
     let (kind, name) = principal.split_once(':').unwrap_or_default();
     (kind.to_owned(), name.to_owned())

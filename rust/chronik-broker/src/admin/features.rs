@@ -13,9 +13,8 @@ pub const CLUSTER_LEVEL_FEATURE: &str = "chronik.level";
 /// A feature with its finalized level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Feature {
-    /// Kafka's name.
+    /// The name that Kafka uses, such as `metadata.version`.
     pub(crate) name: &'static str,
-    /// The level it has.
     pub(crate) level: i16,
 }
 
@@ -51,7 +50,7 @@ const LEVELS: [(&str, &[(Release, i16)]); 5] = [
     ("transaction.version", &[(Release(4, 0), 2)]),
 ];
 
-/// The features that are enabled in a release, in name order.
+/// Returns the features that are enabled in a release, in name order.
 pub(crate) fn features(release: Release) -> impl Iterator<Item = Feature> {
     LEVELS.into_iter().filter_map(move |(name, levels)| {
         let (_, level) = levels.iter().rfind(|(since, _)| *since <= release)?;

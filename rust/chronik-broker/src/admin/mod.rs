@@ -1,5 +1,5 @@
-//! What administrators ask for: topics, partitions, configurations, access control entries, delegation tokens, quotas
-//! and features.
+//! The logic behind the admin APIs for topics, partitions, configs, ACLs, delegation tokens and features, and
+//! the enforcement of client quotas.
 
 pub(crate) mod acls;
 pub(crate) mod configs;
@@ -16,7 +16,7 @@ use chronik_wire::error_code::ErrorCode;
 use crate::errors;
 use crate::request::Context;
 
-/// Has the controller change something, and waits until every live node knows it.
+/// Submits an action to the controller and waits until every live node has applied it.
 pub(crate) async fn commit_and_propagate(
     context: &Context,
     action: Action,

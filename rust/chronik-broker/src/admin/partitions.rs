@@ -1,6 +1,7 @@
-//! Letting topics grow: for the handler, and for whoever embeds a broker.
+//! Adds partitions to topics, for the CreatePartitions handler and for code that embeds a broker.
 //!
-//! New partitions are reported when every live node knows who leads each partition of the topic, as with a new topic.
+//! As with a new topic, success is reported only after every live node knows the leader of each partition of
+//! the topic.
 
 use chronik_metadata::{Action, CreatePartitions, ItemError, MorePartitions, ReplyBody};
 use chronik_wire::error_code::ErrorCode;
@@ -12,10 +13,11 @@ use crate::internal_rpc::controller::ControllerError;
 use crate::metadata::topics::is_internal;
 
 impl TopicAdmin {
-    /// Has the controller let topics grow, each on its own, and waits until every live node can serve them. With
-    /// `validate_only` nothing is changed or proposed. One outcome per wish, in order.
+    /// Adds partitions to each topic independently, and waits until every live node can serve them. With
+    /// `validate_only`, nothing is changed or proposed. Returns one result per request, in the same order.
     ///
-    /// REQUEST_TIMED_OUT: the topic has grown and is not known everywhere at `deadline_ms`.
+    /// A topic gets REQUEST_TIMED_OUT if its partitions were added but some live node does not know their
+    /// leaders by `deadline_ms`.
     pub(crate) async fn create_partitions(
         &self,
         requests: Vec<MorePartitions>,
@@ -74,7 +76,8 @@ impl TopicAdmin {
     }
 }
 
-/// The coordinator of a group or transaction follows from the number of partitions: it must stay what it is.
+/// Returns an error for an internal topic. Its partition count must not change, because the count determines
+/// the coordinator of each group and transactional id.
 fn reject_internal_topic(request: &MorePartitions) -> Option<ItemError> {
     let message = || format!("Cannot change the number of partitions of internal topic {}.", request.name);
     is_internal(&request.name)

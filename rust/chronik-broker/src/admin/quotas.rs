@@ -1,10 +1,14 @@
-//! Quotas of clients: how many bytes a second a client may produce and fetch at this node, and how many partitions it
-//! may create and delete.
+//! Client quotas: how many bytes per second a client may produce and fetch on this node, and how many
+//! partitions per second it may create and delete.
 //!
-//! Each client that a quota applies to has a bucket that fills at the quota's rate on the broker's clock and holds what
-//! Kafka's window lets through at once. A request may overdraw it; then the answer names the time until it is even, and
-//! nothing else is read from that connection before. Clients that know the error are refused partitions until their
-//! bucket is even (KIP-599). Who a quota is for, and which of several counts, is Kafka's rule.
+//! Each client that has a quota has a token bucket. The bucket refills at the quota's rate, measured on the
+//! broker clock, and its capacity is the burst that Kafka's quota window allows. A request may take the
+//! balance below zero. The response then carries the time until the balance is back at zero as its throttle
+//! time, and the connection is muted for that long. For example, with a rate of 100 bytes/s and a window of
+//! 10 s, a client can send 1,000 bytes at once; another 50 bytes throttle it for 500 ms.
+//!
+//! If the request version supports THROTTLING_QUOTA_EXCEEDED, partition creations and deletions are rejected
+//! while the balance is negative (KIP-599). Quota entities and their precedence are the same as in Kafka.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +19,7 @@ use crate::config::BrokerConfig;
 use crate::limits;
 use crate::runtime::Runtime;
 
-/// What is limited.
+/// What a quota limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum QuotaType {
     /// Bytes of produce requests.
@@ -35,8 +39,9 @@ impl QuotaType {
         }
     }
 
-    /// The time whose worth is let through at once, in seconds. Kafka averages bytes over all its samples but the one
-    /// that is being filled; partitions come out of a bucket that holds all samples.
+    /// Returns the length of the quota window in seconds; the bucket capacity is the rate multiplied by it.
+    /// Kafka averages byte rates over all samples except the current one, whereas its token bucket for
+    /// partition mutations covers all samples.
     fn window_s(self, image: &MetaImage, config: &BrokerConfig) -> f64 {
         let number = |name, default| {
             let resolved = image.broker_config(name, config.node, &config.broker_config);
@@ -55,11 +60,13 @@ impl QuotaType {
     }
 }
 
-/// Clients that share one bucket: those with the same user, client id or both, as far as the quota names them.
+/// Identifies a bucket by quota type, user and client id. The user or client id is `None` if the quota's
+/// entity does not include it, so clients that differ only in that part share the bucket.
 type BucketKey = (QuotaType, Option<String>, Option<String>);
 
 #[derive(Debug, Clone, Copy)]
 struct Bucket {
+    /// The balance, in bytes or partitions. It is negative while the client is over its quota.
     tokens: f64,
     refilled_at_ms: i64,
 }
@@ -89,7 +96,9 @@ pub(crate) struct Quota {
 }
 
 impl Quota {
-    /// The quota of a client, if it has one. Kafka's order: the narrowest entity first, names before defaults.
+    /// Returns the quota that applies to a client, if any. The precedence is Kafka's: the most specific
+    /// entity comes first, and a named entity comes before the default. A legacy user name is tried after the
+    /// current name.
     pub(crate) fn find(
         image: &MetaImage,
         config: &BrokerConfig,
@@ -116,7 +125,7 @@ impl Quota {
         })
     }
 
-    /// The most that may be sent at once.
+    /// Returns the capacity of the bucket: the most bytes that can be sent at once without throttling.
     pub(crate) fn burst_bytes(&self) -> usize {
         self.capacity as usize
     }
@@ -128,8 +137,8 @@ fn quota_entity(user: Option<Option<&str>>, client: Option<Option<&str>>) -> Quo
 }
 
 impl Buckets {
-    /// Takes bytes or partitions out and returns how long the client must wait until its bucket is even, in
-    /// milliseconds.
+    /// Takes `count` bytes or partitions from the bucket, and returns the time in milliseconds until its
+    /// balance is no longer negative, at most `QUOTA_THROTTLE_MS_MAX`.
     fn charge(&mut self, quota: &Quota, count: usize, now_ms: i64) -> u64 {
         if self.0.len() >= limits::QUOTA_BUCKETS_MAX && !self.0.contains_key(&quota.key) {
             self.evict_least_recently_used();
@@ -143,7 +152,8 @@ impl Buckets {
         (throttle_ms.ceil() as u64).min(limits::QUOTA_THROTTLE_MS_MAX)
     }
 
-    /// Forgets the bucket that was used longest ago: it is the likeliest to be full again, as a new one is.
+    /// Removes the least recently used bucket. That bucket is the most likely to be full again, and therefore
+    /// equal to a new one.
     fn evict_least_recently_used(&mut self) {
         let oldest =
             self.0.iter().min_by_key(|(_, bucket)| bucket.refilled_at_ms).map(|(key, _)| key.clone());

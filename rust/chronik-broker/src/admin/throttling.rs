@@ -1,4 +1,4 @@
-//! Counts a request against the quota of its client, and lets the client wait.
+//! Charges requests to their client's quota, and throttles the connection if the quota is exceeded.
 
 use chronik_metadata::ItemError;
 use chronik_wire::error_code::ErrorCode;
@@ -6,8 +6,8 @@ use chronik_wire::error_code::ErrorCode;
 use super::quotas::{Quota, QuotaType};
 use crate::request::Context;
 
-/// The quota that applies to a request. What another node passes on was counted there, and the process's own
-/// requests have no quota.
+/// Returns the quota that applies to a request, if any. Forwarded requests were already charged on the node
+/// that received them, and requests from this process have no quota.
 pub(crate) fn find_quota(context: &Context, quota_type: QuotaType) -> Option<Quota> {
     if !context.connection.is_client() {
         return None;
@@ -19,8 +19,8 @@ pub(crate) fn find_quota(context: &Context, quota_type: QuotaType) -> Option<Quo
     Quota::find(&context.broker.node.image(), &context.broker.node.config, quota_type, user, client_id)
 }
 
-/// Counts bytes or partitions against a quota. Returns the time to name in the answer, and has the connection wait as
-/// long.
+/// Charges bytes or partitions to a quota. Returns the throttle time in milliseconds for the response, and
+/// mutes the connection for that long.
 pub(crate) fn charge(context: &Context, quota: &Quota, count: usize) -> i32 {
     let runtime = &*context.broker.runtime;
     let wait_ms = context.broker.node.quotas.charge(quota, count, runtime);
@@ -30,16 +30,19 @@ pub(crate) fn charge(context: &Context, quota: &Quota, count: usize) -> i32 {
     i32::try_from(wait_ms).unwrap_or(i32::MAX)
 }
 
-/// The partitions that one request creates or deletes, against the quota of its client.
+/// Charges the partitions that one request creates or deletes to the client's `controller_mutation_rate`
+/// quota (KIP-599).
 pub(crate) struct MutationQuota<'a> {
     context: &'a Context,
     quota: Option<Quota>,
+    /// Whether topics are rejected while the quota is exceeded. Older request versions are only throttled.
     is_strict: bool,
     throttle_time_ms: i32,
 }
 
 impl<'a> MutationQuota<'a> {
-    /// For a request that knows the error from version `strict_from_version` on.
+    /// Looks up the quota for a request whose API supports THROTTLING_QUOTA_EXCEEDED from version
+    /// `strict_from_version` on.
     pub(crate) fn for_request(context: &'a Context, strict_from_version: i16) -> MutationQuota<'a> {
         let quota = find_quota(context, QuotaType::ControllerMutation);
         MutationQuota {
@@ -50,10 +53,11 @@ impl<'a> MutationQuota<'a> {
         }
     }
 
-    /// Counts the partitions of one topic.
+    /// Charges the partitions of one topic to the quota.
     ///
     /// # Errors
-    /// The client owes for what it did before, and its version knows to wait.
+    /// THROTTLING_QUOTA_EXCEEDED if earlier mutations have already exceeded the quota and the request version
+    /// supports that error.
     pub(crate) fn try_charge(&mut self, partitions: usize) -> Result<(), ItemError> {
         let Some(quota) = &self.quota else { return Ok(()) };
         if self.is_strict {
@@ -73,7 +77,7 @@ impl<'a> MutationQuota<'a> {
         Ok(())
     }
 
-    /// What the answer tells the client to wait.
+    /// Returns the throttle time for the response.
     pub(crate) fn throttle_time_ms(&self) -> i32 {
         self.throttle_time_ms
     }

@@ -1,8 +1,9 @@
-//! Making and deleting topics: for the handlers, for Metadata where topics are created on first use, and for whoever
-//! embeds a broker.
+//! Creates and deletes topics, for the request handlers, for automatic topic creation by Metadata, and for
+//! code that embeds a broker.
 //!
-//! A topic is reported as created when every live node knows who leads each of its partitions, and as deleted when
-//! every live node has forgotten it, so that whatever a client does next works at whichever node it asks.
+//! A topic is reported as created only after every live node knows the leader of each of its partitions, and
+//! as deleted only after every live node has applied the deletion. The client's next request therefore works
+//! on any node.
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -25,15 +26,16 @@ use crate::metadata::state::MetadataState;
 use crate::metadata::topics::is_internal;
 use crate::runtime::{Runtime, random_u128};
 
-/// Per topic, in order of the request: what became of it.
+/// The name and creation result of each topic, in request order.
 pub type CreateTopicResults = Vec<(String, Result<CreatedTopic, ItemError>)>;
-/// Per topic, in order of the request: what became of it.
+/// The name or id and the deletion result of each topic, in request order.
 pub type DeleteTopicResults = Vec<(TopicRef, Result<DeletedTopic, ItemError>)>;
 
-/// What Kafka calls the log of its controllers, which is no topic.
+/// The name of Kafka's KRaft metadata log, which is reserved and cannot be used for a topic.
 const METADATA_LOG: &str = "__cluster_metadata";
 
-/// Refuses a name that differs from an existing topic's in nothing but `.` and `_`: metrics cannot tell the two apart.
+/// Rejects a name that differs from an existing topic's name only in `.` and `_`, because their metric names
+/// would collide.
 pub(crate) fn check_collision(image: &MetaImage, name: &str) -> Result<(), ItemError> {
     match image.colliding_topic(name) {
         Some(other) => {
@@ -47,7 +49,8 @@ pub(crate) fn check_collision(image: &MetaImage, name: &str) -> Result<(), ItemE
     }
 }
 
-/// Refuses what only brokers create, a name that is not its own, and settings that make no sense.
+/// Rejects a new topic if it is internal, if its name collides with another topic's, or if its configs are
+/// invalid.
 pub(crate) fn check_new_topic(image: &MetaImage, topic: &NewTopic) -> Result<(), ItemError> {
     if topic.name == METADATA_LOG {
         let message = format!("Creation of internal topic {METADATA_LOG} is prohibited.");
@@ -65,7 +68,7 @@ pub(crate) fn check_new_topic(image: &MetaImage, topic: &NewTopic) -> Result<(),
     config_catalogue::check_new_topic_settings(&configs.collect())
 }
 
-/// Has the controller create, grow and delete topics.
+/// Creates topics, adds partitions and deletes topics through the controller.
 pub(crate) struct TopicAdmin {
     config: Arc<BrokerConfig>,
     metadata: Arc<MetadataState>,
@@ -85,10 +88,11 @@ impl TopicAdmin {
         TopicAdmin { config, metadata, view, controller, runtime }
     }
 
-    /// Has the controller create `topics`, each on its own, and waits until every live node can serve them. A topic
-    /// without an id is given one. With `validate_only` nothing is changed or proposed.
+    /// Creates each of `topics` independently, and waits until every live node can serve them. A topic
+    /// without an id is assigned one. With `validate_only`, nothing is changed or proposed.
     ///
-    /// REQUEST_TIMED_OUT: the topic was created and is not known everywhere at `deadline_ms`.
+    /// A topic gets REQUEST_TIMED_OUT if it was created but some live node does not know its leaders by
+    /// `deadline_ms`.
     pub(crate) async fn create(
         &self,
         mut topics: Vec<NewTopic>,
@@ -116,9 +120,10 @@ impl TopicAdmin {
         }
     }
 
-    /// Has the controller delete topics, each on its own, and waits until every live node has forgotten them.
+    /// Deletes each of `topics` independently, and waits until every live node has applied the deletion.
     ///
-    /// REQUEST_TIMED_OUT: the topic was deleted and is still known somewhere at `deadline_ms`.
+    /// A topic gets REQUEST_TIMED_OUT if it was deleted but some live node has not applied the deletion by
+    /// `deadline_ms`.
     pub(crate) async fn delete(&self, topics: Vec<TopicRef>, deadline_ms: u64) -> DeleteTopicResults {
         let rejections = self.check_deletion(&topics);
         let valid: Vec<TopicRef> = topics
@@ -136,7 +141,7 @@ impl TopicAdmin {
         topics.into_iter().zip(outcomes).collect()
     }
 
-    /// An id for a new topic: random, and not one of the reserved ones.
+    /// Returns a random topic id that is not one of the reserved ids.
     fn generate_topic_id(&self) -> TopicId {
         loop {
             let id = TopicId(random_u128(&*self.runtime));
@@ -146,7 +151,8 @@ impl TopicAdmin {
         }
     }
 
-    /// The action that creates `topics` with this node's defaults, led by nodes that it sees alive.
+    /// Builds the action that creates `topics` with this node's defaults, with leaders among the nodes that
+    /// it considers live.
     fn create_topics_action(&self, topics: Vec<NewTopic>) -> Action {
         let settings = self.config.settings(&self.metadata.image());
         Action::CreateTopics(CreateTopics {
@@ -159,7 +165,8 @@ impl TopicAdmin {
         })
     }
 
-    /// What the controller would say now, by its state here behind the gate.
+    /// Returns the reply that the controller would give, computed from this node's metadata after passing the
+    /// read gate.
     async fn dry_run_creation(
         &self,
         topics: Vec<NewTopic>,
@@ -197,7 +204,8 @@ impl TopicAdmin {
         Ok(outcomes)
     }
 
-    /// Why each topic may not even be asked for, if so.
+    /// Returns, for each topic, the error that rejects it before it is sent to the controller: deletion is
+    /// disabled, or the request lists the topic more than once.
     fn check_deletion(&self, topics: &[TopicRef]) -> Vec<Option<ItemError>> {
         let allowed = self.config.settings(&self.metadata.image()).delete_topics;
         let mut occurrences: HashMap<&TopicRef, usize> = HashMap::new();
@@ -252,7 +260,7 @@ fn missing_result_error() -> ItemError {
     ItemError { code: ErrorCode::UNKNOWN_SERVER_ERROR, message }
 }
 
-/// A topic with everything left to the defaults.
+/// Returns a topic with the default partition count, replication factor and configs.
 pub(crate) fn topic_with_defaults(name: String) -> NewTopic {
     NewTopic {
         name,

@@ -1,4 +1,5 @@
-//! What logins are checked against: users of the listener's configuration, and credentials in the metadata.
+//! The credentials that clients are authenticated against: the users in the listener's configuration, and the
+//! SCRAM credentials and delegation tokens in the metadata.
 
 use std::sync::Arc;
 
@@ -30,7 +31,7 @@ impl CredentialStore {
         }
     }
 
-    /// The credentials that are valid at `wall_ms` on a listener with these settings.
+    /// Returns the credentials that are valid at `wall_ms` on a listener with these settings.
     pub(crate) fn for_listener(
         &self,
         settings: Option<&Arc<SaslSettings>>,
@@ -46,8 +47,9 @@ impl CredentialStore {
     }
 }
 
-/// The credentials that count on one listener at this moment: those of its mechanisms. The web UI receives passwords in
-/// the clear whichever mechanisms are enabled, and relies on that restriction.
+/// A snapshot of the credentials that one listener accepts. It exposes only passwords that one of the
+/// listener's enabled mechanisms would accept. The web UI relies on that restriction, because it receives
+/// plaintext passwords whichever mechanisms are enabled.
 pub(crate) struct ClusterCredentials {
     settings: Option<Arc<SaslSettings>>,
     image: Arc<MetaImage>,

@@ -1,8 +1,18 @@
-//! Who speaks on a connection, and how it has proved that.
+//! Authenticates client connections with SASL.
 //!
-//! On a listener that asks for a login nothing but the login is served before it is done. [`Login`] holds how far a
-//! client has come; the handlers of SaslHandshake and SaslAuthenticate move it on. A client that is refused gets the
-//! answer that says so, and its connection is closed.
+//! [`AuthenticationState`] holds the state of one connection, and the SaslHandshake and SaslAuthenticate
+//! handlers advance it. On a SASL listener, the sequence is:
+//!
+//! 1. The client may send one ApiVersions request.
+//! 2. SaslHandshake selects a mechanism.
+//! 3. The client and the broker exchange tokens until the mechanism completes. The tokens are wrapped in
+//!    SaslAuthenticate requests or, after SaslHandshake v0, sent as raw frames.
+//! 4. Other requests are served until the session expires, if it has a lifetime. The client renews the
+//!    session by repeating steps 2 and 3 with the same mechanism and principal (KIP-368).
+//!
+//! Any other request before step 4 closes the connection. If authentication fails, the broker sends the error
+//! response after a delay and closes the connection; with raw frames, it closes the connection without an
+//! error code.
 
 mod credentials;
 mod state;
@@ -16,19 +26,20 @@ use crate::connection::{CloseReason, Connection};
 use crate::request::DispatchResult;
 use crate::runtime::Runtime;
 
-/// A text that nobody can foresee, for one login.
+/// Returns an unpredictable nonce for one SASL exchange.
 pub(crate) fn generate_nonce(runtime: &dyn Runtime) -> String {
     format!("{:032x}", u128::from_be_bytes(runtime.secret_random().into_bytes()))
 }
 
-/// Lets a client that was refused wait for the answer, so that it cannot try passwords quickly.
+/// Logs a failed authentication and delays the response, which slows down password guessing.
 async fn log_and_delay_failure(runtime: &dyn Runtime, connection: &Connection, error: &AuthenticationError) {
     tracing::info!(client = %connection.peer, %error, "authentication failed");
     let delay_ms = connection.auth.failure_delay_ms();
     runtime.sleep_until(runtime.now_ms() + delay_ms).await;
 }
 
-/// Takes a client's token; the answer to it, and for how many milliseconds a login counts that is done.
+/// Processes a SASL token from the client. Returns the broker's token and the session lifetime in
+/// milliseconds, which is 0 if the exchange is not complete or the session never expires.
 pub(crate) async fn process_token(
     store: &CredentialStore,
     runtime: &dyn Runtime,
@@ -38,7 +49,8 @@ pub(crate) async fn process_token(
     let credentials = store.for_listener(connection.auth.settings(), runtime.wall_ms());
     let result = connection.auth.process_token(token, &credentials, runtime.now_ms());
     match &result {
-        // Logged and delayed at its challenge, which some clients never answer.
+        // This failure was already logged and delayed at the error challenge, to which some clients never
+        // respond.
         Err(SaslTokenError::AuthenticationFailed(AuthenticationError::InvalidToken(_))) => {}
         Ok((SaslStep::ErrorChallenge(_, error), _)) | Err(SaslTokenError::AuthenticationFailed(error)) => {
             log_and_delay_failure(runtime, connection, error).await
@@ -52,7 +64,7 @@ pub(crate) async fn process_token(
     Ok((reply.into(), lifetime_ms))
 }
 
-/// Takes a token that comes as a frame of its own, as after version 0 of SaslHandshake.
+/// Processes a SASL token that arrived as a raw frame, as tokens do after SaslHandshake v0.
 pub(crate) async fn process_raw_token(
     store: &CredentialStore,
     runtime: &dyn Runtime,

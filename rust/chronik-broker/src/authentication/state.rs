@@ -1,4 +1,4 @@
-//! How far a client has come with its login.
+//! The authentication state of one connection. The parent module describes the message sequence.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,50 +12,51 @@ use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use parking_lot::Mutex;
 
-/// The first version of SaslHandshake behind which tokens come in SaslAuthenticate requests.
+/// The first version of SaslHandshake after which SASL tokens are wrapped in SaslAuthenticate requests.
 const SASL_AUTHENTICATE_FROM: i16 = 1;
 
-/// Why a token was not taken.
+/// Why a SASL token was rejected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum SaslTokenError {
-    /// The client is not who it says.
+    /// The token is malformed or its credentials are invalid.
     AuthenticationFailed(AuthenticationError),
-    /// No token was due.
+    /// The token arrived while no SASL exchange was in progress.
     IllegalState(&'static str),
 }
 
-/// The identity of a connection. One login at a time; requests of a connection that log in are never concurrent.
+/// The principal of a connection and the progress of its SASL exchange. At most one exchange is in progress,
+/// and the authentication requests of a connection never run concurrently.
 #[derive(Debug, Default)]
 pub(crate) struct AuthenticationState {
-    /// How the client has to log in; `None` where nobody is asked.
+    /// The listener's SASL settings; `None` if the connection does not use SASL.
     settings: Option<Arc<SaslSettings>>,
-    /// `User:name`, once it is known.
+    /// The principal as `User:name`, set when the client has authenticated.
     principal: OnceLock<Arc<str>>,
     /// The form that release 0.1 gave to the principal, if that differs.
     legacy: OnceLock<Option<LegacyPrincipal>>,
     is_legacy_checked: AtomicBool,
-    /// That of the first login, and so of all.
+    /// The mechanism of the first authentication. Re-authentication must use the same one.
     mechanism: OnceLock<Mechanism>,
-    /// ApiVersions was answered, which it is once before a login.
+    /// Whether the one ApiVersions request that is allowed before authentication has been used.
     has_served_api_versions: AtomicBool,
     pending: Mutex<Option<PendingExchange>>,
-    /// When the login has to be repeated; 0 for never.
+    /// When the SASL session expires and the client must re-authenticate (KIP-368); 0 if it never expires.
     expires_at_ms: AtomicU64,
-    /// The client was told that it is not let in.
+    /// Whether authentication has failed. The connection is closed after the error response.
     has_failed: AtomicBool,
-    /// The client has logged in by a delegation token.
+    /// Whether the client has authenticated with a delegation token.
     used_delegation_token: AtomicBool,
 }
 
 #[derive(Debug)]
 struct PendingExchange {
     exchange: SaslExchange,
-    /// Tokens come without request headers.
+    /// Whether tokens arrive as raw frames without a request header, as they do after SaslHandshake v0.
     uses_raw_tokens: bool,
 }
 
 impl AuthenticationState {
-    /// The login of a client that is known already, by its certificate or because another node authenticated it.
+    /// Creates the state of a client that is already authenticated, by its certificate or by another node.
     pub(crate) fn authenticated(principal: &str, is_from_certificate: bool) -> AuthenticationState {
         let legacy = LegacyPrincipal::from_principal(principal, is_from_certificate).into();
         AuthenticationState {
@@ -65,12 +66,12 @@ impl AuthenticationState {
         }
     }
 
-    /// The login of a client that has to say who it is.
+    /// Creates the state of a client that must authenticate with SASL.
     pub(crate) fn requiring_sasl(settings: Arc<SaslSettings>) -> AuthenticationState {
         AuthenticationState { settings: Some(settings), ..AuthenticationState::default() }
     }
 
-    /// Who speaks, as `User:name`.
+    /// Returns the principal as `User:name`, or `User:ANONYMOUS` if the client has not authenticated.
     pub(crate) fn principal(&self) -> &str {
         self.principal.get().map_or(ANONYMOUS, |principal| principal)
     }
@@ -79,27 +80,28 @@ impl AuthenticationState {
         self.legacy.get()?.as_ref()
     }
 
-    /// The legacy principal, if the client gets what is granted to it.
+    /// Returns the legacy principal, if the client gets the permissions granted to it.
     pub(crate) fn granted_legacy_name(&self) -> Option<&str> {
         self.legacy().filter(|legacy| legacy.grants).map(|legacy| legacy.name.as_str())
     }
 
-    /// Returns true once.
+    /// Whether this is the first call on this connection. Every later call returns false.
     pub(crate) fn is_first_legacy_check(&self) -> bool {
         !self.is_legacy_checked.swap(true, Ordering::Relaxed)
     }
 
-    /// Every principal whose grants the client gets, starting with its own.
+    /// Returns every principal whose permissions the client gets, starting with its own.
     pub(crate) fn principals(&self) -> impl Iterator<Item = &str> {
         std::iter::once(self.principal()).chain(self.granted_legacy_name())
     }
 
-    /// The client as ACLs see it.
+    /// Returns the identity that ACLs are matched against, for a client that connects from `host`.
     pub(crate) fn acl_requester(&self, host: IpAddr) -> AclRequester<'_> {
         AclRequester { principal: self.principal(), legacy: self.legacy(), host }
     }
 
-    /// Whether the client has proved who it is, and not by a delegation token: no token begets another.
+    /// Whether the client may send delegation token requests. It must be authenticated, and not with a
+    /// delegation token, so that one token cannot be used to obtain another.
     pub(crate) fn may_request_delegation_tokens(&self) -> bool {
         self.principal.get().is_some() && !self.used_delegation_token.load(Ordering::Relaxed)
     }
@@ -112,12 +114,13 @@ impl AuthenticationState {
         self.settings.as_ref().map_or(0, |settings| settings.failure_delay_ms)
     }
 
-    /// Whether the client is who it has to be: logged in where that is asked for.
+    /// Whether the client has authenticated, or the connection does not require SASL.
     pub(crate) fn is_complete(&self) -> bool {
         self.settings.is_none() || self.principal.get().is_some()
     }
 
-    /// Takes note of a request; whether it may be served now.
+    /// Whether a request of this API may be served in the current state. Before authentication, a call for
+    /// ApiVersions uses up the one such request that is allowed.
     pub(crate) fn allows_request(&self, api: ApiKey, now_ms: u64) -> bool {
         if self.settings.is_none() || api == ApiKey::SaslHandshake {
             return true;
@@ -134,7 +137,8 @@ impl AuthenticationState {
         !self.has_failed() && (expires_at_ms == 0 || now_ms < expires_at_ms)
     }
 
-    /// Whether the client was refused: it gets the answer that says so, and nothing after it.
+    /// Whether authentication has failed. The client then receives the error response, and the connection is
+    /// closed.
     pub(crate) fn has_failed(&self) -> bool {
         self.has_failed.load(Ordering::Relaxed)
     }
@@ -144,16 +148,17 @@ impl AuthenticationState {
         error
     }
 
-    /// Whether the next frame is a token without a header.
+    /// Whether the next frame is a SASL token without a request header.
     pub(crate) fn expects_raw_token(&self) -> bool {
         self.settings.is_some() && self.pending.lock().as_ref().is_some_and(|pending| pending.uses_raw_tokens)
     }
 
-    /// Begins a login by a mechanism.
+    /// Starts a SASL exchange with the mechanism from a SaslHandshake request.
     ///
     /// # Errors
-    /// ILLEGAL_SASL_STATE where nobody is asked, a login is under way, or the client is known for good;
-    /// UNSUPPORTED_SASL_MECHANISM, also for another one than before.
+    /// ILLEGAL_SASL_STATE if the connection does not use SASL, an exchange is in progress, or the client
+    /// already has a session that never expires. UNSUPPORTED_SASL_MECHANISM if the mechanism is not enabled,
+    /// or differs from that of an earlier authentication.
     pub(crate) fn start_exchange(
         &self,
         mechanism: &str,
@@ -177,16 +182,19 @@ impl AuthenticationState {
         Ok(())
     }
 
-    /// The names of the mechanisms that may be used.
+    /// Returns the names of the mechanisms that are enabled on the listener.
     pub(crate) fn mechanisms(&self) -> Vec<String> {
         let mechanisms = self.settings.iter().flat_map(|settings| &settings.mechanisms);
         mechanisms.map(|mechanism| mechanism.name().to_owned()).collect()
     }
 
-    /// Takes the client's next token. When the login is done, also says for how long it counts, in milliseconds.
+    /// Processes the client's next SASL token. Returns the next step and the session lifetime in
+    /// milliseconds, which is 0 if the exchange is not complete or the session never expires.
     ///
     /// # Errors
-    /// The client is refused; a login that had been done before counts no longer.
+    /// The token is rejected. This marks the connection as failed, even if it had authenticated before. The
+    /// exception is a token outside an exchange on a connection that is already authenticated or does not use
+    /// SASL.
     pub(crate) fn process_token(
         &self,
         token: &[u8],
@@ -214,12 +222,14 @@ impl AuthenticationState {
             let error = AuthenticationError::Malformed("Cannot change principals during re-authentication");
             return Err(self.mark_failed(SaslTokenError::AuthenticationFailed(error)));
         }
-        // The owner of a delegation token can be the subject of a certificate.
+        // A SASL principal can have a legacy form too, because the owner of a delegation token can be a
+        // certificate subject.
         self.legacy.get_or_init(|| LegacyPrincipal::from_principal(&principal, false));
         let max_reauth_ms = self
             .settings()
             .and_then(|settings| settings.reauthentication_ms.get(self.mechanism.get()?).copied());
-        // A token that the difference of the clocks has saved has to be replaced at once.
+        // An expired token that was accepted within the allowed clock skew gets 1 ms, because 0 means no
+        // expiry.
         let remaining_ms =
             remaining_ms.map(|remaining_ms| u64::try_from(remaining_ms).unwrap_or_default().max(1));
         let lifetime_ms =

@@ -1,4 +1,5 @@
-//! What authorization writes to the log, and how often. Clients retry a denied request indefinitely, and logs are finite.
+//! Rate-limited logging of authorization events. Clients retry a denied request indefinitely, so logging
+//! every denial would flood the log.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -8,15 +9,16 @@ use parking_lot::Mutex;
 
 use crate::limits;
 
-/// Limits the log lines of one node.
+/// Limits the authorization log lines of one node.
 #[derive(Default)]
 pub(crate) struct AuditLog {
-    /// Counts identical events, by their hashes: a client chooses the length of a resource name.
+    /// The number of occurrences of each event. The key is a hash, because clients control the length of
+    /// resource names.
     counts: Mutex<BTreeMap<u64, u64>>,
     budget: Mutex<LineBudget>,
 }
 
-/// Bounds the lines for distinct denials, of which a single request can cause thousands.
+/// Limits the lines per time window, because a single request can cause thousands of distinct denials.
 #[derive(Default)]
 struct LineBudget {
     window_start_ms: u64,
@@ -25,13 +27,14 @@ struct LineBudget {
 }
 
 impl LineBudget {
-    /// Whether one more line may be written.
+    /// Counts one line against the budget, and returns whether it may be written.
     fn try_take(&mut self) -> bool {
         self.requested += 1;
         self.requested <= limits::DENIAL_LINES_PER_WINDOW_MAX
     }
 
-    /// Starts a new window if the current one has ended, and then returns the number of lines that it dropped.
+    /// Starts a new window if the current one has ended. Returns the number of lines dropped in the ended
+    /// window, or 0.
     fn renew(&mut self, now_ms: u64) -> u64 {
         if now_ms.saturating_sub(self.window_start_ms) < limits::DENIAL_WINDOW_MS {
             return 0;
@@ -42,8 +45,8 @@ impl LineBudget {
 }
 
 impl AuditLog {
-    /// Logs a denial, unless it has been repeated often or the budget is spent. `count` includes the repetitions that
-    /// were not logged.
+    /// Logs a denial unless the line budget is spent. Repetitions of the same denial are sampled after the
+    /// first few, and the logged `count` includes those that were skipped.
     pub(super) fn log_denial(
         &self,
         AclRequester { principal, host, .. }: AclRequester<'_>,

@@ -1,4 +1,4 @@
-//! The authorizer of a node: its settings, and the cluster's entries ready for questions.
+//! A node's authorizer: its settings, and a cached index of the cluster's ACLs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,16 +9,16 @@ use parking_lot::Mutex;
 
 use crate::config::BrokerConfig;
 
-/// Decides for all shards of a node.
+/// The authorizer that all shards of a node share.
 pub(crate) struct Authorizer {
     is_enabled: bool,
     super_users: BTreeSet<String>,
-    /// What is said of a resource without any entry.
+    /// `allow.everyone.if.no.acl.found`: whether access to a resource without any ACL is allowed.
     allow_if_no_acl_found: bool,
     cached: Mutex<CachedAclIndex>,
 }
 
-/// Entries as the metadata has them, and the same arranged.
+/// An ACL index, with the set of ACLs from the metadata image that it was built from.
 #[derive(Default)]
 struct CachedAclIndex {
     source: Arc<BTreeSet<Acl>>,
@@ -41,18 +41,18 @@ impl Authorizer {
         }
     }
 
-    /// Whether a client may do everything.
+    /// Whether a principal bypasses ACLs, because authorization is disabled or the principal is a super user.
     pub(super) fn is_unrestricted(&self, principal: &str) -> bool {
         !self.is_enabled || self.super_users.contains(principal)
     }
 
-    /// Whether what the entries say is a yes.
+    /// Whether an ACL decision grants access, taking `allow.everyone.if.no.acl.found` into account.
     pub(super) fn allows(&self, decision: AclDecision<'_>) -> bool {
         matches!(decision, AclDecision::Allowed(_))
             || (decision == AclDecision::NoAclFound && self.allow_if_no_acl_found)
     }
 
-    /// The entries of an image, arranged once for all who ask before they change.
+    /// Returns the index of an image's ACLs. The index is cached, and rebuilt when the ACLs change.
     pub(super) fn acl_index(&self, entries: &Arc<BTreeSet<Acl>>) -> Arc<AclIndex> {
         let mut cached = self.cached.lock();
         if !Arc::ptr_eq(&cached.source, entries) {
@@ -64,7 +64,8 @@ impl Authorizer {
         Arc::clone(&cached.index)
     }
 
-    /// Whom the cluster's entries restrict, for the log of a start; `None` if there are none.
+    /// Describes which clients the ACLs restrict, for the startup log; `None` if authorization is disabled or
+    /// there are no ACLs.
     pub(crate) fn describe(&self, entries: &BTreeSet<Acl>) -> Option<String> {
         if !self.is_enabled || entries.is_empty() {
             return None;

@@ -1,5 +1,5 @@
-//! The way of a request whose client may not do everything: what is refused is taken out before the handler sees the
-//! request, and answered beside what the handler says.
+//! Enforces authorization around a request handler. Denied items are removed before the handler sees the
+//! request, and their errors are merged into the handler's response. The parent module lists the steps.
 
 use std::future::Future;
 
@@ -13,14 +13,15 @@ use crate::admin::features;
 use crate::connection::CloseReason;
 use crate::request::{Context, HandlerResult};
 
-/// A request, and what its client needs for it.
+/// How a request type is authorized. The default methods allow everything.
 pub(crate) trait AuthorizableRequest: ErrorResponse {
-    /// What the request as a whole needs.
+    /// Authorizes the request as a whole.
     fn authorize(&self, _version: i16, _permissions: &Permissions) -> AuthorizationResult {
         Ok(())
     }
 
-    /// Takes out the parts that are refused.
+    /// Removes the denied items from the request, and returns the error response for them; `None` if nothing
+    /// is denied.
     fn take_denied(
         &mut self,
         _version: i16,
@@ -29,29 +30,29 @@ pub(crate) trait AuthorizableRequest: ErrorResponse {
         None
     }
 
-    /// Adds the answer to what was taken out.
+    /// Merges the error response for denied items into another response.
     fn merge_denied(_response: &mut Self::Response, _denied: Self::Response) {}
 
-    /// Takes out of an answer what the client may not see.
+    /// Removes from a response whatever the client may not see.
     fn filter_response(_response: &mut Self::Response, _permissions: &Permissions) {}
 
-    /// Whether the client hears anything but a closed connection.
+    /// Whether the client expects a response. If not (Produce with `acks=0`), a denial closes the connection.
     fn expects_response(&self) -> bool {
         true
     }
 }
 
-/// Parts of a request that are refused.
+/// The result of removing the denied items from a request.
 pub(crate) struct DeniedItems<R> {
-    /// What is said of them.
+    /// The error response for the denied items.
     pub(super) response: R,
-    /// The error of the first.
+    /// The error code to report if the request gets no response and the connection is closed instead.
     pub(super) code: ErrorCode,
-    /// Nothing is left to be done.
+    /// Whether no items remain, so that the handler is not called.
     pub(super) is_whole_request: bool,
 }
 
-/// Has a request served as far as its client has the right to it.
+/// Authorizes a request, passes the allowed part to `handler`, and returns the combined response.
 pub(crate) async fn authorize_and_handle<Q, F>(
     context: Context,
     mut request: Q,
@@ -73,7 +74,7 @@ where
             let response = request.error_response(version, code);
             return if expects_response { Ok(Some(response)) } else { Err(unacknowledged_failure(code)) };
         }
-        // Not even compiled otherwise: there is a copy of this for every API.
+        // Compiled only with the feature, because this function is instantiated for every API.
         #[cfg(feature = "mutants")]
         if is_injected(Mutant::RejectedRequestServed)
             && let Some(denied) = request.clone().take_denied(version, &permissions)
@@ -107,7 +108,7 @@ fn unacknowledged_failure(code: ErrorCode) -> CloseReason {
     CloseReason::UnacknowledgedProduceFailed(code.0)
 }
 
-/// Takes the items out of a list that are refused, by their error.
+/// Removes the denied items from a list, and returns them grouped by error code.
 pub(super) fn extract_denied_by_error<T>(
     items: &mut Vec<T>,
     authorize: impl Fn(&T) -> AuthorizationResult,
@@ -125,7 +126,8 @@ pub(super) fn extract_denied_by_error<T>(
     denied
 }
 
-/// Takes refused items out of a request; `respond` answers those with one error, `add` puts two answers together.
+/// Removes the denied items from a list, and builds the error response for them. `respond` builds the
+/// response for the items that share an error code, and `merge` combines two such responses.
 pub(super) fn take_denied_items<T, R>(
     items: &mut Vec<T>,
     authorize: impl Fn(&T) -> AuthorizationResult,

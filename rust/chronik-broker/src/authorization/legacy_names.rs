@@ -1,4 +1,5 @@
-//! Clients whose principal had another form in release 0.1 (see `chronik_security::LegacyPrincipal`).
+//! Supports clients whose principal had another form in release 0.1 (see
+//! `chronik_security::LegacyPrincipal`).
 
 use chronik_metadata::QuotaEntityKind;
 use chronik_security::USER;
@@ -7,10 +8,10 @@ use super::access_control::AccessControl;
 use crate::authentication::AuthenticationState;
 
 impl AccessControl {
-    /// The principal to send with a request that is forwarded to another node.
+    /// Returns the principal to send with a request that is forwarded to another node.
     ///
-    /// The message holds one name, and the receiver may run release 0.1, which matches only that name. The legacy name is
-    /// therefore sent whenever it alone decides the client's permissions.
+    /// The message holds one name, and the receiver may run release 0.1, which matches only that name. The
+    /// legacy name is therefore sent whenever it alone determines the client's permissions.
     pub(crate) fn forwarded_principal<'a>(&self, auth: &'a AuthenticationState) -> &'a str {
         let principal = auth.principal();
         let Some(legacy) = auth.granted_legacy_name().filter(|_| !self.authorizer.is_unrestricted(principal))

@@ -1,10 +1,20 @@
-//! What a client may do.
+//! Authorizes requests against the cluster's ACLs.
 //!
-//! Where `authorizer.class.name` names an authorizer, dispatch has every request pass [`authorize_and_handle`] before its
-//! handler sees it: `table` says which operations each API asks for, `requests` where its resources stand and what a
-//! client is answered that may not have them.
-//! A request about several things loses only those that are refused. Fetches check partition by partition in their
-//! handlers, since a session goes on with partitions that were asked for when the client still had the right.
+//! Every request passes through [`authorize_and_handle`], which calls its handler. Unless authorization is
+//! disabled (`authorizer.class.name` is not set) or the client is a super user, it takes these steps:
+//!
+//! 1. It authorizes the request as a whole. A denial fails the whole request.
+//! 2. It removes the denied items from a request that lists several resources, and passes the rest to the
+//!    handler.
+//! 3. It removes from the handler's response whatever the client may not see.
+//! 4. It adds an error for each denied item to the response.
+//!
+//! For example, if a client produces to topics `a` and `b` but may write only to `a`, the handler sees only
+//! `a`, and the response reports TOPIC_AUTHORIZATION_FAILED for `b`.
+//!
+//! `table` lists the operations that each API requires, and `requests` implements the steps for each request
+//! type. Fetch handlers authorize each partition themselves, because a fetch session keeps partitions that
+//! were added before a permission was revoked.
 
 mod access_control;
 mod audit;

@@ -1,4 +1,6 @@
-//! What a client may do with a resource, as the bit fields of answers that describe it.
+//! Computes the `authorized_operations` bit fields of responses (KIP-430). Bit n is set if the client may
+//! perform the operation with code n. The value is `OPERATIONS_UNKNOWN` if the client did not request the
+//! field.
 
 use chronik_security::{CLUSTER_NAME, Operation, ResourceType};
 use chronik_wire::error_code::ErrorCode;
@@ -6,7 +8,8 @@ use chronik_wire::messages::common::OPERATIONS_UNKNOWN;
 
 use super::permissions::Permissions;
 
-/// The operations on the cluster that are allowed, if asked for.
+/// Returns the authorized operations on the cluster, if requested. The result is 0 if the client may not
+/// describe the cluster.
 pub(crate) fn cluster_operations(permissions: &Permissions, is_requested: bool) -> i32 {
     let can_describe = permissions.allows_on_cluster(Operation::Describe);
     if is_requested && !can_describe {
@@ -16,12 +19,13 @@ pub(crate) fn cluster_operations(permissions: &Permissions, is_requested: bool) 
     }
 }
 
-/// The operations on a topic that are allowed, if asked for.
+/// Returns the authorized operations on a topic, if requested.
 pub(crate) fn topic_operations(permissions: &Permissions, is_requested: bool, name: &str) -> i32 {
     authorized_operations(permissions, is_requested, ResourceType::Topic, name)
 }
 
-/// The operations on a group that are allowed, if asked for and if the group could be described.
+/// Returns the authorized operations on a group, if requested and if the group was described without an
+/// error.
 pub(crate) fn group_operations(
     permissions: &Permissions,
     is_requested: bool,

@@ -1,4 +1,7 @@
-//! What one client may do at one moment.
+//! The permissions of one client for one request.
+//!
+//! The `authorize` methods log a denial and return its error code. The `allows` and `can_describe` methods
+//! only return a boolean, for checks whose failure is not an error, such as filtering a listing.
 
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -17,11 +20,13 @@ use crate::authentication::AuthenticationState;
 use crate::connection::Connection;
 use crate::metadata::topics::find_topic;
 
-/// The rights of the client of a request. Clones are the same rights.
+/// The permissions of the client that sent a request; `None` inside means that it is unrestricted. Cloning is
+/// cheap.
 #[derive(Clone)]
 pub(crate) struct Permissions(Option<Rc<RestrictedClient>>);
 
-/// The rights of a client that may not do everything.
+/// A client that is subject to ACLs, with the API it called and the ACLs that were current when its request
+/// arrived.
 struct RestrictedClient {
     api: ApiKey,
     access: Arc<AccessControl>,
@@ -31,14 +36,15 @@ struct RestrictedClient {
     host: IpAddr,
 }
 
-/// What no topic is called.
+/// A name that no topic can have.
 const ILLEGAL_TOPIC_NAME: &str = "/";
 
-/// Allowed, or the error that says what is not.
+/// `Ok` if access is allowed, or else the error code for the response.
 pub(crate) type AuthorizationResult = Result<(), ErrorCode>;
 
 impl Permissions {
-    /// The rights of whoever speaks on a connection. Other nodes may do everything, unless they say whom they ask for.
+    /// Returns the permissions of a connection's client for a request of `api`. Requests from other nodes are
+    /// unrestricted, unless they are forwarded with the principal of a client.
     pub(crate) fn for_connection(
         access: &Arc<AccessControl>,
         connection: &Connection,
@@ -59,23 +65,24 @@ impl Permissions {
         })))
     }
 
-    /// Whether whoever speaks on a connection may do everything, whatever entries there are.
+    /// Whether a connection bypasses ACLs: it is trusted, authorization is disabled, or its client is a super
+    /// user.
     pub(crate) fn is_connection_unrestricted(access: &AccessControl, connection: &Connection) -> bool {
         connection.is_trusted
             || connection.auth.principals().any(|name| access.authorizer.is_unrestricted(name))
     }
 
-    /// Whether there is nothing that the client may not do.
+    /// Whether the client bypasses ACLs.
     pub(crate) fn is_unrestricted(&self) -> bool {
         self.0.is_none()
     }
 
-    /// Whether something is allowed; a refusal is nobody's fault and is not logged.
+    /// Whether an operation on a resource is allowed. A denial is not logged.
     pub(crate) fn allows(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
         self.0.as_ref().is_none_or(|client| client.evaluate(operation, kind, name).is_ok())
     }
 
-    /// Something that the client wants done. A denial is logged.
+    /// Authorizes an operation on a resource, and logs a denial.
     pub(crate) fn authorize(
         &self,
         operation: Operation,
@@ -89,10 +96,10 @@ impl Permissions {
         })
     }
 
-    /// What the request does to a resource that it names.
+    /// Authorizes the operation that the request's API requires on this type of resource.
     pub(crate) fn authorize_resource(&self, kind: ResourceType, name: &str) -> AuthorizationResult {
         let Some(client) = &self.0 else { return Ok(()) };
-        // What the table does not foresee is refused.
+        // A resource type that the table does not list for this API is denied.
         let required = required_permissions(client.api)
             .iter()
             .find(|(_, resource_type)| *resource_type == kind)
@@ -100,28 +107,29 @@ impl Permissions {
         self.authorize(required.0, kind, name)
     }
 
-    /// What it does to the cluster.
+    /// Authorizes the operation that the request's API requires on the cluster.
     pub(crate) fn authorize_cluster(&self) -> AuthorizationResult {
         self.authorize_resource(ResourceType::Cluster, CLUSTER_NAME)
     }
 
-    /// What it does to a group.
+    /// Authorizes the operation that the request's API requires on a group.
     pub(crate) fn authorize_group(&self, name: &str) -> AuthorizationResult {
         self.authorize_resource(ResourceType::Group, name)
     }
 
-    /// What it does in the name of a transactional id.
+    /// Authorizes the operation that the request's API requires on a transactional id.
     pub(crate) fn authorize_transactional_id(&self, name: &str) -> AuthorizationResult {
         self.authorize_resource(ResourceType::TransactionalId, name)
     }
 
-    /// What it does to a topic.
+    /// Authorizes the operation that the request's API requires on a topic.
     pub(crate) fn authorize_topic(&self, name: &str) -> AuthorizationResult {
         self.authorize_resource(ResourceType::Topic, name)
     }
 
-    /// The same for a topic as a request names it. An id that this node does not know is
-    /// answered as such: the topic may be newer than what it knows, and one that the client has no right to.
+    /// Like `authorize_topic`, for a topic given by name or by id. An id that this node does not know fails
+    /// with UNKNOWN_TOPIC_ID instead of reaching the handler, because it may belong to a new topic that the
+    /// client may not access.
     pub(crate) fn authorize_topic_name_or_id(&self, topic: &TopicNameOrId) -> AuthorizationResult {
         let Some(client) = &self.0 else { return Ok(()) };
         match topic {
@@ -134,12 +142,13 @@ impl Permissions {
         }
     }
 
-    /// Whether the client may know of a topic.
+    /// Whether the client has the Describe permission on a topic, and may therefore learn that it exists.
     pub(crate) fn can_describe_topic(&self, name: &str) -> bool {
         self.allows(Operation::Describe, ResourceType::Topic, name)
     }
 
-    /// The same for whenever it is asked, by the entries of that time.
+    /// Returns a filter that accepts the topics that the client may describe. Each call of the filter uses
+    /// the ACLs that are current at that time.
     pub(crate) fn topic_filter(&self) -> TopicFilter {
         let Some(client) = &self.0 else { return TopicFilter::default() };
         let (access, auth, host) = (Arc::clone(&client.access), Arc::clone(&client.auth), client.host);
@@ -155,7 +164,8 @@ impl Permissions {
         })
     }
 
-    /// The same for a topic as an answer names it.
+    /// Like `can_describe_topic`, for a topic given by name or by id. A restricted client may not describe an
+    /// unknown id.
     pub(crate) fn can_describe_topic_name_or_id(&self, topic: &TopicNameOrId) -> bool {
         let Some(client) = &self.0 else { return true };
         match topic {
@@ -165,17 +175,19 @@ impl Permissions {
         }
     }
 
-    /// Like `can_describe_topic`, where a denial fails the request and is therefore logged.
+    /// Authorizes Describe on a topic. Unlike `can_describe_topic`, it logs a denial, which fails the
+    /// request.
     pub(crate) fn authorize_describe_topic(&self, name: &str) -> AuthorizationResult {
         self.authorize(Operation::Describe, ResourceType::Topic, name)
     }
 
-    /// Whether the client has a right to the cluster that stands for rights to its parts.
+    /// Whether an operation on the cluster is allowed. Several APIs accept this in place of permissions on
+    /// individual resources.
     pub(crate) fn allows_on_cluster(&self, operation: Operation) -> bool {
         self.allows(operation, ResourceType::Cluster, CLUSTER_NAME)
     }
 
-    /// The creation of a topic: allowed for the cluster or for its name.
+    /// Authorizes the creation of a topic, which requires Create on the cluster or on the topic.
     pub(crate) fn authorize_create_topic(&self, name: &str) -> AuthorizationResult {
         if self.allows_on_cluster(Operation::Create) {
             return Ok(());
@@ -183,7 +195,8 @@ impl Permissions {
         self.authorize(Operation::Create, ResourceType::Topic, name)
     }
 
-    /// The deletion of a topic. Who may only describe it is told if it is not there.
+    /// Authorizes the deletion of a topic. A client that may describe but not delete the topic gets
+    /// UNKNOWN_TOPIC_OR_PARTITION if the topic does not exist.
     pub(crate) fn authorize_delete_topic(&self, name: &str) -> AuthorizationResult {
         let is_missing = self.0.as_ref().is_some_and(|client| client.image.topic(name).is_none());
         let to_error_code = |code| {
@@ -196,12 +209,14 @@ impl Permissions {
         self.authorize_topic(name).map_err(to_error_code)
     }
 
-    /// The use of a producer id without a transaction: allowed for the cluster, or to whoever may write somewhere.
+    /// Authorizes a producer id without a transactional id, which requires Write on any topic or
+    /// IdempotentWrite on the cluster.
     pub(crate) fn authorize_idempotent_write(&self) -> AuthorizationResult {
         let Some(client) = &self.0 else { return Ok(()) };
         let can_write_any_topic =
             client.acls.allows_any_resource(client.acl_requester(), Operation::Write, ResourceType::Topic);
-        // Where topics without entries are free, so is one that nobody has heard of.
+        // With `allow.everyone.if.no.acl.found`, the client may also write to any topic that has no ACLs. The
+        // second check covers that case.
         if can_write_any_topic == Some(true)
             || client.evaluate(Operation::Write, ResourceType::Topic, ILLEGAL_TOPIC_NAME).is_ok()
         {
@@ -211,7 +226,7 @@ impl Permissions {
     }
 }
 
-/// The error for a refusal about a resource of that type.
+/// Returns the error code for a denied operation on this type of resource.
 fn authorization_error_code(kind: ResourceType) -> ErrorCode {
     match kind {
         ResourceType::Topic => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
@@ -229,7 +244,7 @@ impl RestrictedClient {
         self.auth.acl_requester(self.host)
     }
 
-    /// Allowed, or why not.
+    /// Evaluates the ACLs. If access is denied, the error is the decision that explains why.
     fn evaluate<'a>(
         &'a self,
         operation: Operation,

@@ -1,12 +1,14 @@
-//! The operation that each API asks for on each type of resource that its requests name, as Kafka's documentation has
-//! it under "Operations and Resources on Protocols".
-//! Tests: tests/authorization.rs tries every entry; tests/broker/test_parity.py holds them against Apache Kafka's.
+//! The operation that each API requires on each type of resource, as listed in Kafka's documentation under
+//! "Operations and Resources on Protocols".
+//!
+//! Tests: tests/authorization.rs exercises every entry; tests/broker/test_parity.py compares them with Apache
+//! Kafka's behaviour.
 
 use chronik_security::Operation::{self, *};
 use chronik_security::ResourceType::{self, *};
 use chronik_wire::api::ApiKey as Api;
 
-/// What a client needs for the resources that a request names.
+/// Returns the operation that an API requires on each type of resource that its requests can name.
 pub fn required_permissions(api: Api) -> &'static [(Operation, ResourceType)] {
     match api {
         Api::Produce => &[(Write, TransactionalId), (Write, Topic)],
@@ -66,7 +68,8 @@ pub fn required_permissions(api: Api) -> &'static [(Operation, ResourceType)] {
         | Api::WriteShareGroupState
         | Api::DeleteShareGroupState
         | Api::ReadShareGroupStateSummary => &[(ClusterAction, Cluster)],
-        // Anybody may ask; what is listed or done depends on the client.
+        // Any client may send these. What is listed or changed depends on the client's identity and
+        // permissions.
         Api::ApiVersions
         | Api::SaslHandshake
         | Api::SaslAuthenticate

@@ -1,22 +1,45 @@
-//! Which disks a cluster consists of: agreed on once, at its very first start, by all of its nodes.
+//! The bootstrap protocol, by which the nodes of a new cluster agree once on the disks that the cluster
+//! consists of.
 //!
-//! A raft member is its disk, not its node id: a wiped disk has forgotten promises that others count on. So the cluster
-//! is bootstrapped with a list of disks. The designated node asks every configured node, and only when all of them have
-//! answered in its present incarnation that their disks are new does it write the list down and tell it. Whoever finds
-//! its own disk in the list writes it down too and votes from then on, after restarts as well. Whoever finds another
-//! disk under its id, or none, writes the list down as well and follows without a vote (see
-//! `chronik_replica::VoterStatus`). The list is true wherever it stands, so whoever has it tells it: the initial
-//! members may all have left one day.
+//! Raft assumes that a member never forgets its votes and acknowledgements. A node that restarts on an empty
+//! disk has forgotten them, so a member is identified by its disk (a random `DirectoryId`) and not by its
+//! node id alone. The *initial members* are the list of node ids and disks that the cluster was bootstrapped
+//! with.
 //!
-//! Why all nodes and not a majority: of three nodes, one may be wiped and one start for the first time while the third,
-//! which alone holds what was acknowledged, cannot be reached. Those two cannot be told from two nodes of a new
-//! cluster. One node that has ever been a member forbids a second bootstrap, and no minority of wiped disks removes
-//! them all. Why only the designated node: two lists could be made at once. Why its present incarnation: an answer to
-//! an incarnation whose disk was wiped may be older than the list that one made.
+//! # Protocol
 //!
-//! The cluster starts at the highest level that all of its initial nodes support. The level is stored with the list.
+//! For example, with nodes 1, 2 and 3, of which node 1 is the designated node:
 //!
-//! Owns the node's identity and the stage of the agreement. Pure but for the disk.
+//! 1. Each node that has no list sends `VoterStatusRequest` to the others every heartbeat interval. A reply
+//!    carries the sender's disk, and the list if the sender has it.
+//! 2. Nodes 2 and 3 both reply to node 1 without a list. Node 1 stores the three disks as the list and
+//!    broadcasts it.
+//! 3. Node 2 finds its own disk in the list. It stores the list, broadcasts it too, and votes from then on,
+//!    also after restarts. Node 3 does the same.
+//! 4. Node 1 starts voting when it knows that a majority has stored the list, so that its first election
+//!    succeeds.
+//!
+//! A node that finds another disk under its id has lost its disk, and its replicas follow without a vote (see
+//! `lost_disk` and `chronik_replica::VoterStatus`). A node whose id is not listed is joining an existing
+//! cluster (see `registration`). Both store the list too. The list never changes, so any node that has it can
+//! pass it on, even after all initial members have left the cluster.
+//!
+//! The cluster starts at the highest level that all of its initial nodes support. The level is stored with
+//! the list.
+//!
+//! # Why a cluster is bootstrapped only once
+//!
+//! - **All nodes must reply, not only a majority.** Suppose that node 1 was wiped, node 2 starts for the
+//!   first time, and node 3, which has the only copy of acknowledged records, is unreachable. Nodes 1 and 2
+//!   are indistinguishable from two nodes of a new cluster. Because all must reply, one node that still has
+//!   the list prevents a second bootstrap.
+//! - **Only the designated node creates the list.** Otherwise two different lists could be created
+//!   concurrently.
+//! - **Only replies to its current incarnation count.** An earlier incarnation may have created a list before
+//!   its disk was wiped, and a delayed reply to that incarnation may predate the list.
+//!
+//! [`Bootstrap`] owns the node's identity file and does no other I/O. `membership` sends and receives the
+//! messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,37 +49,39 @@ use chronik_wire::types::{DirectoryId, NodeId};
 
 use crate::internal_rpc::level_report::LevelReport;
 
-/// How far this node has come.
+/// The stage of this node in the bootstrap protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum BootstrapStage {
-    /// Its disk is new, and no member has been heard.
+    /// The node has not stored a list of initial members yet.
     New,
-    /// It made the list and waits until a majority has written it down, so that its first election succeeds.
+    /// The node created the list and waits until a majority has stored it, so that its first election
+    /// succeeds.
     Initiator,
-    /// Its disk belongs to the cluster.
+    /// The node's disk is in the list.
     Member,
-    /// The cluster knows another disk under this node's id.
+    /// The list has another disk under this node's id, or does not contain the id.
     NotMember,
 }
 
-/// A change that the broker has to act on.
+/// What the broker must do after it has received the disk status of another node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BootstrapAction {
-    /// Everybody should hear the list.
+    /// Send the list, which this node has just created, to all peers.
     BroadcastMembers,
-    /// Everybody should hear the list, and this node may vote.
+    /// Send the list, which this node has just received, to all peers, and start voting.
     BroadcastAndVote,
-    /// The sender should hear it again.
+    /// Send the list again to the peer that reported not having it.
     ResendMembers,
-    /// This node may vote; the others know.
+    /// Start voting, because a majority has stored the list.
     StartVoting,
-    /// This node's disk is not the one the cluster knows.
+    /// Do not vote as an initial member, because this disk is not in the list. Holds the disk that is listed
+    /// under this node's id, if any.
     Excluded(Option<DirectoryId>),
-    /// Nothing to do.
+    /// Do nothing.
     Wait,
 }
 
-/// One node's part in the bootstrap.
+/// The state of one node in the bootstrap protocol.
 #[derive(Debug)]
 pub(crate) struct Bootstrap {
     node: NodeId,
@@ -65,18 +90,19 @@ pub(crate) struct Bootstrap {
     incarnation: u64,
     identity: Option<NodeIdentity>,
     stage: BootstrapStage,
-    /// New disks that have answered this incarnation of the designated node.
+    /// This node's disk and, on the designated node, the disks that were reported as new to its current
+    /// incarnation.
     new_disks: InitialMembers,
-    /// The highest level that each of those nodes supports.
+    /// The highest level that each peer in `new_disks` supports.
     max_levels: BTreeMap<NodeId, Level>,
     /// The highest level that this node supports.
     max_level: Level,
-    /// Nodes that have written the list down, as far as its maker knows.
+    /// The peers that have confirmed storing the list. Used only by the node that created it.
     confirmed: BTreeSet<NodeId>,
 }
 
 impl Bootstrap {
-    /// A node that has not looked at its disk yet.
+    /// Creates the state of a node that has not opened its disk yet.
     pub(crate) fn new(
         node: NodeId,
         voters: &[NodeId],
@@ -98,7 +124,8 @@ impl Bootstrap {
         }
     }
 
-    /// Takes the identity found on the disk. A cluster of one bootstraps itself.
+    /// Initializes the stage from the identity stored on the disk. A new single-node cluster is bootstrapped
+    /// immediately.
     ///
     /// # Errors
     /// The disk fails, or requires a level that this node does not support.
@@ -118,32 +145,34 @@ impl Bootstrap {
         Ok(())
     }
 
-    /// Whether this node's disk belongs to the cluster: it votes, and its word counts.
+    /// Whether this node votes as an initial member: its disk is in the list, and it is not waiting for
+    /// confirmations.
     pub(crate) fn is_initial_member(&self) -> bool {
         self.stage == BootstrapStage::Member
     }
 
-    /// Whether it is known what this node's disk is, for as long as it runs.
+    /// Whether the bootstrap is complete for this node. The stage does not change after that.
     pub(crate) fn is_decided(&self) -> bool {
         matches!(self.stage, BootstrapStage::Member | BootstrapStage::NotMember)
     }
 
-    /// The disk, once it was looked at.
+    /// Returns the id of this node's disk, or `None` before the disk is opened.
     pub(crate) fn directory(&self) -> Option<DirectoryId> {
         self.identity.as_ref().map(NodeIdentity::directory)
     }
 
-    /// The list, as far as it is written down here, whether this node is on it or not.
+    /// Returns the stored list of initial members, which need not include this node. It is empty if none is
+    /// stored.
     pub(crate) fn initial_members(&self) -> InitialMembers {
         self.identity.as_ref().map(|identity| identity.members().clone()).unwrap_or_default()
     }
 
-    /// The cluster level as the disk stores it.
+    /// Returns the required and active cluster levels that are stored on the disk.
     pub(crate) fn levels(&self) -> StoredLevels {
         self.identity.as_ref().map_or(StoredLevels::at(Level::V1), NodeIdentity::levels)
     }
 
-    /// The first disk of the list, which identifies the cluster; `None` while the list is unknown.
+    /// Returns the first disk in the list, which identifies the cluster, or `None` while the list is unknown.
     pub(crate) fn origin(&self) -> Option<DirectoryId> {
         self.identity.as_ref()?.members().values().next().copied()
     }
@@ -157,7 +186,8 @@ impl Bootstrap {
         self.identity.as_mut().map_or(Ok(()), |identity| identity.raise_levels(levels))
     }
 
-    /// Whom to ask now. While nothing is known these are also `others`, the nodes that have come since.
+    /// Returns the nodes to send a `VoterStatusRequest` to. A node without the list also queries `others`,
+    /// because the initial members may have left the cluster.
     pub(crate) fn nodes_to_query(&self, others: BTreeSet<NodeId>) -> Vec<NodeId> {
         let mut nodes = match self.stage {
             BootstrapStage::New => &self.voters | &others,
@@ -168,22 +198,26 @@ impl Bootstrap {
         nodes.into_iter().collect()
     }
 
-    /// The nodes that a first start still waits for, as far as this node knows.
+    /// Returns the configured nodes whose disks this node has not recorded as new, or nothing once it has the
+    /// list. Only the designated node records the disks of its peers.
     pub(crate) fn missing_nodes(&self) -> Vec<NodeId> {
         let is_waiting = self.stage == BootstrapStage::New;
         self.voters.iter().filter(|node| is_waiting && !self.new_disks.contains_key(node)).copied().collect()
     }
 
-    /// What this node says of itself: its disk, and the list if it has it. `None` before it looked at its disk.
+    /// Returns this node's disk id and its list of initial members, which may be empty. Returns `None` before
+    /// the disk is opened.
     pub(crate) fn disk_status(&self) -> Option<(DirectoryId, InitialMembers)> {
         let identity = self.identity.as_ref()?;
         Some((identity.directory(), identity.members().clone()))
     }
 
-    /// Another node said what it is, in answer to a question that this node asked as `incarnation`, or unasked.
+    /// Handles the disk status of another node. `incarnation` is the one that this node sent in its request,
+    /// or 0 if the status is unsolicited.
     ///
     /// # Errors
-    /// The disk did not take the list; the next answer tries again.
+    /// The list could not be stored, or the cluster requires a level that this node does not support. The
+    /// next status causes a retry.
     pub(crate) fn on_disk_status(
         &mut self,
         from: NodeId,
@@ -197,7 +231,7 @@ impl Bootstrap {
             BootstrapStage::New => self.record_new_disk(from, incarnation, directory, levels.support.max),
             BootstrapStage::Initiator if members.is_empty() => Ok(BootstrapAction::ResendMembers),
             BootstrapStage::Initiator => {
-                // A disk that is not on the list votes for nobody.
+                // A disk that is not in the list cannot vote, so it does not count toward the majority.
                 if members.get(&from) == Some(&directory) {
                     self.confirmed.insert(from);
                 }
@@ -277,7 +311,7 @@ mod tests {
         bootstrap
     }
 
-    /// `to` hears what `from` says, in answer to a question of `incarnation`.
+    /// Delivers the disk status of `from` to `to`, as the reply to a request that was sent by `incarnation`.
     fn deliver_status(to: &mut Bootstrap, from: &Bootstrap, incarnation: u64) -> BootstrapAction {
         let (directory, members) = from.disk_status().unwrap();
         to.on_disk_status(from.node, incarnation, directory, &members, LevelReport::RELEASE_0_1).unwrap()
@@ -301,7 +335,7 @@ mod tests {
         assert_eq!(deliver_status(&mut node2, &node1, 0), BootstrapAction::BroadcastAndVote);
         assert_eq!(deliver_status(&mut node1, &node2, 0), BootstrapAction::StartVoting);
         assert!(node1.is_initial_member() && node2.is_initial_member() && !node3.is_initial_member());
-        // The third missed it and hears it from any member, even after all have been restarted.
+        // Node 3 missed the broadcast. It can get the list from any member, even one that has restarted.
         let restarted = start(2, 11, &disks[1], 999);
         assert!(restarted.is_initial_member() && start(1, 11, &disks[0], 999).is_initial_member());
         assert_eq!(deliver_status(&mut node3, &restarted, 0), BootstrapAction::BroadcastAndVote);
@@ -350,7 +384,7 @@ mod tests {
                 BootstrapAction::Excluded(Some(listed_directory))
             );
             assert!(!wiped.is_initial_member() && wiped.nodes_to_query([node(4)].into()).is_empty());
-            // It remembers that, and its word is as good as a member's.
+            // The exclusion survives a restart, and the excluded node passes the list on like a member.
             let id = wiped.node;
             let restarted = start(id.0, 21, &empty, 999);
             assert!(restarted.is_decided() && !restarted.is_initial_member());
@@ -397,7 +431,7 @@ mod tests {
         assert!(node1.disk_status().unwrap().1.is_empty());
         disks[0].set_quota(None);
         assert_eq!(deliver_status(&mut node1, &node3, 10), BootstrapAction::BroadcastMembers);
-        // The initial member keeps asking until it knows that a majority has the list.
+        // The initiator keeps querying until it knows that a majority has stored the list.
         assert_eq!(node1.nodes_to_query(BTreeSet::new()), [node(2), node(3)]);
         assert_eq!(deliver_status(&mut node1, &node2, 10), BootstrapAction::ResendMembers);
         deliver_status(&mut node2, &node1, 0);

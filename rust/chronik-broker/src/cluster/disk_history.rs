@@ -1,5 +1,8 @@
-//! When this node advances, stores and announces the history of its disk, and what it concludes from the histories of
-//! its peers. Pure; `chronik_log::DiskHistory` describes the record, and `rollback` does the I/O.
+//! Decides when this node advances, stores and announces the history of its disk, and checks the histories
+//! that its peers announce.
+//!
+//! This module does no I/O. `rollback` explains the protocol and does the I/O, and `chronik_log::DiskHistory`
+//! describes the stored record.
 
 use std::collections::BTreeSet;
 
@@ -8,40 +11,42 @@ use chronik_wire::types::{DirectoryId, NodeId};
 
 use crate::limits;
 
-/// The disk history of one start of a node.
+/// Tracks the disk history during one incarnation of a node.
 #[derive(Debug, Default)]
 pub(crate) struct DiskHistoryTracker {
-    /// The incarnation of the node, which is the token of its epochs.
+    /// The node's incarnation, which tags the epochs that it creates.
     token: u64,
-    /// The history as it is to be stored next.
+    /// The history that the next write will store.
     history: DiskHistory,
-    /// The lineage on the disk. Only this one is announced.
+    /// The lineage that is durable on the disk. Only this lineage is announced to peers.
     stored: Lineage,
-    /// Whether the replicas have written entries since the last epoch.
+    /// Whether any replica has written entries since the epoch was last advanced.
     has_written: bool,
     is_dirty: bool,
     is_storing: bool,
-    /// The earliest time of the next write.
+    /// The earliest time at which the history may be written again.
     next_store_ms: u64,
     /// Peers that have checked the stored lineage.
     up_to_date: BTreeSet<NodeId>,
-    /// Peers that have checked any lineage of this start.
+    /// Peers that have checked any lineage announced by this incarnation.
     responded: BTreeSet<NodeId>,
-    /// Whether the messages of a peer are held until it has responded.
+    /// Whether the Raft messages of each peer are held back until that peer has checked the lineage.
     requires_checks: bool,
-    /// Signs of a rollback during this start.
+    /// How many times this incarnation has seen evidence of a rollback.
     rollback_signals: u64,
 }
 
 impl DiskHistoryTracker {
-    /// Begins a new start on the history that the disk holds.
+    /// Creates a tracker from the history loaded from the disk, and adds an epoch for the incarnation
+    /// `token`.
     pub(crate) fn new(mut history: DiskHistory, token: u64) -> DiskHistoryTracker {
         let stored = history.lineage.clone();
         history.lineage.start(token);
         DiskHistoryTracker { token, history, stored, is_dirty: true, ..DiskHistoryTracker::default() }
     }
 
-    /// Announces even an empty lineage, so that a disk that cannot store its history still gets each peer's response.
+    /// Makes the node announce its lineage even if it is empty, so that a node that cannot store its history
+    /// still gets a response from each peer.
     pub(crate) fn require_checks(&mut self) {
         self.requires_checks = true;
     }
@@ -50,7 +55,8 @@ impl DiskHistoryTracker {
         self.has_written = true;
     }
 
-    /// The history to store now, if any. The caller reports the result to [`DiskHistoryTracker::on_stored`].
+    /// Returns the history to store if a write is due. The caller must pass the result of the write to
+    /// [`DiskHistoryTracker::on_stored`].
     pub(crate) fn begin_store(&mut self, now_ms: u64) -> Option<DiskHistory> {
         if self.is_storing || now_ms < self.next_store_ms || !(self.is_dirty || self.has_written) {
             return None;
@@ -63,7 +69,7 @@ impl DiskHistoryTracker {
         Some(self.history.clone())
     }
 
-    /// A write ended, with the lineage that is durable now, or with `None` if it failed.
+    /// Completes a write. `lineage` is the lineage that is now durable, or `None` if the write failed.
     pub(crate) fn on_stored(&mut self, lineage: Option<Lineage>) {
         self.is_storing = false;
         match lineage {
@@ -80,7 +86,7 @@ impl DiskHistoryTracker {
         (self.is_dirty, self.next_store_ms) = (true, 0);
     }
 
-    /// The lineage that `peer` has yet to check, if any.
+    /// Returns the lineage to announce to `peer`, or `None` if no announcement is due.
     pub(crate) fn announcement_for(&self, peer: NodeId) -> Option<Lineage> {
         let is_due = if self.stored.newest().is_some() {
             !self.up_to_date.contains(&peer)
@@ -90,12 +96,13 @@ impl DiskHistoryTracker {
         is_due.then(|| self.stored.clone())
     }
 
-    /// A peer that restarted may have lost what it had not stored yet.
+    /// Schedules another announcement to `peer`, which may have restarted before it stored the last one.
     pub(crate) fn on_peer_up(&mut self, peer: NodeId) {
         self.up_to_date.remove(&peer);
     }
 
-    /// Checks the lineage that a peer announced as `incarnation`. Returns an epoch of its disk that the lineage lacks.
+    /// Checks the lineage that a peer announced in `incarnation`, and records its newest epoch. Returns the
+    /// epoch last seen of that disk if the lineage does not include it, which indicates a rollback.
     pub(crate) fn check_peer(
         &mut self,
         directory: DirectoryId,
@@ -106,7 +113,8 @@ impl DiskHistoryTracker {
         if seen.is_some_and(|seen| !lineage.includes(seen)) {
             return seen;
         }
-        // The epoch of an earlier start was only read from the disk. A power failure may still remove it.
+        // Record only an epoch that this incarnation of the peer has synced. An epoch of an earlier
+        // incarnation was merely read from the disk, and a power failure may still remove it.
         let newest =
             lineage.newest().filter(|newest| newest.token == incarnation && Some(*newest) != seen)?;
         self.history.set_seen(directory, newest);
@@ -117,7 +125,8 @@ impl DiskHistoryTracker {
         None
     }
 
-    /// A peer has checked the lineage that ends with `checked`. Returns true for its first response to this start.
+    /// Records that `peer` has checked the lineage that ends with `checked`. Returns true if this is the
+    /// peer's first response to this incarnation.
     pub(crate) fn on_checked(&mut self, peer: NodeId, checked: DiskEpoch) -> bool {
         if self.stored.newest() == Some(checked) {
             self.up_to_date.insert(peer);
@@ -125,8 +134,9 @@ impl DiskHistoryTracker {
         self.responded.insert(peer)
     }
 
-    /// A peer reports that a lineage lacked `seen`. Returns whether that proves a rollback; the peer may have checked an
-    /// outdated announcement.
+    /// Handles a peer's report that the announced lineage lacked `seen`, and returns whether this proves a
+    /// rollback. It does not if the peer checked an outdated announcement. After a rollback, a new lineage
+    /// supersedes the old one.
     pub(crate) fn confirm_rollback(&mut self, seen: DiskEpoch) -> bool {
         let is_rollback = !self.history.lineage.includes(seen);
         if is_rollback {
@@ -135,7 +145,8 @@ impl DiskHistoryTracker {
         is_rollback
     }
 
-    /// Records a rollback. Returns false if the node is already recovering from one.
+    /// Records evidence of a rollback and starts the recovery. Returns false if the node is already
+    /// recovering.
     pub(crate) fn begin_recovery(&mut self) -> bool {
         self.rollback_signals += 1;
         self.store_immediately();
@@ -146,12 +157,13 @@ impl DiskHistoryTracker {
         self.history.is_recovering
     }
 
-    /// A number that changes with every sign of a rollback.
+    /// Returns how many times this incarnation has seen evidence of a rollback.
     pub(crate) fn rollback_signals(&self) -> u64 {
         self.rollback_signals
     }
 
-    /// Ends the recovery, unless there was a new sign of a rollback since `rollback_signals` was read.
+    /// Ends the recovery, unless new evidence of a rollback has arrived since the caller read
+    /// `rollback_signals`. Returns whether the recovery has ended.
     pub(crate) fn end_recovery(&mut self, rollback_signals: u64) -> bool {
         let has_ended = rollback_signals == self.rollback_signals;
         if has_ended {

@@ -1,4 +1,5 @@
-//! Who is alive, and who leads what: heartbeats between the nodes, and each leader's own announcements.
+//! Sends and handles the node heartbeats and leadership announcements that keep the cluster view up to date.
+//! `view` describes the protocol.
 
 use chronik_replica::LeaderChange;
 use chronik_wire::types::NodeId;
@@ -8,7 +9,8 @@ use crate::internal_rpc::message::NodeMessage;
 use crate::limits;
 
 impl Cluster {
-    /// Every heartbeat interval, on shard 0: says "alive", and notices who does not.
+    /// Marks unresponsive peers as down, sends heartbeats and does the other periodic cluster work. Runs on
+    /// shard 0 every heartbeat interval.
     pub(crate) fn on_heartbeat_interval(&self, now_ms: u64) {
         let timeout_ms = self.config.peer_timeout_ms;
         let expired = self.view.with(|view| view.expire_peers(now_ms, timeout_ms));
@@ -22,13 +24,13 @@ impl Cluster {
         self.request_voter_status();
     }
 
-    /// Another node has said something, whatever it was.
+    /// Records that a message of any kind was received from `node`.
     pub(crate) fn record_contact(&self, node: NodeId) {
         let now_ms = self.runtime.now_ms();
         self.view.with(|view| view.record_contact(node, now_ms));
     }
 
-    /// It is known for certain that a node has died or was stopped.
+    /// Marks a node as down without waiting for the timeout, because it is known to have crashed or stopped.
     pub(crate) fn on_peer_stopped(&self, node: NodeId) {
         let now_ms = self.runtime.now_ms();
         if self.view.with(|view| view.set_alive(node, false, now_ms)) {
@@ -36,14 +38,17 @@ impl Cluster {
         }
     }
 
-    /// Another node says "alive", and how much it has announced.
+    /// Handles a heartbeat from another node. `version` is the version of that node's leadership
+    /// announcements.
     pub(crate) fn on_heartbeat(&self, from: NodeId, incarnation: u64, version: u64) {
         let now_ms = self.runtime.now_ms();
         let outcome = self.view.with(|view| view.on_heartbeat(from, incarnation, version, now_ms));
-        // Two nodes that have just met need not wait for an interval. A node that this one has not heard of gets no
-        // heartbeats but these answers: without them it would soon take all others for dead, and not find the
-        // controller. One answer an interval is enough, and two that have not heard of each other do not answer each
-        // other for ever.
+        // Reply immediately to a peer that has just come up, so that it need not wait for the next interval.
+        //
+        // Also reply to a node that is not in this node's metadata yet. It gets no periodic heartbeats, so
+        // without these replies it would mark all peers as down and not find the controller. It gets at most
+        // one such reply per interval, so that two nodes unknown to each other do not reply to each other
+        // endlessly.
         let is_unknown_peer = !self.peers().any(|other| other == from);
         if outcome.came_up || (is_unknown_peer && self.replied_unknown_peers.borrow_mut().insert(from)) {
             self.send_heartbeat(from);
@@ -60,7 +65,7 @@ impl Cluster {
         }
     }
 
-    /// Tells the others what this node has come to lead, or leads no longer.
+    /// Applies leadership changes of local replicas to the view, and announces them to all peers.
     pub(crate) fn announce_leader_changes(&self, changes: &[LeaderChange]) {
         let (from_version, to_version) = self.view.with(|view| {
             let before = view.own_version();
@@ -80,7 +85,7 @@ impl Cluster {
         }
     }
 
-    /// Another node announces what it leads.
+    /// Applies a peer's leadership announcement to the view.
     pub(crate) fn on_announcement(
         &self,
         from: NodeId,
@@ -93,7 +98,7 @@ impl Cluster {
         }
     }
 
-    /// Tells another node everything that this one leads.
+    /// Sends the complete list of partitions that this node leads to a peer, in chunks if necessary.
     pub(crate) fn send_leaderships(&self, to: NodeId) {
         let (version, changes) = self.view.with(|view| view.own_leaderships());
         let mut chunks = changes.chunks(limits::LEADERSHIP_PER_MESSAGE_MAX).peekable();
@@ -103,8 +108,9 @@ impl Cluster {
             self.rpc.send(to, message);
         }
         while let Some(chunk) = chunks.next() {
-            // Only the last part completes the version; if an earlier one is lost the stream is FIFO and so is the
-            // rest.
+            // Only the last chunk carries the version, so the peer is not up to date until it has received
+            // that chunk. This relies on the connection being FIFO: if one chunk is lost, the later ones are
+            // lost too.
             let to_version = if chunks.peek().is_none() { version } else { 0 };
             let message = NodeMessage::Leadership { from_version: 0, to_version, changes: chunk.to_vec() };
             self.rpc.send(to, message);

@@ -1,16 +1,29 @@
-//! Raising the cluster level.
+//! Raises the cluster level.
 //!
-//! Release 0.1 skips a metadata command that it cannot decode, and a node can be rolled back at any time after it has
-//! announced a higher level. An announcement is therefore not enough to write a new format, and a rise has three steps:
+//! The cluster level selects the metadata commands, peer messages and file formats that nodes may write. An
+//! upgraded node keeps writing the formats of the current level, so two releases can run together and an
+//! upgrade can be rolled back. An operator raises the level when that is no longer needed. The level never
+//! decreases.
 //!
-//! 1. The node that receives the request checks that every node is running and supports the level. It then stores the
-//!    level as *required*. Its heartbeats carry that to the other nodes, which store it too. An older binary can
-//!    neither open such a disk nor connect to its node.
-//! 2. A node that sees the level required on every node stores it as *active*, and begins to write the new formats.
-//!    Heartbeats spread this as well.
-//! 3. Every node whose active level is above the level of the metadata proposes `RaiseLevel` (see `registration`).
+//! It is not enough that every node advertises support for the new level. A node can be downgraded at any
+//! time after it has done so, and release 0.1 silently skips a metadata command that it cannot decode. Each
+//! disk therefore stores two levels (`chronik_log::StoredLevels`): the *required* level, which a binary must
+//! support to open the disk or to connect to its node, and the *active* level, whose formats the node writes.
+//! They are raised in three steps:
 //!
-//! Steps 2 and 3 follow from durable state alone, so a rise that has begun completes after any crash.
+//! 1. The node that receives the request checks that every node is running and supports the level. It then
+//!    stores the level as required. Its heartbeats carry the stored levels to the other nodes, which store
+//!    them too.
+//! 2. A node that sees the level required on every node stores it as active, and begins to write the new
+//!    formats. Heartbeats spread this as well.
+//! 3. Every node whose active level is above the level in the metadata proposes `RaiseLevel` (see
+//!    `registration`).
+//!
+//! For example, node 1 is asked to raise a three-node cluster to level 2, and node 3 crashes just after the
+//! check. Nodes 1 and 2 now require level 2 but keep writing level 1, because the disk of node 3 could still
+//! be opened by an older release. When node 3 returns with the new release, it stores the required level from
+//! a heartbeat, and steps 2 and 3 follow. These steps depend only on durable state, so they complete after
+//! any crash without a new request.
 
 use std::collections::BTreeMap;
 
@@ -23,12 +36,11 @@ use super::{Cluster, LevelNotice};
 use crate::internal_rpc::level_report::LevelReport;
 use crate::limits;
 
-/// The levels of one node, as another node knows them.
+/// The levels of one node, as known to this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct NodeLevel {
-    /// The node.
     node: NodeId,
-    /// Its last report; `None` if it is not reachable.
+    /// The node's last report, or `None` if the node is not reachable.
     report: Option<LevelReport>,
 }
 
@@ -54,16 +66,17 @@ pub enum RaiseError {
     Unsupported {
         /// The requested level.
         level: Level,
-        /// One description for each such node.
+        /// The reason for each such node.
         obstacles: Vec<String>,
     },
-    /// This node does not know the current members yet.
+    /// This node has not caught up with the metadata, so it does not know the current set of nodes.
     #[error("Node {0} has not caught up with the cluster metadata. Retry when it is ready.")]
     NotReady(NodeId),
     /// This node could not store the level.
     #[error("Cannot store the cluster level: {0}.")]
     Storage(String),
-    /// The rise has begun and is not complete.
+    /// This node has stored the level as required, but the remaining steps did not complete before the
+    /// deadline.
     #[error(
         "The rise to level {0} has begun, but did not complete in time. It completes when every node is running \
          a release that supports the level; check them with `chronik-server level`."
@@ -72,7 +85,7 @@ pub enum RaiseError {
 }
 
 impl Cluster {
-    /// The levels of all nodes of the cluster, this one included, in order of their ids.
+    /// Returns the levels of all nodes, including this one, sorted by node id.
     fn node_levels(&self) -> Vec<NodeLevel> {
         let own = self.membership.level_report().unwrap_or(LevelReport::RELEASE_0_1);
         let mut nodes = vec![NodeLevel { node: self.config.node, report: Some(own) }];
@@ -84,24 +97,26 @@ impl Cluster {
         nodes
     }
 
-    /// The highest level that all nodes support; `None` while a node is not reachable.
+    /// Returns the highest level that all nodes support, or `None` while any node is unreachable.
     fn supported_level(&self) -> Option<Level> {
         self.node_levels().iter().map(|node| node.report.map(|report| report.support.max)).min().flatten()
     }
 
-    /// A heartbeat carried the levels of its sender.
+    /// Handles the level report in a peer's heartbeat, and adopts the peer's stored levels if they are
+    /// higher.
     pub(crate) fn on_level_report(&self, from: NodeId, report: Option<LevelReport>) {
         let report = report.unwrap_or(LevelReport::RELEASE_0_1);
         self.view.with(|view| view.on_level_report(from, report));
         let Some(own) = self.membership.level_report() else { return };
-        // A rise cannot be undone, so a misconfigured node of another cluster must not cause one.
+        // Raising the level is irreversible, so a misconfigured node of another cluster must not trigger it.
         if own.origin != DirectoryId(0) && report.origin == own.origin {
             self.store_levels_or_log(report.stored);
             self.activate_required_level();
         }
     }
 
-    /// Runs every heartbeat interval: continues a rise, or logs that one is possible.
+    /// Continues a level change that is in progress, or logs that the level can be raised. Runs every
+    /// heartbeat interval.
     pub(super) fn advance_level(&self) {
         self.store_levels_or_log(StoredLevels::at(self.metadata.image().level));
         self.activate_required_level();
@@ -120,7 +135,8 @@ impl Cluster {
         }
     }
 
-    /// Step 2. An unreachable node counts by its last report, because the required level of a disk never falls.
+    /// Activates the required level once every node has stored it (step 2). The last report of an unreachable
+    /// node still counts, because the required level of a disk never decreases.
     fn activate_required_level(&self) {
         let StoredLevels { required, active } = self.membership.levels();
         if required == active || !self.membership.has_caught_up() {
@@ -135,7 +151,7 @@ impl Cluster {
         }
     }
 
-    /// The next heartbeat retries after a failure.
+    /// Stores `levels` and logs a failure instead of returning it. The next heartbeat causes a retry.
     fn store_levels_or_log(&self, levels: StoredLevels) {
         if let Err(error) = self.store_levels(levels)
             && self.level_notice.replace(Some(LevelNotice::CannotStore)) != Some(LevelNotice::CannotStore)
@@ -162,7 +178,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Step 1, and the wait for the other steps. With `validate_only` it only checks.
+    /// Stores `level` as required (step 1) and waits for the other steps to complete. With `validate_only`,
+    /// it only runs the checks.
     pub(crate) async fn raise_level(
         &self,
         level: Level,
@@ -194,7 +211,8 @@ impl Cluster {
         }
     }
 
-    /// Requires a new heartbeat from every node: one that stopped a moment ago may be in the middle of a rollback.
+    /// Checks that every node supports `level`. Each peer must send a new heartbeat first, because a node
+    /// that stopped a moment ago may be in the middle of a downgrade.
     async fn check_support(&self, level: Level, deadline_ms: u64) -> Result<(), RaiseError> {
         let report_count = |node| self.view.with(|view| view.level_report_count(node));
         let initial_counts: BTreeMap<NodeId, u64> =
@@ -214,7 +232,8 @@ impl Cluster {
         if obstacles.is_empty() { Ok(()) } else { Err(RaiseError::Unsupported { level, obstacles }) }
     }
 
-    /// Polls, because a rise is too rare to justify a notification for every heartbeat. False at the deadline.
+    /// Waits until `condition` holds, and returns false if the deadline passes first. It polls because level
+    /// changes are too rare to justify a notification on every heartbeat.
     async fn poll_until(&self, deadline_ms: u64, condition: impl Fn() -> bool) -> bool {
         while !condition() {
             let now_ms = self.runtime.now_ms();

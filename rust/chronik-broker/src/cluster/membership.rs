@@ -1,7 +1,8 @@
-//! Finding out whether this node's disk is one of the cluster's, and letting its replicas vote once it is.
+//! Exchanges the messages of the bootstrap protocol, and lets this node's replicas vote once its disk is
+//! known to be an initial member. `bootstrap` explains the protocol and why it is safe.
 //!
-//! Runs on shard 0, beside everything else: a node whose disk is new, or not among the cluster's, opens its replicas
-//! and follows. What is agreed on, and why it is safe, is told in `bootstrap`.
+//! The exchange runs on shard 0 and does not block startup: until it is decided, the node opens its replicas
+//! as non-voting followers.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,16 +20,17 @@ use crate::internal_rpc::level_report::LevelReport;
 use crate::internal_rpc::message::NodeMessage;
 use crate::runtime::timeout_at;
 
-/// What a node on another disk than the one it is known by can do, and how it becomes a full one.
+/// The warning for a node whose disk is not the one that the cluster has registered under its id.
 const UNADMITTED_DISK_WARNING: &str = "this node's disk is not the one registered with the cluster, \
      so the node is a non-voting follower that serves reads; restart the node with --join \
      (in Python: readmit()) to admit the new disk, or reattach the original disk (not a copy of it)";
 
-/// The start number in a statement that nobody asked for.
+/// The incarnation in a `VoterStatusReply` that is sent without a request.
 const UNSOLICITED_INCARNATION: u64 = 0;
 
-/// Looks at the node's disk, which gets the id `new_directory_id` if it is new, and sets the voter status of the node's replicas
-/// on all its shards accordingly. Runs on shard 0 before the first replica is opened.
+/// Opens the identity file of the node's disk, and lets the replicas on all shards vote if the disk is an
+/// initial member. A new disk gets the id `new_directory_id`. Runs on shard 0 before the first replica is
+/// opened.
 pub(crate) fn open_identity(
     node: NodeId,
     membership: &NodeMembership,
@@ -46,7 +48,8 @@ pub(crate) fn open_identity(
     Ok(())
 }
 
-/// Until the node is known to be a member, its replicas follow.
+/// Sets the default voter status of `host` to learner, unless the node is already known to be an initial
+/// member.
 pub(crate) fn start_as_learner_unless_member(membership: &NodeMembership, host: &mut Host) {
     if !membership.is_initial_member() && !is_injected(Mutant::WipedDiskVotes) {
         host.set_voter_status(VoterStatus::Learner);
@@ -54,7 +57,8 @@ pub(crate) fn start_as_learner_unless_member(membership: &NodeMembership, host: 
 }
 
 impl Cluster {
-    /// Asks whoever may know what this node is; does nothing once it is known.
+    /// Sends a `VoterStatusRequest` to each node that the bootstrap still has to query. Does nothing once it
+    /// is decided.
     pub(crate) fn request_voter_status(&self) {
         let others = self.membership.other_nodes(&self.metadata.image());
         for peer in self.membership.with_bootstrap(|bootstrap| bootstrap.nodes_to_query(others)) {
@@ -62,7 +66,7 @@ impl Cluster {
         }
     }
 
-    /// Says what this node is, to another one that asked as `incarnation`.
+    /// Sends this node's disk status to `from`, echoing the `incarnation` of the request.
     pub(crate) fn on_voter_status_request(&self, from: NodeId, incarnation: u64) {
         if let Some((directory, members)) =
             self.membership.with_bootstrap(|bootstrap| bootstrap.disk_status())
@@ -72,7 +76,7 @@ impl Cluster {
         }
     }
 
-    /// Another node says what it is.
+    /// Passes the disk status of another node to the bootstrap protocol, and performs the resulting action.
     pub(crate) fn on_voter_status_reply(
         &self,
         from: NodeId,
@@ -103,7 +107,9 @@ impl Cluster {
             Ok(BootstrapAction::StartVoting) => self.start_voting(),
             Ok(BootstrapAction::Excluded(known)) => match known {
                 Some(known) => tracing::warn!(node, %known, "{UNADMITTED_DISK_WARNING}"),
-                // Its metadata begins with the wrong voters: it would wait for votes of members that there never were.
+                // This node is configured as an initial member, but the cluster was bootstrapped without it.
+                // Its metadata replica was opened with the wrong voters, and would wait for votes from
+                // members that never existed.
                 None if self.config.voters.contains(&NodeId(node)) => {
                     tracing::info!(node, "the peers already form a cluster; restarting this node to join it");
                     self.membership.startup.require_restart();
@@ -116,8 +122,8 @@ impl Cluster {
         }
     }
 
-    /// Waits until it is known what this node's disk is, and says so: the disk, and whether it votes. `None` when
-    /// nobody has said by `deadline_ms`.
+    /// Waits until the bootstrap is decided, and returns this node's disk id and whether that disk is an
+    /// initial member. Returns `None` if `deadline_ms` passes first.
     pub(crate) async fn await_voter_status(&self, deadline_ms: u64) -> Option<(DirectoryId, bool)> {
         let mut view_changes = self.view.subscribe();
         loop {
@@ -133,9 +139,10 @@ impl Cluster {
         }
     }
 
-    /// Says at every later start, too, that the cluster counts on another disk, unless this start asks it not to.
+    /// Logs a warning at startup if the cluster has registered another disk for this node, unless the node
+    /// was started to request admission.
     pub(crate) async fn warn_if_disk_unadmitted(self: Rc<Self>) {
-        // A disk without metadata is new, and what it is gets told when it is found out.
+        // A disk without metadata is new, and `on_voter_status_reply` logs the warning for it.
         if self.config.requests_admission || !self.membership.startup.had_metadata() {
             return;
         }

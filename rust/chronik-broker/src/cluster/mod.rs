@@ -1,4 +1,5 @@
-//! Which nodes are the cluster: its bootstrap, who registers, who leaves, and who is alive and leads.
+//! Cluster membership: bootstrap, registration and removal of nodes, lost and restored disks, cluster levels,
+//! and the tracking of live nodes and partition leaders.
 
 pub(crate) mod bootstrap;
 pub(crate) mod disk_history;
@@ -33,14 +34,15 @@ use crate::metadata::state::MetadataState;
 use crate::runtime::Runtime;
 use crate::shard_context::ShardContext;
 
-/// A state of the cluster level that is worth one log line.
+/// A condition of the cluster level that is logged when it first occurs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LevelNotice {
     CanBeRaised,
     CannotStore,
 }
 
-/// This node's part in the cluster. Shard 0's does the talking.
+/// Runs the cluster protocols of this node. Each shard has an instance; the one on shard 0 receives the
+/// messages of other nodes and does the periodic work.
 pub(crate) struct Cluster {
     config: Arc<BrokerConfig>,
     counters: Arc<BrokerCounters>,
@@ -51,11 +53,11 @@ pub(crate) struct Cluster {
     audit: Arc<AuditLog>,
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
-    /// Nodes this one has not heard of whose heartbeats were answered in this interval.
+    /// Nodes that are not known peers and whose heartbeat has already received a reply in this interval.
     replied_unknown_peers: RefCell<BTreeSet<NodeId>>,
     /// Whether the task that recovers from a disk rollback is running.
     is_recovery_running: Cell<bool>,
-    /// What was last logged about the cluster level, so that each state is logged once.
+    /// The last condition of the cluster level that was noticed, used to suppress repeated log lines.
     level_notice: Cell<Option<LevelNotice>>,
 }
 
@@ -78,12 +80,13 @@ impl Cluster {
         })
     }
 
-    /// Whether a node belongs to the cluster, by what this one has heard. All others are still to register.
+    /// Whether `node` is an initial member or is registered in the local metadata image. Any other node has
+    /// yet to register.
     pub(crate) fn is_known_node(&self, node: NodeId) -> bool {
         self.config.voters.contains(&node) || self.metadata.image().brokers.contains_key(&node)
     }
 
-    /// The nodes that this one has to do with.
+    /// Returns the nodes that this node exchanges heartbeats with; see `NodeMembership::other_nodes`.
     fn peers(&self) -> impl Iterator<Item = NodeId> + use<> {
         self.membership.other_nodes(&self.metadata.image()).into_iter()
     }

@@ -1,5 +1,5 @@
-//! A node's own standing in the cluster, shared by all its shards: the identity and history of its disk, its cluster
-//! level, and its registration.
+//! The membership state of this node, shared by all its shards: the identity and history of its disk, its
+//! cluster level, and its registration.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub struct NodeMembership {
     pub(crate) startup: StartupState,
     bootstrap: Mutex<Bootstrap>,
     disk_history: Mutex<DiskHistoryTracker>,
-    /// The cluster level as this node's disk stores it.
+    /// The cluster levels that are stored on this node's disk.
     levels: watch::Sender<StoredLevels>,
 }
 
@@ -49,8 +49,9 @@ impl NodeMembership {
         }
     }
 
-    /// The peers of this node according to `image`: the initial members that have not left, and all registered nodes.
-    /// Until `image` contains this node's registration, its configured contacts are included too.
+    /// Returns the peers of this node according to `image`: the initial members that have not left, and all
+    /// registered nodes. Until `image` contains this node's registration, its configured contacts are
+    /// included too.
     pub fn other_nodes(&self, image: &MetaImage) -> BTreeSet<NodeId> {
         let config = &self.config;
         let initial_members = config.voters.iter().filter(|node| !image.has_left(**node));
@@ -62,7 +63,8 @@ impl NodeMembership {
         others
     }
 
-    /// The disks that the cluster was bootstrapped with; empty while this node does not know them.
+    /// Returns the disks that the cluster was bootstrapped with. The list is empty while this node does not
+    /// know them.
     pub fn initial_members(&self) -> InitialMembers {
         self.with_bootstrap(|bootstrap| bootstrap.initial_members())
     }
@@ -81,17 +83,17 @@ impl NodeMembership {
         }
     }
 
-    /// The id of this node's disk; `None` until the disk has been opened.
+    /// Returns the id of this node's disk, or `None` until the disk has been opened.
     pub(crate) fn directory(&self) -> Option<DirectoryId> {
         self.with_bootstrap(|bootstrap| bootstrap.directory())
     }
 
-    /// Reads or changes this node's part in the bootstrap of the cluster.
+    /// Calls `access` with the bootstrap state locked.
     pub(crate) fn with_bootstrap<R>(&self, access: impl FnOnce(&mut Bootstrap) -> R) -> R {
         access(&mut self.bootstrap.lock())
     }
 
-    /// Reads or changes the history of this node's disk.
+    /// Calls `access` with the disk history locked.
     pub(super) fn with_disk_history<R>(&self, access: impl FnOnce(&mut DiskHistoryTracker) -> R) -> R {
         access(&mut self.disk_history.lock())
     }
@@ -106,7 +108,8 @@ impl NodeMembership {
         self.startup.is_registered()
     }
 
-    /// Whether the node has applied the metadata up to its registration, and so every change from before its start.
+    /// Whether the node has applied the metadata up to its registration, which includes every change made
+    /// before it started.
     pub fn has_caught_up(&self) -> bool {
         self.startup.is_registered_by(self.metadata.image().offset)
     }
@@ -117,22 +120,24 @@ impl NodeMembership {
         self.startup.await_restart_required().await;
     }
 
-    /// The cluster level whose formats this node may write. It is durable on this node's disk.
+    /// Returns the active cluster level, whose formats this node may write. It is durable on this node's
+    /// disk.
     pub fn level(&self) -> Level {
         self.levels.borrow().active
     }
 
-    /// The required and the active level, as last published.
+    /// Returns the required and active levels, as last published.
     pub(super) fn levels(&self) -> StoredLevels {
         *self.levels.borrow()
     }
 
-    /// The stored levels, now and whenever they rise.
+    /// Returns a receiver that is notified whenever a stored level is raised.
     pub fn subscribe_levels(&self) -> watch::Receiver<StoredLevels> {
         self.levels.subscribe()
     }
 
-    /// The levels that this node reports to its peers; `None` if it stands in for release 0.1.
+    /// Returns the levels that this node reports to its peers, or `None` if it is limited to level 1 to
+    /// emulate release 0.1.
     pub(super) fn level_report(&self) -> Option<LevelReport> {
         let max = self.config.max_level;
         (max > Level::V1).then(|| {
@@ -144,7 +149,7 @@ impl NodeMembership {
         })
     }
 
-    /// Makes the levels that the disk stores known to all shards. Returns whether they have changed.
+    /// Publishes the levels stored on the disk to all shards. Returns whether they have changed.
     pub(super) fn publish_levels(&self, hosts: &Hosts) -> bool {
         let stored = self.with_bootstrap(|bootstrap| bootstrap.levels());
         let changed = self.levels.send_if_modified(|published| {

@@ -1,6 +1,11 @@
-//! Joining the cluster: every start of a node registers its addresses, rack, incarnation and disk with the controller.
-//! A node that was told to join also asks for its disk to be counted on, should the cluster know another one under its
-//! id.
+//! Registers this node with the controller.
+//!
+//! At every start, a node registers its addresses, rack, incarnation and disk. A node that was started with
+//! `--join` also requests that its disk be admitted in place of any other disk that the cluster has recorded
+//! under its id (see `lost_disk`).
+//!
+//! The offset of the registration in the metadata log shows when the node has caught up: an image at or
+//! beyond that offset contains every change that was committed before the node started.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -19,7 +24,7 @@ use crate::metadata::state::MetadataState;
 use crate::runtime::Runtime;
 use crate::shard_context::ShardContext;
 
-/// The registration of one start of a node.
+/// Registers one incarnation of this node, and keeps the cluster level in the metadata up to date.
 pub(crate) struct Registration {
     config: Arc<BrokerConfig>,
     metadata: Arc<MetadataState>,
@@ -46,7 +51,7 @@ impl Registration {
         })
     }
 
-    /// Registers this start of the node; repeats until the controller has answered.
+    /// Registers this incarnation, retrying until the controller responds.
     pub(crate) async fn register_with_retries(self: Rc<Self>) {
         loop {
             let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
@@ -68,14 +73,15 @@ impl Registration {
         }
     }
 
-    /// Records every later rise of this node's level in the metadata. All nodes do so, so that the rise completes even
-    /// if the node that began it fails.
+    /// Records each later increase of this node's active level in the metadata. Every node does this, so the
+    /// level change completes even if the node that started it fails.
     pub(crate) async fn record_level_forever(self: Rc<Self>) {
         let mut levels = self.membership.subscribe_levels();
         if self.membership.startup.await_registration().await.is_none() {
             return;
         }
-        // The registration has recorded the level that the node had then; its image may not show that yet.
+        // The registration has already recorded the level that the node had at that time. Wait until the
+        // image reflects it.
         let mut images = self.metadata.subscribe();
         if images.wait_for(|image| self.membership.startup.is_registered_by(image.offset)).await.is_err() {
             return;
@@ -91,14 +97,15 @@ impl Registration {
         }
     }
 
-    /// Raises the level in the metadata to this node's level. False if the controller did not respond.
+    /// Raises the level in the metadata to this node's active level. Returns false if the controller call
+    /// failed.
     async fn record_level(&self, deadline_ms: u64) -> bool {
         let level = self.membership.level();
         self.metadata.image().level >= level
             || self.controller.call(Action::RaiseLevel { level }, deadline_ms).await.is_ok()
     }
 
-    /// After the readmission of a new disk, logs the partitions that were lost with the old one.
+    /// Logs the partitions that were lost with the old disk, after a new disk has been readmitted.
     async fn report_lost_partitions(self: Rc<Self>, readmitted_at: Offset) {
         let node = self.config.node;
         let mut images = self.metadata.subscribe();
@@ -110,7 +117,8 @@ impl Registration {
         }
     }
 
-    /// Named listeners of an earlier start: only the metadata at the registration tells whether there were some.
+    /// Removes the named listeners that an earlier incarnation registered, if this incarnation has none. It
+    /// waits for the registration to be applied, because an older image may not show those listeners.
     async fn clear_stale_listeners(&self) {
         let config = &self.config;
         if !config.listeners.is_empty() {
@@ -134,6 +142,8 @@ impl Registration {
         }
     }
 
+    /// Makes one attempt to register. Returns false if it must be retried; a rejection by the controller is
+    /// final.
     async fn register(self: &Rc<Self>, deadline_ms: u64) -> bool {
         let config = &self.config;
         let Some((directory, votes)) = self.cluster.await_voter_status(deadline_ms).await else {
@@ -150,17 +160,19 @@ impl Registration {
             directory,
             votes,
         });
-        // A new cluster reaches its level before its first broker, and so before its first partition.
+        // Record the level first, so that a new cluster has its level before its first broker and its first
+        // partition.
         if !self.record_level(deadline_ms).await {
             return false;
         }
-        // The cluster keeps the first id it was given; only a cluster without one needs to hear it.
+        // The cluster keeps the first id that is proposed, so propose one only if the image has none.
         let needs_cluster_id = self.metadata.image().cluster_id.is_none();
         if needs_cluster_id && self.controller.call(set_cluster_id, deadline_ms).await.is_err() {
             return false;
         }
         let Ok(reply) = self.controller.call(register, deadline_ms).await else { return false };
-        // What is refused would be refused again; the node serves its peers, and no client hears of it.
+        // A retry would be rejected too, so only log the error. A node whose registration is rejected still
+        // serves its peers, but is not advertised to clients.
         let log_rejection = |error: &ItemError| {
             tracing::error!(
                 node = config.node.0,

@@ -1,8 +1,10 @@
-//! Removes a node from the cluster permanently: its replicas move away, it loses its vote, and it is unregistered.
+//! Removes a node from the cluster permanently: its replicas are reassigned, it leaves the metadata quorum,
+//! and it is unregistered.
 //!
-//! Any other node can drive a removal. All state is in the metadata, so a removal that is interrupted can be continued
-//! or cancelled through another node. The replicas move by themselves once it has started, but the node is unregistered
-//! only by a caller that waits for the end. The removed node learns of it from its peers, which no longer accept it.
+//! Any other node can drive a removal. All state is in the metadata, so an interrupted removal can be
+//! continued or cancelled through another node. After [`Removal::start`] the replicas move in the background,
+//! but the node is unregistered only when a caller runs [`Removal::finish`]. The removed node learns of its
+//! removal when its peers no longer accept it.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -26,10 +28,10 @@ use crate::partitions::local_replicas::LocalReplicas;
 use crate::runtime::Runtime;
 use crate::shard_context::ShardContext;
 
-/// Why a node was not removed, or its removal not cancelled.
+/// Why a node could not be removed, or why its removal could not be cancelled.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RemovalError {
-    /// The node that was asked is the one to remove.
+    /// The request was sent to the node that is to be removed.
     #[error("node {0} cannot remove itself; ask another one")]
     SelfRemoval(NodeId),
     /// The request was rejected, or the controller was not reached.
@@ -43,16 +45,17 @@ pub enum RemovalError {
     Cancelled(NodeId),
 }
 
-/// What is left of a removal, and what it waits for.
+/// The remaining work of a removal, and what is blocking it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RemovalProgress {
     /// Partitions that still have a replica on the node.
     remaining: PartitionList,
-    /// Those of them that have no leader.
+    /// Remaining partitions that have no leader.
     leaderless: PartitionList,
-    /// Those of them that were assigned to the node after the removal began, which level 1 allows.
+    /// Remaining partitions that were assigned to the node after the removal began, which is possible at
+    /// cluster level 1.
     reassigned: PartitionList,
-    /// Nodes that are down and that the remaining steps need.
+    /// Nodes that are down but are needed for the remaining steps.
     down: BTreeSet<NodeId>,
 }
 
@@ -105,7 +108,7 @@ impl Removal {
         }
     }
 
-    /// Starts to remove a node if that is safe, and returns warnings about the consequences.
+    /// Starts the removal of a node if that is safe, and returns warnings about the consequences.
     pub(crate) async fn start(&self, node: NodeId, deadline_ms: u64) -> Result<Vec<String>, RemovalError> {
         if node == self.config.node {
             return Err(RemovalError::SelfRemoval(node));
@@ -120,7 +123,8 @@ impl Removal {
         Ok(warnings)
     }
 
-    /// Waits until no Raft group counts on a node whose removal has started, and then unregisters it.
+    /// Waits until a node whose removal has started is no longer a member of any Raft group, and then
+    /// unregisters it.
     pub(crate) async fn finish(&self, node: NodeId, deadline_ms: u64) -> Result<(), RemovalError> {
         if node == self.config.node {
             return Err(RemovalError::SelfRemoval(node));
@@ -161,15 +165,16 @@ impl Removal {
         Ok(())
     }
 
-    /// Checks that every Raft group keeps a live majority without `node`. Returns the live nodes that the result is
-    /// based on, and the warnings.
+    /// Checks that every Raft group keeps a live majority without `node`. Returns the live nodes that the
+    /// check assumed, and any warnings.
     pub(crate) async fn check_removal(
         &self,
         node: NodeId,
         deadline_ms: u64,
     ) -> Result<(Vec<NodeId>, Vec<String>), ControllerError> {
         self.catch_up(deadline_ms).await?;
-        // A node that has just started counts as down until its first heartbeat arrives.
+        // A node that has just started counts as down until its first heartbeat arrives, so retry a failed
+        // check for up to one peer timeout.
         let retry_until_ms = deadline_ms.min(self.runtime.now_ms() + self.config.peer_timeout_ms);
         loop {
             let (image, live) = (self.metadata.image(), self.view.with(|view| view.live_nodes()));
@@ -205,7 +210,7 @@ impl Removal {
         progress
     }
 
-    /// Waits until the image holds every command that was acknowledged before the call.
+    /// Waits until the image contains every command that was acknowledged before this call.
     async fn catch_up(&self, deadline_ms: u64) -> Result<(), ControllerError> {
         let started_ms = self.runtime.now_ms();
         while self.controller.pass_metadata_gate(deadline_ms).await.is_err() {
@@ -222,7 +227,8 @@ impl Removal {
         self.runtime.sleep_until(pause_ms.min(deadline_ms)).await;
     }
 
-    /// Has the controller do something; where in the metadata it is done.
+    /// Sends a command to the controller and returns the metadata offset at which it was applied. A rejection
+    /// is returned as an error.
     async fn send_command(&self, action: Action, deadline_ms: u64) -> Result<Offset, ControllerError> {
         let reply = self.controller.call(action, deadline_ms).await?;
         match reply.body.rejection() {
@@ -231,8 +237,8 @@ impl Removal {
         }
     }
 
-    /// Waits until the metadata group consists of the members that the metadata at `applied` wants, and a majority of
-    /// them knows. False when that takes too long, or the removal of `node` has ended.
+    /// Waits until the metadata group has the target members of the image at offset `applied`, and a majority
+    /// of them knows this. Returns false if the deadline passes or the removal of `node` ends first.
     async fn await_quorum(
         &self,
         node: NodeId,
@@ -257,7 +263,8 @@ impl Removal {
         Ok(false)
     }
 
-    /// Whether this node leads the metadata group, which consists of the members wanted by the metadata at `applied`.
+    /// Whether this node leads the metadata group, has reconciled the metadata up to `applied`, and the group
+    /// has reached its target members.
     pub(crate) fn is_quorum_settled(&self, applied: Offset) -> bool {
         let host = self.hosts.own().borrow();
         self.replicas.has_reconciled(applied)

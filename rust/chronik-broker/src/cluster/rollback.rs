@@ -1,8 +1,26 @@
-//! Detects that this node's disk was restored from an older copy.
+//! Detects a disk rollback, which means that this node's disk was restored from an older copy.
 //!
-//! Each node announces the lineage of its disk, and its peers compare it with the newest epoch that they have seen. If
-//! a peer has seen an epoch that the disk lacks, the disk has forgotten votes and acknowledgements. All its replicas are
-//! then suspended until `rollback_recovery` reinstates them.
+//! A restored disk has the same `DirectoryId` as the original, so the check in `bootstrap` accepts it. But it
+//! has forgotten the votes and acknowledgements made since the copy, which Raft cannot tolerate.
+//!
+//! To detect this, each disk has an *epoch* that advances at every start and periodically while the node
+//! writes. Its *lineage* lists the last epoch of each recent start. A node syncs its lineage before
+//! announcing it, and each peer stores the newest epoch that it has seen. A crash therefore cannot remove an
+//! epoch that a peer has seen; only a rollback can. For example:
+//!
+//! 1. The disk of node 3 is copied at epoch 5. The node keeps running, and its peers see epoch 9.
+//! 2. Node 3 restarts on the copy and announces its lineage in a `DiskHistory` message. It holds back the
+//!    Raft messages of each peer until that peer has replied.
+//! 3. Node 1 replies that the lineage lacks epoch 9.
+//! 4. Node 3 suspends all its replicas, and only then processes the messages of node 1. A suspended replica
+//!    follows and serves reads, but does not vote or count toward a quorum.
+//! 5. `rollback_recovery` reinstates each replica when that is safe. The recovery flag is stored with the
+//!    history, so the suspension survives a restart.
+//!
+//! The history is stored and announced only from cluster level 2. At any level, a rollback is also detected
+//! when a leader reveals that a replica lacks entries that it had acknowledged. A rollback goes unnoticed
+//! while no running node has seen the lost state; the replicas' log checksums then detect any divergence that
+//! results.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -21,7 +39,8 @@ use crate::hosts::Hosts;
 use crate::internal_rpc::message::NodeMessage;
 use crate::partitions::blocking;
 
-/// Loads the history of the disk. Runs on shard 0 before the first replica is opened.
+/// Loads the history of the disk, and resumes an unfinished recovery. Runs on shard 0 before the first
+/// replica is opened.
 pub(crate) fn load_disk_history(
     config: &BrokerConfig,
     membership: &NodeMembership,
@@ -37,7 +56,8 @@ pub(crate) fn load_disk_history(
         }
         Err(source) => return Err(ReplicaError::Identity { source }),
     };
-    // The identity also shows an earlier start, because the history may be missing or corrupt.
+    // The history may be missing or corrupt, so a stored list of initial members also counts as proof of an
+    // earlier start.
     let has_joined =
         history.lineage.newest().is_some() || membership.with_bootstrap(|bootstrap| bootstrap.is_decided());
     let holds_peers = has_joined && membership.level() >= Level::V2;
@@ -56,7 +76,8 @@ pub(crate) fn load_disk_history(
 }
 
 impl Cluster {
-    /// At the start and every heartbeat interval, on shard 0: stores the history if that is due, and starts a recovery.
+    /// Starts the recovery task and stores the history, if either is due. Runs on shard 0 at startup and
+    /// every heartbeat interval.
     pub(crate) fn maintain_disk_history(self: &Rc<Self>) {
         self.start_recovery_if_due();
         if self.membership.level() < Level::V2 {
@@ -81,7 +102,8 @@ impl Cluster {
     }
 
     fn on_history_stored(&self, result: Option<Result<Lineage, LogError>>) {
-        // The replicas report a full or failing disk; the write is retried.
+        // Log only at debug level: the replicas already report a full or failing disk, and the write is
+        // retried.
         if let Some(Err(error)) = &result {
             tracing::debug!(node = self.config.node.0, %error, "cannot store the disk history");
         }
@@ -90,7 +112,8 @@ impl Cluster {
         live.into_iter().for_each(|peer| self.announce_disk_history(peer));
     }
 
-    /// Sends the lineage of this disk to every known node. Later announcements follow the heartbeats of each peer.
+    /// Sends the lineage of this disk to every known peer at startup. Later announcements are sent when the
+    /// history is stored or a peer's heartbeat arrives.
     pub(crate) fn announce_disk_history_to_all(&self) {
         self.peers().for_each(|peer| self.announce_disk_history(peer));
     }
@@ -105,7 +128,7 @@ impl Cluster {
         }
     }
 
-    /// A peer announces the lineage of its disk.
+    /// Checks the lineage that a peer announced for its disk, and replies with the result.
     pub(crate) fn on_disk_history(
         self: &Rc<Self>,
         from: NodeId,
@@ -120,7 +143,7 @@ impl Cluster {
         self.maintain_disk_history();
     }
 
-    /// A peer has checked the lineage that this node announced as `incarnation`.
+    /// Handles a peer's check of the lineage that this node announced in `incarnation`.
     pub(crate) fn on_disk_history_reply(
         self: &Rc<Self>,
         from: NodeId,
@@ -137,13 +160,15 @@ impl Cluster {
             self.on_rollback(&format!("node {from} has seen a later state of it"));
             self.maintain_disk_history();
         }
-        // After the suspension, so that no held message gets a vote or an acknowledgement.
+        // Release the peer's messages only after the suspension above, so that none of them gets a vote or an
+        // acknowledgement from a rolled-back disk.
         if self.membership.with_disk_history(|tracker| tracker.on_checked(from, checked)) {
             self.hosts.for_each(move |host| host.release_peer(from));
         }
     }
 
-    /// After a turn of any shard.
+    /// Records whether this shard's replicas have written to the disk, and starts a recovery if one of them
+    /// has lost acknowledged entries. Runs after every turn of any shard.
     pub(crate) fn check_disk_activity(&self) {
         let activity = self.hosts.own().borrow_mut().take_disk_activity();
         if activity.has_written {

@@ -1,7 +1,16 @@
-//! Gives the replicas of a rolled-back disk their votes back, each when that is safe.
+//! Reinstates the replicas that were suspended after a disk rollback (see `rollback`), so that they vote
+//! again.
 //!
-//! With three or more voters, a replica must pass the read gate, which only a majority without it can open. With two,
-//! every decision needs the other voter, which has forgotten nothing. A single replica is the best copy that exists.
+//! All voters of the partition must be live, because an unreachable voter may be a candidate that still
+//! counts a vote which this disk has forgotten. The other condition depends on the number of voters:
+//!
+//! - With three or more, the replica must pass the read gate. Its own vote does not count while it is
+//!   suspended, so this proves that it has caught up with a leader that a majority confirms without it.
+//! - With two, the replica is reinstated immediately. Every decision needs the other voter, which has
+//!   forgotten nothing.
+//! - With one, the replica is reinstated immediately, because no better copy exists.
+//!
+//! Replicas other than the metadata replica also wait until the node has caught up with the metadata.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -14,19 +23,21 @@ use futures_util::{StreamExt, stream};
 use super::Cluster;
 use crate::limits;
 
-/// A replica that this node must have.
+/// A replica that the metadata assigns to this node, with the cluster state needed to decide whether to
+/// reinstate it.
 struct ExpectedReplica {
     key: PartitionKey,
-    /// Which member it is; `None` for the metadata partition, whose directory is never replaced.
+    /// The assigned generation, or `None` for the metadata partition, whose directory is never replaced.
     generation: Option<u32>,
-    /// The nodes that belong to its group now. The replica's own list may be as old as the copy.
+    /// The nodes that currently belong to the group. The replica's own member list may be as old as the
+    /// restored copy.
     nodes: Vec<NodeId>,
-    /// The leader that has announced itself.
+    /// The announced leader, if it is another node.
     leader: Option<NodeId>,
     live: Vec<NodeId>,
 }
 
-/// The next step for one replica.
+/// The next step in the recovery of one replica.
 enum RecoveryStep {
     Done,
     Wait,
@@ -44,7 +55,7 @@ impl ExpectedReplica {
             return RecoveryStep::Done;
         }
         let voters: BTreeSet<NodeId> = replica.membership().voters.iter().map(|voter| voter.node).collect();
-        // A voter that is cut off may be a candidate that still counts on a vote which this disk has forgotten.
+        // An unreachable voter may be a candidate that still counts a vote which this disk has forgotten.
         let are_all_live = voters.iter().all(|voter| self.live.contains(voter));
         if are_all_live && voters.len() <= 2 && self.nodes.iter().all(|node| voters.contains(node)) {
             return RecoveryStep::Reinstate;
@@ -60,7 +71,7 @@ impl ExpectedReplica {
 }
 
 impl Cluster {
-    /// Starts the recovery task unless it runs or the disk needs none.
+    /// Starts the recovery task if the disk is recovering from a rollback and the task is not running.
     pub(super) fn start_recovery_if_due(self: &Rc<Self>) {
         if self.membership.is_recovering_from_rollback() && !self.is_recovery_running.replace(true) {
             self.runtime.spawn(Box::pin(Rc::clone(self).recover()));
@@ -84,10 +95,10 @@ impl Cluster {
         self.is_recovery_running.set(false);
     }
 
-    /// One pass over the replicas. Returns true if none is left.
+    /// Tries once to reinstate each replica. Returns true if no replica is suspended any more.
     async fn reinstate_all(&self) -> bool {
         let image = self.metadata.image();
-        // Older metadata does not list all replicas that this disk has had.
+        // An image from before this node's registration may not list all the replicas that this disk has had.
         let is_current = self.membership.startup.is_registered_by(image.offset);
         let mut results = stream::iter(self.expected_replicas(&image, is_current))
             .map(|expected| self.reinstate(expected))
@@ -120,7 +131,7 @@ impl Cluster {
         })
     }
 
-    /// Returns true if the replica votes now.
+    /// Reinstates one replica if that is safe. Returns true if the replica is not suspended afterwards.
     async fn reinstate(&self, expected: ExpectedReplica) -> bool {
         let key = expected.key;
         match self.hosts.with(key, move |host| expected.next_step(host)).await {

@@ -1,4 +1,4 @@
-//! The [`ClusterView`] that all shards of a node share, and the notification of its changes.
+//! Shares one [`ClusterView`] between all shards of a node, and notifies subscribers when it changes.
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -6,7 +6,7 @@ use tokio::sync::watch;
 use super::view::ClusterView;
 use crate::config::BrokerConfig;
 
-/// A node's knowledge of which nodes are alive and which of them lead.
+/// A lock around the node's [`ClusterView`], with a change notification.
 pub(crate) struct SharedView {
     view: Mutex<ClusterView>,
     version: watch::Sender<u64>,
@@ -18,7 +18,8 @@ impl SharedView {
         SharedView { view: Mutex::new(view), version: watch::Sender::new(0) }
     }
 
-    /// Reads or changes the view. Subscribers learn of a change only through [`SharedView::notify`].
+    /// Calls `access` with the view locked. Subscribers learn of a change only through
+    /// [`SharedView::notify`].
     pub(crate) fn with<R>(&self, access: impl FnOnce(&mut ClusterView) -> R) -> R {
         access(&mut self.view.lock())
     }
@@ -28,7 +29,7 @@ impl SharedView {
         self.version.send_modify(|version| *version += 1);
     }
 
-    /// A receiver that changes with every [`SharedView::notify`].
+    /// Returns a receiver that is marked as changed by every [`SharedView::notify`].
     pub(crate) fn subscribe(&self) -> watch::Receiver<u64> {
         self.version.subscribe()
     }

@@ -1,8 +1,14 @@
-//! What one node believes about the others: who is alive, and who leads which partition.
+//! One node's view of the cluster: which nodes are alive, and which node leads each partition.
 //!
-//! Liveness comes from heartbeats; leadership from each leader's own announcements, of which the one with the highest
-//! confirmed epoch counts. Leadership is a hint for clients; who may write and what a read may claim is decided by
-//! the Raft group and the read gate alone.
+//! A peer is alive from its first heartbeat until nothing has been received from it for the peer timeout.
+//!
+//! Each node announces changes in the leadership and ISR of the partitions that it leads, and the
+//! announcement with the highest leader epoch wins. A node numbers its changes with a version, which its
+//! heartbeats carry too. For example, if a peer has received versions 1 to 3 and then sees version 5 in a
+//! heartbeat, it sends a `LeadershipRequest` and gets the complete list.
+//!
+//! Leadership in the view is only a routing hint. The Raft group alone decides which replica may accept
+//! writes, and the read gate alone makes reads linearizable.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,18 +19,18 @@ use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
 use crate::internal_rpc::level_report::LevelReport;
 use crate::limits;
 
-/// Who leads a partition, as its leader announced it.
+/// The leadership of a partition, as announced by its leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Leadership {
-    /// The leader; `None` when the last one known has stepped down.
+    /// The leader, or `None` if the last known leader has stepped down or restarted.
     pub leader: Option<NodeId>,
-    /// Its confirmed epoch.
+    /// The leader epoch, which a quorum has confirmed.
     pub epoch: LeaderEpoch,
-    /// Members in sync, the leader included.
+    /// The in-sync replicas, including the leader.
     pub isr: Vec<NodeId>,
 }
 
-/// The incarnation of a peer that was never heard.
+/// The incarnation of a peer from which no heartbeat has been received.
 const UNKNOWN_INCARNATION: u64 = 0;
 
 #[derive(Debug, Default)]
@@ -32,35 +38,36 @@ struct PeerState {
     incarnation: u64,
     last_contact_ms: u64,
     alive: bool,
-    /// Version of the peer's own announcements that has been received completely.
+    /// The version up to which the peer's announcements have been received without a gap.
     version: u64,
-    /// The levels in its last heartbeat, and how many heartbeats have arrived.
+    /// The levels in the peer's last heartbeat.
     levels: Option<LevelReport>,
     level_report_count: u64,
 }
 
-/// What a heartbeat told us to do.
+/// What a heartbeat revealed about its sender.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct HeartbeatOutcome {
-    /// The peer was not alive before, or has been restarted.
+    /// Whether the peer was considered down until now, or has restarted.
     pub came_up: bool,
-    /// Its announcements are ahead of what we hold: ask for all of them.
+    /// Whether the peer's announcement version differs from the one received. The caller must then request
+    /// the peer's complete list of leaderships.
     pub stale: bool,
 }
 
-/// What one node knows of the others.
+/// The liveness of the other nodes and the leaders of all partitions, as known to one node.
 #[derive(Debug)]
 pub struct ClusterView {
     node: NodeId,
     peers: BTreeMap<NodeId, PeerState>,
     leaders: HashMap<PartitionKey, Leadership>,
-    /// What this node leads itself, to be announced; `own_version` counts its changes.
+    /// The partitions that this node leads. `own_version` counts the changes to this map.
     led_locally: BTreeMap<PartitionKey, Leadership>,
     own_version: u64,
 }
 
 impl ClusterView {
-    /// A view that knows nobody.
+    /// Creates a view in which all `others` are down and no leader is known.
     pub fn new(node: NodeId, others: impl IntoIterator<Item = NodeId>) -> ClusterView {
         let peers = others
             .into_iter()
@@ -70,7 +77,8 @@ impl ClusterView {
         ClusterView { node, peers, leaders: HashMap::new(), led_locally: BTreeMap::new(), own_version: 0 }
     }
 
-    /// A heartbeat from `peer` arrived.
+    /// Marks `peer` as alive, and compares the announcement `version` in its heartbeat with the version
+    /// received so far.
     pub fn on_heartbeat(
         &mut self,
         peer: NodeId,
@@ -85,7 +93,7 @@ impl ClusterView {
             entry.version = 0;
         }
         if restarted && entry.incarnation != UNKNOWN_INCARNATION {
-            // What its former incarnation led it leads no longer, until its present one says so.
+            // A restarted peer has lost its leaderships. It announces any that it wins again.
             let led = self.leaders.values_mut().filter(|known| known.leader == Some(peer));
             led.for_each(|known| known.leader = None);
         }
@@ -95,31 +103,33 @@ impl ClusterView {
         HeartbeatOutcome { came_up, stale: entry.version != version }
     }
 
-    /// A heartbeat of `peer` carried its levels.
+    /// Records the levels in a heartbeat from `peer`.
     pub(crate) fn on_level_report(&mut self, peer: NodeId, levels: LevelReport) {
         let entry = self.peers.entry(peer).or_default();
         entry.levels = Some(levels);
         entry.level_report_count += 1;
     }
 
-    /// The levels that `peer` reported last; `None` if it has sent no heartbeat since this node started.
+    /// Returns the levels that `peer` last reported, or `None` if it has sent no heartbeat since this node
+    /// started.
     pub(crate) fn level_report(&self, peer: NodeId) -> Option<LevelReport> {
         self.peers.get(&peer)?.levels
     }
 
-    /// How many reports have arrived from `peer`.
+    /// Returns how many level reports have been received from `peer`.
     pub(crate) fn level_report_count(&self, peer: NodeId) -> u64 {
         self.peers.get(&peer).map_or(0, |peer| peer.level_report_count)
     }
 
-    /// The peer has said something, whatever it was: a busy one may have no time for its heartbeats.
+    /// Restarts the timeout of a live peer. Any message counts, because a busy peer may send its heartbeats
+    /// late.
     pub fn record_contact(&mut self, peer: NodeId, now_ms: u64) {
         if let Some(entry) = self.peers.get_mut(&peer).filter(|entry| entry.alive) {
             entry.last_contact_ms = now_ms;
         }
     }
 
-    /// The peer is known to be gone, or known to have come back. True if that is news.
+    /// Marks `peer` as alive or down. Returns true if its state has changed.
     pub fn set_alive(&mut self, peer: NodeId, alive: bool, now_ms: u64) -> bool {
         let entry = self.peers.entry(peer).or_default();
         let changed = entry.alive != alive;
@@ -128,7 +138,8 @@ impl ClusterView {
         changed
     }
 
-    /// Peers that have been silent for longer than `timeout_ms` and were alive until now.
+    /// Marks live peers as down if nothing has been received from them for more than `timeout_ms`, and
+    /// returns them.
     pub fn expire_peers(&mut self, now_ms: u64, timeout_ms: u64) -> Vec<NodeId> {
         let mut expired = Vec::new();
         if is_injected(Mutant::UnresponsivePeerAlive) {
@@ -143,19 +154,20 @@ impl ClusterView {
         expired
     }
 
-    /// After a pause of this node itself nobody may be judged by the silence that was ours.
+    /// Restarts the timeouts of all live peers. Call this after this node itself was paused, because it could
+    /// not receive their messages during the pause.
     pub fn reset_contact_times(&mut self, now_ms: u64) {
         for peer in self.peers.values_mut().filter(|peer| peer.alive) {
             peer.last_contact_ms = now_ms;
         }
     }
 
-    /// Whether a node counts as live; this node always does.
+    /// Whether `node` is considered alive. This node always is.
     pub fn is_alive(&self, node: NodeId) -> bool {
         node == self.node || self.peers.get(&node).is_some_and(|peer| peer.alive)
     }
 
-    /// Every live node, this one included, in order of id.
+    /// Returns all live nodes, including this one, sorted by id.
     pub fn live_nodes(&self) -> Vec<NodeId> {
         let mut live: Vec<_> = self.peers.iter().filter(|(_, peer)| peer.alive).map(|(id, _)| *id).collect();
         live.push(self.node);
@@ -163,17 +175,17 @@ impl ClusterView {
         live
     }
 
-    /// Live nodes other than this one.
+    /// Returns the live nodes other than this one.
     pub fn live_peers(&self) -> Vec<NodeId> {
         self.live_nodes().into_iter().filter(|node| *node != self.node).collect()
     }
 
-    /// The newest known leadership of a partition.
+    /// Returns the newest known leadership of a partition, even if that leader is down.
     pub fn leadership(&self, key: PartitionKey) -> Option<&Leadership> {
         self.leaders.get(&key)
     }
 
-    /// The live, confirmed leader of a partition.
+    /// Returns the announced leader of a partition and its epoch, if that node is alive.
     pub fn leader(&self, key: PartitionKey) -> Option<(NodeId, LeaderEpoch)> {
         let known = self.leaders.get(&key)?;
         let leader = known.leader.filter(|leader| self.is_alive(*leader))?;
@@ -185,7 +197,7 @@ impl ClusterView {
         self.leaders.contains_key(&key)
     }
 
-    /// A change of what this node leads. Returns the version to announce it under.
+    /// Applies a leadership change of a local replica, and returns the version under which to announce it.
     pub fn on_own_change(&mut self, change: &LeaderChange) -> u64 {
         self.merge(change);
         if change.leader == Some(self.node) {
@@ -199,8 +211,8 @@ impl ClusterView {
         self.own_version
     }
 
-    /// Announcements from a peer. `from_version..=to_version` is the span they cover; a gap is healed by the next
-    /// heartbeat. Returns true if anything became known.
+    /// Applies a peer's announcement, which covers the versions `from_version..=to_version`. The next
+    /// heartbeat reveals any gap before it. Returns true if the view has changed.
     pub fn on_announcement(
         &mut self,
         peer: NodeId,
@@ -216,13 +228,15 @@ impl ClusterView {
         if from_version <= entry.version + 1 && to_version > entry.version {
             entry.version = to_version;
         } else if changed {
-            // A late announcement may have replaced a newer ISR. The next heartbeat then requests the current state.
+            // A late announcement may have overwritten a newer ISR. Lower the version, so that the next
+            // heartbeat triggers a request for the current state.
             entry.version = entry.version.min(to_version);
         }
         changed
     }
 
-    /// Everything this node leads, for a peer that has missed some of it.
+    /// Returns the current announcement version and all partitions that this node leads, for a peer that has
+    /// missed announcements.
     pub fn own_leaderships(&self) -> (u64, Vec<LeaderChange>) {
         let all = self.led_locally.iter().map(|(key, leadership)| LeaderChange {
             key: *key,
@@ -233,12 +247,12 @@ impl ClusterView {
         (self.own_version, all.collect())
     }
 
-    /// Version of this node's own announcements.
+    /// Returns the version of this node's own announcements.
     pub fn own_version(&self) -> u64 {
         self.own_version
     }
 
-    /// Forgets a deleted partition.
+    /// Removes a deleted partition from the view.
     pub fn remove_partition(&mut self, key: PartitionKey) {
         self.leaders.remove(&key);
         self.led_locally.remove(&key);
@@ -250,8 +264,9 @@ impl ClusterView {
         }
         let incoming = Leadership { leader: change.leader, epoch: change.epoch, isr: change.isr.clone() };
         match self.leaders.get_mut(&change.key) {
-            // The epoch of a topic id never decreases. Within one epoch there is one leader, so a later word of it
-            // (its in-sync set, or that it stepped down) replaces the earlier one.
+            // The leader epoch of a partition never decreases while its topic id stays the same. Each epoch
+            // has one leader, so a later announcement in the same epoch (a new ISR, or a step-down) replaces
+            // the earlier one.
             Some(known) if incoming.epoch < known.epoch || *known == incoming => false,
             Some(known) => {
                 *known = incoming;

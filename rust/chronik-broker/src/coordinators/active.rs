@@ -1,4 +1,5 @@
-//! The coordinators that are active on one node, and what they are asked.
+//! The registry of a node's active coordinators, and the channel through which each of them receives
+//! requests.
 
 use std::collections::BTreeMap;
 
@@ -11,25 +12,26 @@ use chronik_wire::types::PartitionKey;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
-/// A request on its way to a coordinator.
+/// A request in a coordinator's inbox.
 pub(crate) struct QueuedRequest<K: Coordinator> {
     pub(crate) request: K::Request,
-    /// Present in a request that adds to a transaction: what was said of it.
+    /// The result of transaction verification, for a request that writes as part of a transaction.
     pub(crate) verified: Option<VerifiedTransaction>,
-    /// Dropped without an answer if the coordinator ends first.
+    /// Dropped without a reply if the coordinator stops first or drops the request.
     pub(crate) reply: oneshot::Sender<K::Reply>,
 }
 
-/// A transaction whose coordinator has agreed that a partition is part of it.
+/// A transaction that is known to include the coordinator's partition.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct VerifiedTransaction {
     pub(crate) producer: i64,
     pub(crate) epoch: i16,
-    /// Given out before the coordinator was asked; `None` if the transaction was open in the partition already.
+    /// The guard that was obtained before the transaction coordinator was queried; `None` if the transaction
+    /// was already open in the partition.
     pub(crate) guard: Option<VerificationGuard>,
 }
 
-/// The active coordinators of one kind on one node, over all shards.
+/// The active coordinators of one kind on all shards of a node.
 pub(crate) struct ActiveCoordinators<K: Coordinator>(
     Mutex<BTreeMap<PartitionKey, mpsc::Sender<QueuedRequest<K>>>>,
 );
@@ -45,7 +47,7 @@ impl<K: Coordinator> ActiveCoordinators<K> {
         self.0.lock().insert(key, sender);
     }
 
-    /// Ends a coordinator from outside: it notices that nobody can ask it any more.
+    /// Stops a coordinator by dropping its sender. The coordinator exits when it finds its inbox closed.
     pub(super) fn unregister(&self, key: PartitionKey) {
         self.0.lock().remove(&key);
     }
@@ -54,8 +56,8 @@ impl<K: Coordinator> ActiveCoordinators<K> {
         self.0.lock().get(&key).cloned()
     }
 
-    /// Sends a request to the coordinator of a partition. `None` if it is not active, is overloaded, or ends before it
-    /// responds.
+    /// Sends a request to the coordinator of a partition and waits for the reply. Returns `None` if the
+    /// coordinator is not active, is overloaded, drops the request, or stops before it replies.
     pub(super) async fn call(
         &self,
         key: PartitionKey,
@@ -65,13 +67,13 @@ impl<K: Coordinator> ActiveCoordinators<K> {
         let sender = self.sender(key)?;
         let (reply, reply_receiver) = oneshot::channel();
         sender.try_send(QueuedRequest { request, verified, reply }).ok()?;
-        // The coordinator ends when its last handle is dropped, so none is held while waiting.
+        // The coordinator stops when its last sender is dropped, so do not hold one while waiting.
         drop(sender);
         reply_receiver.await.ok()
     }
 }
 
-/// The active coordinators of one node, over all its shards.
+/// The active coordinators of all kinds on all shards of a node.
 #[derive(Default)]
 pub(crate) struct NodeCoordinators {
     pub(super) groups: ActiveCoordinators<Groups>,

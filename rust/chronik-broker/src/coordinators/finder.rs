@@ -1,4 +1,5 @@
-//! From a name to its coordinator: active here, or the node that has it.
+//! Finds the coordinator for a group id, transactional id or share-partition (its `name`). The name is hashed
+//! to a partition of an internal topic, and the leader of that partition is the coordinator.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -21,19 +22,19 @@ use crate::metadata::state::MetadataState;
 use crate::runtime::{Runtime, timeout_at};
 use crate::shard_context::ShardContext;
 
-/// Why this node cannot answer for a name.
+/// The reason why a coordinator is not active on this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NoCoordinator {
-    /// Nobody leads the partition, as far as this node knows, or there is no such partition yet.
+    /// This node knows no leader of the coordinator partition, or the internal topic does not exist yet.
     Unavailable,
-    /// This node leads it, and its coordinator is not active yet.
+    /// This node leads the partition, but the coordinator is not active yet.
     Loading,
-    /// Another node leads it.
+    /// Another node leads the partition.
     Elsewhere(NodeId, PartitionKey),
 }
 
 impl NoCoordinator {
-    /// What a client is told. All of them are tried again after another look for the coordinator.
+    /// Returns the error code for the client. All of these codes are retriable.
     pub(crate) fn error_code(self) -> ErrorCode {
         match self {
             NoCoordinator::Unavailable => ErrorCode::COORDINATOR_NOT_AVAILABLE,
@@ -43,7 +44,7 @@ impl NoCoordinator {
     }
 }
 
-/// Finds coordinators, and asks those that are active here.
+/// Finds coordinators, calls local ones and forwards requests to remote ones.
 pub(crate) struct CoordinatorFinder {
     config: Arc<BrokerConfig>,
     counters: Arc<BrokerCounters>,
@@ -83,15 +84,15 @@ impl CoordinatorFinder {
         }
     }
 
-    /// The node that leads a coordinator partition, as this node knows it.
+    /// Returns the leader of a partition according to this node's view.
     pub(crate) fn leader_of(&self, key: PartitionKey) -> Option<NodeId> {
         self.view.with(|view| view.leader(key)).map(|(leader, _)| leader)
     }
 
-    /// The partition that is responsible for a name, if its coordinator is active here.
+    /// Returns the coordinator partition for `name` if its coordinator is active on this node.
     ///
     /// # Errors
-    /// Who has it instead.
+    /// The reason why it is not, including the coordinator's node if that is known.
     pub(crate) fn find_local<K: CoordinatorKind>(&self, name: &str) -> Result<PartitionKey, NoCoordinator> {
         let key =
             topics::partition_of(&self.metadata.image(), K::TOPIC, name).ok_or(NoCoordinator::Unavailable)?;
@@ -129,14 +130,17 @@ impl CoordinatorFinder {
         .await;
     }
 
-    /// The leader of a coordinator partition. Waits for the first election, which is a normal part of creating the
-    /// topic. Later elections are not awaited: this node may be partitioned, and the client should try another one.
+    /// Returns the leader of a coordinator partition. Waits for the first election, which is a normal part of
+    /// creating the topic. Later elections are not awaited: this node may be partitioned, and the client
+    /// should try another one.
     async fn await_leader(&self, key: PartitionKey, deadline_ms: u64) -> Option<NodeId> {
         self.await_view(deadline_ms, || !self.is_in_first_election(key)).await;
         self.leader_of(key)
     }
 
-    /// A node that restarts without contact to its peers knows no leaders either, but no election will reach it.
+    /// Whether the partition's first election is in progress. A node that restarts without contact to its
+    /// peers has never seen a leader either, but it would not learn the result of an election, so this is
+    /// false there.
     fn is_in_first_election(&self, key: PartitionKey) -> bool {
         let is_isolated = || {
             self.view.with(|view| view.live_peers().is_empty())
@@ -155,8 +159,8 @@ impl CoordinatorFinder {
         }
     }
 
-    /// Asks the coordinator of a partition, which is active here. `None` if it closed before it answered, could not
-    /// prove that it still leads, or is overrun.
+    /// Calls the local coordinator of a partition. Returns `None` if the coordinator stopped before it
+    /// replied, could not confirm its leadership, or is overloaded.
     pub(crate) async fn call<K: CoordinatorKind>(
         &self,
         key: PartitionKey,
@@ -165,7 +169,8 @@ impl CoordinatorFinder {
         self.call_verified::<K>(key, request, None).await
     }
 
-    /// The same with a request that adds to a transaction. `None` also if a marker has come since that was verified.
+    /// Like [`CoordinatorFinder::call`], for a request that is part of a transaction. Also returns `None` if
+    /// a transaction marker has arrived since the transaction was verified.
     pub(crate) async fn call_verified<K: CoordinatorKind>(
         &self,
         key: PartitionKey,
@@ -175,8 +180,8 @@ impl CoordinatorFinder {
         K::active(&self.active).call(key, request, verified).await
     }
 
-    /// The node that coordinates a transactional id. The producer may have learned of a new `__transaction_state`
-    /// before this node did, so a missing topic is confirmed at the metadata read gate.
+    /// Returns the node that coordinates a transactional id. The producer may have learned of a new
+    /// `__transaction_state` before this node did, so a missing topic is confirmed at the metadata read gate.
     pub(crate) async fn find_transaction_coordinator(&self, id: &str, deadline_ms: u64) -> Option<NodeId> {
         let partition = || topics::partition_of(&self.metadata.image(), InternalTopic::TransactionState, id);
         if partition().is_none() {
@@ -185,8 +190,9 @@ impl CoordinatorFinder {
         self.await_leader(partition()?, deadline_ms).await
     }
 
-    /// Carries a request to the coordinator it is for and returns the answer. `None` if that node does not answer
-    /// before it is no longer the coordinator, or refuses to.
+    /// Forwards a request to the coordinator on `node` and returns its response. Returns `None` if the
+    /// request cannot be sent, if the node rejects it, or if the node stops leading partition `key` before it
+    /// responds.
     pub(crate) async fn forward<Q: Request>(
         &self,
         (node, key): (NodeId, PartitionKey),
@@ -201,7 +207,7 @@ impl CoordinatorFinder {
         Some(response)
     }
 
-    /// The partition that is responsible for a name. Creates the topic if there is none yet.
+    /// Returns the coordinator partition for `name`. Creates the internal topic if it does not exist.
     ///
     /// # Errors
     /// COORDINATOR_NOT_AVAILABLE while the topic cannot be created.
@@ -214,7 +220,8 @@ impl CoordinatorFinder {
         self.internal_topics.partition_for(topic, name, deadline_ms).await
     }
 
-    /// The node that coordinates a name. Creates the internal topic if needed and waits for its first leader.
+    /// Returns the node that coordinates `name`. Creates the internal topic if needed and waits for the
+    /// partition's first leader.
     pub(crate) async fn find(
         &self,
         topic: InternalTopic,

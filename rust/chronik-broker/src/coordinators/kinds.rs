@@ -1,4 +1,5 @@
-//! The kinds of coordinators, and where each kind's partitions and active coordinators are.
+//! Adapts the group, transaction and share coordinators to one trait, so that the broker finds and runs all
+//! three with the same code.
 
 use std::sync::Arc;
 
@@ -19,29 +20,30 @@ use super::partition::CoordinatorPartitions;
 use super::topics::InternalTopic;
 use crate::config::BrokerConfig;
 
-/// A coordinator that can be active at this broker.
+/// A kind of coordinator that the broker can run.
 pub(crate) trait CoordinatorKind:
     Coordinator<State: 'static, Request: Send + 'static, Reply: Send + 'static> + Sized + 'static
 {
-    /// The topic whose partitions are its logs.
+    /// The internal topic whose partitions store the coordinator's records.
     const TOPIC: InternalTopic;
 
-    /// What one of its records changes, for a timeline.
+    /// Extracts from one of the coordinator's records the change to show on the timeline, if any.
     const TIMELINE_CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange>;
 
-    /// Where its hard states are, on one shard.
+    /// Returns one shard's coordinator partitions of this kind.
     fn partitions(shard: &Coordinators) -> &CoordinatorPartitions<Self::State>;
 
-    /// Those that are active on one node.
+    /// Returns one node's active coordinators of this kind.
     fn active(coordinators: &NodeCoordinators) -> &ActiveCoordinators<Self>;
 
-    /// What it is made with now.
+    /// Builds the coordinator's configuration from the node's configuration and the current metadata.
     fn config(config: &BrokerConfig, image: &Arc<MetaImage>) -> Self::Config;
 
-    /// The reply to a request that says nothing but this error.
+    /// Builds a reply to `request` that carries only `error_code`.
     fn error_reply(request: &Self::Request, error_code: ErrorCode) -> Self::Reply;
 
-    /// How it is told that partitions have the marker of an order; `None` for a kind that orders none.
+    /// Builds the request that reports to the coordinator that `partitions` have their transaction marker.
+    /// Returns `None` for coordinators that never request markers.
     fn markers_written(
         marker_request: &MarkerRequest,
         partitions: Vec<(String, PartitionIndex)>,

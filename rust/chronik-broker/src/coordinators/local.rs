@@ -1,8 +1,9 @@
 //! Direct calls to the coordinators that are active on a node, for the process that embeds the broker.
 //!
-//! These calls bypass the request path: they are not authorized, intercepted or recorded as requests. Like any response
-//! of a coordinator, a result arrives only after everything that the coordinator appended before it is committed. A
-//! result of `None` means that the coordinator is not active on this node, or ended before it responded.
+//! These calls bypass the request path: they are not authorized, intercepted or recorded as requests. Like
+//! any response of a coordinator, a result arrives only after everything that the coordinator appended before
+//! it is committed. A result of `None` means that the coordinator is not active on this node, or stopped
+//! before it responded.
 
 use std::sync::Arc;
 
@@ -24,10 +25,10 @@ pub struct LocalCoordinator {
     key: PartitionKey,
 }
 
-/// A transaction that is aborted and does not have all its markers yet.
+/// A transaction in the state `PrepareAbort`: it is aborted, but not all of its markers are written yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AbortingTransaction {
-    /// The transactional id.
+    /// The `transactional.id` of the producer.
     pub transactional_id: String,
     /// The producer id and epoch of the markers.
     pub producer: (i64, i16),
@@ -36,41 +37,42 @@ pub struct AbortingTransaction {
 }
 
 impl LocalCoordinator {
-    /// The partitions that have group coordinators; empty before the first group.
+    /// Returns the partitions of `__consumer_offsets`; empty until that topic is created for the first group.
     pub fn group_partitions(image: &MetaImage) -> Vec<PartitionKey> {
         topics::partitions(image, InternalTopic::ConsumerOffsets)
     }
 
-    /// The partitions that have transaction coordinators; empty before the first transactional producer.
+    /// Returns the partitions of `__transaction_state`; empty until that topic is created for the first
+    /// transactional producer.
     pub fn transaction_partitions(image: &MetaImage) -> Vec<PartitionKey> {
         topics::partitions(image, InternalTopic::TransactionState)
     }
 
-    /// The partition whose coordinator is responsible for a group; `None` before the first group.
+    /// Returns the coordinator partition of a group; `None` if `__consumer_offsets` does not exist yet.
     pub fn partition_of_group(image: &MetaImage, group: &str) -> Option<PartitionKey> {
         topics::partition_of(image, InternalTopic::ConsumerOffsets, group)
     }
 
-    /// The coordinator of a partition, if it is active on `node`.
+    /// Returns the coordinator of a partition, if it is active on `node`.
     pub fn active_on(node: &Arc<NodeState>, key: PartitionKey) -> Option<LocalCoordinator> {
         let active = &node.coordinators;
         let is_active = active.groups.sender(key).is_some() || active.transactions.sender(key).is_some();
         is_active.then(|| LocalCoordinator { node: Arc::clone(node), key })
     }
 
-    /// The node that it runs on.
+    /// Returns the node that the coordinator runs on.
     pub fn node(&self) -> &NodeState {
         &self.node
     }
 
-    /// The ids of the groups of a group coordinator.
+    /// Returns the ids of a group coordinator's groups.
     pub async fn groups(self) -> Option<Vec<String>> {
         let list = GroupCall::List { states_filter: Vec::new(), types_filter: Vec::new() };
         let GroupReply::List(groups) = self.call_group_coordinator(list).await? else { return None };
         Some(groups.into_iter().map(|group| group.group_id).collect())
     }
 
-    /// Has a group coordinator carry out a command.
+    /// Executes a control command on a group coordinator.
     pub async fn control(self, command: GroupControl) -> Option<Result<(), GroupControlError>> {
         let GroupReply::Control(result) = self.call_group_coordinator(GroupCall::Control(command)).await?
         else {
@@ -79,7 +81,8 @@ impl LocalCoordinator {
         Some(result)
     }
 
-    /// The transactions that a transaction coordinator is aborting, including all that have timed out by now.
+    /// Returns the transactions that a transaction coordinator is aborting, including all that have timed out
+    /// by now.
     pub async fn aborting_transactions(self) -> Option<Vec<AbortingTransaction>> {
         let state = TransactionStatus::PrepareAbort.name();
         let list = ListTransactionsRequest { state_filters: vec![state.to_owned()], ..Default::default() };

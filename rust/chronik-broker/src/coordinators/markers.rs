@@ -1,7 +1,9 @@
-//! Orders of the transaction coordinator: a marker into every partition of a decided transaction, wherever it is led.
+//! Writes the commit or abort markers that the transaction coordinator requests, by sending WriteTxnMarkers
+//! to the leader of every partition of the transaction.
 //!
-//! An order is repeated until every partition has its marker: markers are harmless when repeated. It ends with its
-//! coordinator, whose successor orders anew, and where somebody newer is in charge.
+//! The write is retried until every partition has its marker; a duplicate marker is harmless. Retries for a
+//! partition stop if its leader reports that a newer producer or coordinator has fenced this one. All retries
+//! stop when the coordinator does, and the next coordinator requests the markers again.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -20,13 +22,14 @@ use super::kinds::CoordinatorKind;
 use crate::counters::count;
 use crate::limits;
 
-/// The version in which markers travel between nodes: it carries the transaction version.
+/// The WriteTxnMarkers version used between nodes. Version 2 carries the transaction version.
 const WRITE_TXN_MARKERS_VERSION: i16 = 2;
 
 type TopicPartition = (String, PartitionIndex);
 
 impl Coordinators {
-    /// Carries an order out beside everything else.
+    /// Spawns a task that writes the requested markers and reports its progress to the coordinator of
+    /// partition `key`.
     pub(super) fn spawn_marker_writer<K: CoordinatorKind>(
         self: &Rc<Self>,
         key: PartitionKey,
@@ -34,7 +37,7 @@ impl Coordinators {
         marker_request: MarkerRequest,
     ) {
         let Some(sender) = K::active(&self.active).sender(key) else { return };
-        // Only a weak handle: the coordinator must be able to end.
+        // Hold only a weak sender, because a strong one would keep the coordinator from stopping.
         let sender = sender.downgrade();
         self.runtime.spawn(Box::pin(write_markers::<K>(Rc::clone(self), epoch, marker_request, sender)));
     }
@@ -57,7 +60,7 @@ async fn write_markers<K: CoordinatorKind>(
         if !written.is_empty()
             && let Some(request) = K::markers_written(&marker_request, written)
         {
-            // The coordinator waits for nobody's answer, and nobody for its answer.
+            // This is a notification, so the reply is discarded.
             let (reply, _) = oneshot::channel();
             if sender.send(QueuedRequest { request, verified: None, reply }).await.is_err() {
                 return;
@@ -73,7 +76,7 @@ async fn write_markers<K: CoordinatorKind>(
     }
 }
 
-/// Asks every leader once. Returns the places that need no marker any more.
+/// Sends one WriteTxnMarkers request to each leader. Returns the partitions that no longer need a marker.
 async fn try_write_markers(
     shard: &Coordinators,
     epoch: LeaderEpoch,
@@ -101,7 +104,7 @@ async fn try_write_markers(
     if !unknown.is_empty()
         && shard.controller.pass_metadata_gate(shard.runtime.now_ms() + limits::MARKER_CALL_MS).await.is_ok()
     {
-        // A partition that is gone has nothing to be decided.
+        // The metadata is now current, so a topic that is still unknown was deleted and needs no marker.
         let image = shard.metadata.image();
         done.extend(unknown.into_iter().filter(|(topic, _)| image.topic(topic).is_none()));
     }
@@ -116,7 +119,8 @@ async fn try_write_markers(
         let results = response.markers.into_iter().flat_map(|marker| marker.topics);
         for topic in results {
             for partition in topic.partitions {
-                // Fenced: a newer producer or coordinator has decided what is in this partition.
+                // If this marker is fenced, a newer producer or coordinator has already determined the
+                // outcome in this partition.
                 let is_done = matches!(
                     partition.error_code,
                     ErrorCode::NONE

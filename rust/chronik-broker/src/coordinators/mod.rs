@@ -1,12 +1,21 @@
-//! Coordinators of groups, transactions and share groups, each on a partition of an internal topic.
+//! Runs the group, transaction and share coordinators. Each coordinator belongs to one partition of an
+//! internal topic and runs on that partition's leader. The coordinators' logic is in `chronik-coordinator`.
 //!
-//! Every replica of such a partition applies its records to the hard state ([`partition`]). On the node that leads it a
-//! [`runner`] asks the machine that answers: it takes requests, appends what the machine wants, and sends each reply
-//! once everything appended before it is committed. Whoever has a request finds the active coordinator, or the node
-//! that has it, by [`finder`].
+//! Every replica of such a partition applies the committed records to its hard state, the part of a
+//! coordinator's state that survives a failover ([`partition`]). On the leader, a [`runner`] drives the
+//! coordinator's state machine, which starts from a copy of the hard state. An OffsetCommit, for example,
+//! takes these steps:
 //!
-//! A coordinator is active from when its node's leadership is confirmed and the read gate passed, until leadership is
-//! lost or an append fails. What it had promised to nobody is lost with it; what was committed is in the log.
+//! 1. The handler uses [`finder`] to find the group's coordinator, and puts the request into its inbox.
+//! 2. The runner passes the request to the state machine, which updates its own state and returns records and
+//!    a reply.
+//! 3. The runner appends the records to the partition and holds the reply.
+//! 4. The records are committed. The runner sends the reply, and every replica applies them to its hard
+//!    state.
+//!
+//! A coordinator becomes active once its node's leadership is confirmed and it has passed the read gate. It
+//! stops when leadership is lost or an append fails. Its uncommitted changes may then be lost, but no client
+//! has seen them.
 
 mod active;
 mod finder;
@@ -62,7 +71,7 @@ pub(crate) struct Coordinators {
 }
 
 impl Coordinators {
-    /// No partitions yet.
+    /// Creates an instance without partitions.
     pub(crate) fn new(
         context: ShardContext,
         controller: Rc<ControllerClient>,
@@ -86,7 +95,8 @@ impl Coordinators {
         }
     }
 
-    /// The state machine for a partition of an internal topic that is about to be opened; `None` for any other topic.
+    /// Creates the state machine for a partition of an internal topic that is about to be opened. Returns
+    /// `None` for any other topic.
     pub(crate) fn create_state_machine(
         &self,
         topic: &Topic,
@@ -99,7 +109,7 @@ impl Coordinators {
         })
     }
 
-    /// The replica of a partition is gone.
+    /// Drops the state of a partition whose replica was removed.
     pub(crate) fn remove(&self, key: PartitionKey) {
         self.groups.remove(key);
         self.transactions.remove(key);

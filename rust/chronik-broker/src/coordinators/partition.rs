@@ -1,5 +1,5 @@
-//! The hard state of a coordinator partition: the replica applies committed records to it, a new coordinator begins
-//! with it.
+//! The hard state of a coordinator partition. Every replica applies the committed records to it, and a new
+//! coordinator starts from a copy of it.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -14,22 +14,23 @@ use chronik_wire::codec::DecodeErrorKind;
 use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
 use tokio::sync::mpsc;
 
-/// What a replica has applied that its coordinator did not append.
+/// A transaction marker that the replica has applied. The active coordinator must be notified of markers,
+/// because it does not append them itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct MarkerApplied {
     pub(super) transaction: OpenTransaction,
     pub(super) committed: bool,
 }
 
-/// The hard state of one partition at one node.
+/// The hard state of one partition on one node.
 #[derive(Debug, Default)]
 pub(crate) struct CoordinatorPartition<S> {
     state: RefCell<S>,
-    /// Of the active coordinator, while there is one.
+    /// Sends applied markers to the active coordinator, if there is one.
     marker_sender: RefCell<Option<mpsc::UnboundedSender<MarkerApplied>>>,
-    /// The epoch in which this node leads the partition.
+    /// The epoch in which this node leads the partition; `None` if it is not the leader.
     pub(super) leader_epoch: Cell<Option<LeaderEpoch>>,
-    /// A coordinator is active, or about to be.
+    /// Whether the task that runs this partition's coordinator exists. The coordinator may still be starting.
     pub(super) is_running: Cell<bool>,
 }
 
@@ -44,7 +45,8 @@ impl<S> Default for CoordinatorPartitions<S> {
 }
 
 impl<S: CoordinatorState + 'static> CoordinatorPartitions<S> {
-    /// The machine for a replica that is about to be opened, with an empty state.
+    /// Registers a partition with an empty state, and returns the state machine for its replica, which is
+    /// about to be opened.
     pub(crate) fn create_state_machine(&self, key: PartitionKey) -> Box<dyn StateMachine> {
         let partition = Rc::new(CoordinatorPartition::default());
         self.0.borrow_mut().insert(key, Rc::clone(&partition));
@@ -55,16 +57,17 @@ impl<S: CoordinatorState + 'static> CoordinatorPartitions<S> {
         self.0.borrow().get(&key).cloned()
     }
 
-    /// The replica is gone.
+    /// Drops the state of a partition whose replica was removed.
     pub(crate) fn remove(&self, key: PartitionKey) {
         self.0.borrow_mut().remove(&key);
     }
 }
 
 impl<S: CoordinatorState> CoordinatorPartition<S> {
-    /// A copy of the state as of now, and every marker that is applied from now on.
+    /// Returns a copy of the current state, and a receiver for every marker that is applied from now on.
     pub(super) fn subscribe(&self) -> (S, mpsc::UnboundedReceiver<MarkerApplied>) {
-        // Bounded by what one turn applies: the coordinator takes all of it before it does anything else.
+        // The channel holds at most the markers of one turn, because the coordinator drains it before doing
+        // anything else.
         let (marker_sender, markers) = mpsc::unbounded_channel();
         self.marker_sender.replace(Some(marker_sender));
         (self.state.borrow().clone(), markers)
@@ -81,7 +84,7 @@ impl<S: CoordinatorState> CoordinatorPartition<S> {
     }
 }
 
-/// What the replica of a coordinator partition drives.
+/// The state machine to which the replica of a coordinator partition applies its committed batches.
 struct PartitionStateMachine<S> {
     key: PartitionKey,
     partition: Rc<CoordinatorPartition<S>>,
@@ -109,7 +112,8 @@ impl<S: CoordinatorState> PartitionStateMachine<S> {
             }
             let coordinator_record = CoordinatorRecord { key, value: record.value };
             match state.apply(&coordinator_record, record.offset, record.timestamp, transaction) {
-                // The record was understood, and every release rejects it in the same way.
+                // The record was decoded, and every release rejects it in the same way, so skipping it keeps
+                // the replicas consistent.
                 Err(error) if matches!(error.kind, DecodeErrorKind::Inconsistent(_)) => {
                     tracing::error!(key = ?self.key, offset = record.offset.0, %error,
                         "a coordinator record contradicts the coordinator's state and has no effect");

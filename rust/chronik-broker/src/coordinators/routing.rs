@@ -1,4 +1,9 @@
-//! What the handlers of group requests share: find the coordinator, carry the request there or ask it, pick the answer.
+//! Routes a handler's request to its coordinator.
+//!
+//! A request goes to the coordinator on this node if that is active, and otherwise fails with an error that
+//! makes the client look up the coordinator again. A client on the pinned address cannot switch nodes, so its
+//! requests are forwarded to the coordinator's node instead. In this module, a `name` is the key that selects
+//! a coordinator, such as a group id or a transactional id.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,7 +29,7 @@ use crate::request::{Context, HandlerResult};
 const UNEXPECTED_REPLY: CloseReason = CloseReason::CannotRespond("unexpected response type from coordinator");
 
 impl Context {
-    /// Who asks, as the machine of groups wants to know it.
+    /// Describes the client to the group coordinator.
     fn caller(&self) -> Caller {
         Caller {
             version: self.version,
@@ -34,7 +39,7 @@ impl Context {
         }
     }
 
-    /// Who asks, as another node wants to know it.
+    /// Describes the client to the node that its request is forwarded to.
     fn origin(&self) -> RequestOrigin {
         let client = (!self.permissions.is_unrestricted()).then(|| ForwardedClient {
             principal: self.broker.node.access.forwarded_principal(&self.connection.auth).to_owned(),
@@ -43,7 +48,8 @@ impl Context {
         RequestOrigin { client_id: self.client_id.clone(), client }
     }
 
-    /// The partition of a name's coordinator, if that is active on this node. Waits for one that is starting.
+    /// Returns the coordinator partition for `name` if its coordinator is active on this node. Waits for a
+    /// coordinator that is starting.
     ///
     /// # Errors
     /// The coordinator is on another node, or did not become active in time.
@@ -58,12 +64,13 @@ impl Context {
         self.arrived_ms + limits::COORDINATOR_START_MS
     }
 
-    /// Has a group's coordinator answer, if this node is it.
+    /// Calls the coordinator of `group`. Returns an error reply if the coordinator is not active on this
+    /// node.
     pub(crate) async fn call_group_coordinator(&self, group: &str, call: GroupCall) -> GroupReply {
         self.call_coordinator::<Groups>(group, GroupRequest { call, caller: self.caller() }).await
     }
 
-    /// Has a group's coordinator take what is part of a transaction.
+    /// Calls the coordinator of `group` with a request that is part of a transaction.
     pub(crate) async fn call_group_coordinator_verified(
         &self,
         group: &str,
@@ -74,7 +81,8 @@ impl Context {
         self.call_coordinator_verified::<Groups>(group, request, verified).await
     }
 
-    /// Has the coordinator of a name answer, if this node is it.
+    /// Calls the coordinator for `name`. Returns an error reply if the coordinator is not active on this
+    /// node.
     pub(crate) async fn call_coordinator<K: CoordinatorKind>(
         &self,
         name: &str,
@@ -102,10 +110,10 @@ impl Context {
         }
     }
 
-    /// Asks every coordinator of a kind that this node should have, one request each.
+    /// Sends one request to the coordinator of each partition of kind `K` that this node leads.
     ///
     /// # Errors
-    /// COORDINATOR_LOAD_IN_PROGRESS: one of them is not active yet.
+    /// COORDINATOR_LOAD_IN_PROGRESS if one of these coordinators is not active yet.
     pub(crate) async fn call_all_local_coordinators<K: CoordinatorKind>(
         &self,
         request: impl Fn() -> K::Request,
@@ -115,7 +123,7 @@ impl Context {
         for key in topics::partitions(&self.broker.node.image(), K::TOPIC) {
             let coordinator = self.broker.coordinators.leader_of(key);
             if coordinator.is_none() && self.broker.node.background_tasks.opening_progress().is_some() {
-                // Its log may be among those that are not open yet.
+                // This node may lead the partition once it has opened the log.
                 return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
             }
             if coordinator == Some(local_node) {
@@ -127,7 +135,7 @@ impl Context {
         Ok(replies)
     }
 
-    /// The same of groups.
+    /// Sends one call to each group coordinator on this node.
     pub(crate) async fn call_all_local_group_coordinators(
         &self,
         call: impl Fn() -> GroupCall,
@@ -136,7 +144,7 @@ impl Context {
             .await
     }
 
-    /// The address of a node for this client.
+    /// Returns the address of `node` on the listener that this client uses.
     pub(crate) fn advertised_endpoint(&self, node: NodeId) -> Option<Endpoint> {
         let image = self.broker.node.image();
         let broker = image.brokers.get(&node)?;
@@ -145,7 +153,7 @@ impl Context {
         pinned.or_else(|| image.endpoint_of(node, self.connection.listener.as_deref())).cloned()
     }
 
-    /// Refuses a request that names more groups than anybody has.
+    /// Rejects a request that names more than [`limits::REQUEST_GROUPS_MAX`] groups.
     pub(crate) fn check_group_count(&self, count: usize) -> Result<(), CloseReason> {
         if count > limits::REQUEST_GROUPS_MAX {
             return Err(CloseReason::CannotRespond("too many groups in one request"));
@@ -153,8 +161,12 @@ impl Context {
         Ok(())
     }
 
-    /// Describes groups one after the other, each at its coordinator: here, or, on the pinned address, wherever that
-    /// is. `single_group_request` asks for one group, `extract` and `groups_of_response` take it out of what comes back.
+    /// Describes groups one at a time, each at its coordinator.
+    ///
+    /// For a local coordinator, `call` builds the call and `extract` takes the description from the reply. On
+    /// the pinned address, a group whose coordinator is on another node is forwarded there:
+    /// `single_group_request` builds the request and `groups_of_response` takes the description from the
+    /// response.
     pub(crate) async fn describe_groups<Q: Request, G>(
         &self,
         group_ids: Vec<String>,
@@ -176,11 +188,12 @@ impl Context {
         Ok(groups)
     }
 
-    /// The topics of the partitions that a request to a coordinator names, in their order.
+    /// Looks up the topic of each partition that a coordinator request names. The results are in the order of
+    /// `partitions`.
     ///
     /// # Errors
-    /// Each on its own: the code for what does not exist; COORDINATOR_LOAD_IN_PROGRESS, so that the client tries again,
-    /// where that could not be found out.
+    /// Per partition: the error code for an unknown topic or partition, or the retriable
+    /// COORDINATOR_LOAD_IN_PROGRESS if this node could not confirm that it is unknown.
     pub(crate) async fn resolve_topics(
         &self,
         partitions: &[(TopicNameOrId, i32)],
@@ -196,7 +209,7 @@ impl Context {
         found.into_iter().map(topic).collect()
     }
 
-    /// Carries a request to every other node that has coordinators of a kind.
+    /// Forwards a request once to every other node that leads a coordinator partition of kind `K`.
     pub(crate) async fn forward_to_all_coordinators<K: CoordinatorKind, Q: Request>(
         &self,
         request: &Q,
@@ -216,7 +229,8 @@ impl Context {
         responses
     }
 
-    /// Answers a request about one group: at its coordinator, or, on the pinned address, wherever that is.
+    /// Handles a request for one group at the local coordinator or, on the pinned address, by forwarding it
+    /// to the coordinator's node.
     pub(crate) async fn handle_group_request<Q: Request>(
         self,
         group: String,
@@ -230,7 +244,9 @@ impl Context {
         extract(self.call_group_coordinator(&group, call(request)).await).map(Some).ok_or(UNEXPECTED_REPLY)
     }
 
-    /// On the pinned address: the answer of a name's coordinator at another node, if there is one that answers.
+    /// Forwards a request that arrived on the pinned address to the coordinator for `name` on another node.
+    /// Returns `None` if the connection is not pinned, if no other node is known as the coordinator, or if
+    /// that node does not respond.
     pub(crate) async fn forward_if_pinned<K: CoordinatorKind, Q: Request>(
         &self,
         name: &str,

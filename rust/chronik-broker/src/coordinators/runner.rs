@@ -1,9 +1,14 @@
-//! The active coordinator of a partition, on the node that leads it.
+//! Runs the active coordinator of a partition on the partition's leader.
 //!
-//! One task per coordinator does everything in the order in which it comes, so the machine needs no lock and what it
-//! appends keeps its order. A reply waits behind the newest append at its time, because it may rest on any before it.
-//! If there is none it waits for the read gate, entered after the machine has spoken: the pass proves that this node
-//! still led then, so that nothing a coordinator says is of the past.
+//! One task per coordinator handles requests, markers and timeouts sequentially, so the state machine needs
+//! no lock and its appends keep their order. Replies and marker requests are held back until they are
+//! confirmed, in one of two ways:
+//!
+//! - If the state machine has appends in flight, its output waits until the newest one is committed, because
+//!   the output may depend on any of them.
+//! - Otherwise the output waits at the read gate, which is entered after the output was produced. Passing the
+//!   gate proves that this node was still the leader at that time, so a deposed coordinator never returns
+//!   stale state.
 
 use std::cell::RefMut;
 use std::collections::{BTreeMap, VecDeque};
@@ -31,11 +36,12 @@ use crate::counters::count;
 use crate::limits;
 use crate::runtime::{random_u128, run_in_task, sleep_until_clock};
 
-/// The sequence number of a batch that has none.
+/// The base sequence of a batch without sequence numbers.
 const NO_SEQUENCE: i32 = -1;
 
 impl Coordinators {
-    /// Leadership of a partition has changed, or what its leader says of itself.
+    /// Starts or stops a partition's coordinator after a leadership change. Ignores changes that affect only
+    /// the ISR, and partitions without a coordinator.
     pub(crate) fn on_leadership(self: &Rc<Self>, change: &LeaderChange) {
         self.on_leadership_of::<Groups>(change);
         self.on_leadership_of::<TransactionCoordinator>(change);
@@ -48,7 +54,8 @@ impl Coordinators {
         if partition.leader_epoch.get() == epoch {
             return;
         }
-        // Also from one leader epoch to the next: another leader may have written in between.
+        // Stop the coordinator even if this node also leads the new epoch, because another leader may have
+        // written in between.
         K::active(&self.active).unregister(change.key);
         partition.leader_epoch.set(epoch);
         if epoch.is_some() && !partition.is_running.replace(true) {
@@ -62,7 +69,7 @@ impl Coordinators {
     }
 }
 
-/// Runs the coordinators of a partition. Should one break an invariant, another begins with what is in the log.
+/// Runs the coordinator of a partition, and restarts it from the committed state if it panics.
 async fn supervise_coordinator<K: CoordinatorKind>(
     shard: Rc<Coordinators>,
     key: PartitionKey,
@@ -83,7 +90,8 @@ async fn supervise_coordinator<K: CoordinatorKind>(
     }
 }
 
-/// Runs the coordinator of a partition for as long as this node leads it, anew in each leader epoch.
+/// Runs the coordinator of a partition for as long as this node leads it, with a new instance in each leader
+/// epoch.
 async fn run_coordinator<K: CoordinatorKind>(
     shard: Rc<Coordinators>,
     key: PartitionKey,
@@ -104,33 +112,33 @@ async fn run_coordinator<K: CoordinatorKind>(
     partition.is_running.set(false);
 }
 
-/// What the machine has said, and what that waits for.
+/// Output of the state machine that is held back until it is confirmed.
 struct PendingOutput<R> {
     confirmation: Confirmation,
     replies: Vec<(RequestId, R)>,
     marker_requests: Vec<MarkerRequest>,
 }
 
-/// What shows that the machine's words count.
+/// The event that makes it safe to release the state machine's output.
 enum Confirmation {
-    /// Everything it has appended so far is committed.
+    /// Everything that the state machine has appended so far is committed.
     Append(AppendReceiver),
-    /// This node leads.
+    /// The read gate confirms that this node is still the leader.
     Gate(GateReceiver),
 }
 
 type GateReceiver = oneshot::Receiver<Result<GatePass, GateError>>;
 
-/// How a proof came out.
+/// The result of waiting for a [`Confirmation`].
 enum ConfirmationResult {
     Confirmed,
-    /// This node may lead still, but could not show it in time.
+    /// The read gate failed. This node may still be the leader, but could not confirm it in time.
     Unconfirmed,
-    /// Records of the machine are not in the log.
+    /// An append failed, so the log may lack records that the state machine has already applied to itself.
     AppendFailed(AppendError),
 }
 
-/// How a coordinator goes on.
+/// Whether the coordinator keeps running.
 #[derive(Debug, PartialEq, Eq)]
 enum NextStep {
     Continue,
@@ -140,7 +148,7 @@ enum NextStep {
 struct CoordinatorRunner<K: CoordinatorKind> {
     shard: Rc<Coordinators>,
     key: PartitionKey,
-    /// The epoch in which it leads.
+    /// The leader epoch in which this coordinator is active.
     epoch: LeaderEpoch,
     state_machine: K,
     inbox: mpsc::Receiver<QueuedRequest<K>>,
@@ -148,15 +156,16 @@ struct CoordinatorRunner<K: CoordinatorKind> {
     images: watch::Receiver<Arc<MetaImage>>,
     waiting: BTreeMap<RequestId, oneshot::Sender<K::Reply>>,
     last_request_id: u64,
-    /// No log line about the size of the state before this time.
+    /// The earliest time at which the next warning about the state's size limit may be logged.
     next_limit_notice_ms: u64,
     pending: VecDeque<PendingOutput<K::Reply>>,
-    /// A request that waits until the deadlines that passed before it are handled.
+    /// A request that waits until the timeouts that expired before it have been handled.
     deferred: Option<QueuedRequest<K>>,
 }
 
 impl<K: CoordinatorKind> CoordinatorRunner<K> {
-    /// Passes the read gate and begins with what is applied then.
+    /// Passes the read gate and activates the coordinator with the state that is applied at that point.
+    /// Returns `None` if this node cannot confirm that it leads in `epoch`.
     async fn open(
         shard: &Rc<Coordinators>,
         key: PartitionKey,
@@ -171,7 +180,8 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             }
             return None;
         }
-        // A machine decides by the topics there are. Without a quorum that knows them it begins with those known here.
+        // The state machine's decisions depend on which topics exist, so catch up with the metadata first. If
+        // the metadata quorum is unavailable, start with the local image.
         let _ = shard.controller.pass_metadata_gate(deadline_ms).await;
         let view = shard.hosts.own().borrow().view(key).ok()?;
         if !view.confirmed || view.leader_epoch != epoch || partition.leader_epoch.get() != Some(epoch) {
@@ -208,11 +218,13 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             next = self.step().await;
         }
         K::active(&self.shard.active).unregister(self.key);
-        // Nobody is told anything that may not be so: whoever waits asks the next coordinator.
+        // Drop the waiting requests, because their replies are unconfirmed. The clients retry at the next
+        // coordinator.
         self.waiting.clear();
         self.deferred = None;
         self.inbox.close();
-        // What was appended may still be committed. The next one must not begin with a state that lacks it.
+        // Appends in flight may still commit. Wait for them, so that the next coordinator does not start from
+        // a state that lacks them.
         for pending in self.pending {
             if let Confirmation::Append(outcome) = pending.confirmation {
                 let _ = outcome.await;
@@ -220,11 +232,11 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         }
     }
 
-    /// Takes whatever comes next.
+    /// Waits for the next event and handles it.
     async fn step(&mut self) -> NextStep {
         let shard = Rc::clone(&self.shard);
         let deadline_ms = self.state_machine.next_deadline_ms();
-        // Deadlines that have passed come before requests, in portions between which appends can complete.
+        // Expired timeouts are handled before requests, in batches between which appends can complete.
         let is_due = deadline_ms.is_some_and(|deadline_ms| deadline_ms <= shard.runtime.clock_ms());
         let may_expire = self.pending.len() < limits::COORDINATOR_PENDING_BEFORE_EXPIRY_MAX;
         tokio::select! {
@@ -237,7 +249,8 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
                 None => NextStep::Stop,
             },
             outcome = next_confirmation(&mut self.pending) => self.on_confirmation(outcome),
-            // Before requests: whoever asks may know the newest metadata.
+            // Metadata changes come before requests, because the client may already have seen the newest
+            // metadata.
             changed = self.images.changed() => match changed {
                 Ok(()) => {
                     self.state_machine.configure(K::config(&shard.config, &shard.metadata.image()));
@@ -259,8 +272,9 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
     fn handle_request(&mut self, queued: QueuedRequest<K>) -> NextStep {
         // The clock is read once, because a test may advance it at any moment.
         let inputs = self.shard.inputs();
-        // A deadline may have passed while this coordinator waited for the request. Without this check, a heartbeat
-        // could renew a session that has already expired, and EndTxn could commit a transaction that has timed out.
+        // A deadline may have passed while this coordinator waited for the request. Without this check, a
+        // heartbeat could renew a session that has already expired, and EndTxn could commit a transaction
+        // that has timed out.
         if self.state_machine.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= inputs.now_ms) {
             self.deferred = Some(queued);
             return NextStep::Continue;
@@ -269,8 +283,8 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         if let Some(VerifiedTransaction { producer, epoch, guard }) = verified
             && !self.host().is_transaction_verified(self.key, producer, epoch, guard)
         {
-            // What the machine would append now would open a transaction that has ended. Dropped: whoever asks again
-            // has it verified again.
+            // The transaction has ended since it was verified, and an append would reopen it. Drop the
+            // request; the client's retry is verified again.
             count(&self.shard.counters.verifications_lapsed);
             return NextStep::Continue;
         }
@@ -278,7 +292,8 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             self.waiting.retain(|_, waiting| !waiting.is_closed());
         }
         if self.waiting.len() >= limits::COORDINATOR_REQUESTS_WAITING_MAX {
-            // Dropped: the client is told to look for its coordinator again, which takes a while.
+            // Overloaded, so drop the request. The client gets NOT_COORDINATOR, and its coordinator lookup
+            // acts as a backoff.
             return NextStep::Continue;
         }
         self.last_request_id += 1;
@@ -308,7 +323,8 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         }
     }
 
-    /// Appends what the machine wants, and lets its replies wait for that.
+    /// Appends the state machine's batches, and holds back its replies and marker requests until they are
+    /// confirmed.
     fn process_output(&mut self, output: Output<K::Reply>) -> NextStep {
         let has_appends = !output.batches.is_empty();
         for batch in output.batches {
@@ -329,7 +345,8 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
                     timeline.note_coordinator(self.shard.runtime.now_us(), config.node, change);
                 }
             }
-            // Without a deadline: an append whose fate is open would leave a machine that does not know its own log.
+            // No deadline: after a timeout, the state machine could not know whether its records are in the
+            // log.
             let outcome = self.host().append(self.key, bytes, Acks::All, u64::MAX);
             let confirmation = Confirmation::Append(outcome);
             self.pending.push_back(PendingOutput {
@@ -375,7 +392,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
                 "reply to {request_id:?}, which was never assigned"
             );
             if let Some(waiting) = self.waiting.remove(&request_id) {
-                // Whoever asked may have gone.
+                // The requester may have stopped waiting.
                 let _ = waiting.send(reply);
             }
         }
@@ -397,7 +414,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
                 self.send_replies(replies);
                 NextStep::Continue
             }
-            // The next active coordinator orders its markers once more.
+            // Marker requests must not be lost. Stop, so that the next coordinator issues them again.
             ConfirmationResult::Unconfirmed if !marker_requests.is_empty() => NextStep::Stop,
             ConfirmationResult::Unconfirmed => {
                 for (request_id, _) in replies {
@@ -414,7 +431,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
     }
 }
 
-/// The deferred request if there is one, otherwise the next one from the inbox.
+/// Returns the deferred request if there is one, otherwise the next request from the inbox.
 async fn next_request<T>(deferred: &mut Option<T>, inbox: &mut mpsc::Receiver<T>) -> Option<T> {
     match deferred.take() {
         Some(request) => Some(request),
@@ -422,13 +439,13 @@ async fn next_request<T>(deferred: &mut Option<T>, inbox: &mut mpsc::Receiver<T>
     }
 }
 
-/// How the oldest proof comes out; never without one.
+/// Waits for the confirmation of the oldest pending output. Never completes if nothing is pending.
 async fn next_confirmation<R>(pending: &mut VecDeque<PendingOutput<R>>) -> ConfirmationResult {
     match pending.front_mut().map(|pending| &mut pending.confirmation) {
         Some(Confirmation::Append(outcome)) => match outcome.await {
             Ok(Ok(_)) => ConfirmationResult::Confirmed,
             Ok(Err(error)) => ConfirmationResult::AppendFailed(error),
-            // A replica that is gone answers nobody any more.
+            // The replica was dropped, so the result of the append is unknown.
             Err(_) => ConfirmationResult::AppendFailed(AppendError::TimedOut),
         },
         Some(Confirmation::Gate(gate)) => match gate.await {

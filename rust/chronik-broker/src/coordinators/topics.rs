@@ -1,5 +1,5 @@
-//! The internal topics that coordinators keep their records in. They are created when somebody first asks for a
-//! coordinator.
+//! The internal topics in which coordinators store their records. Each is created at the first lookup of one
+//! of its coordinators.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -16,14 +16,14 @@ use crate::metadata::state::MetadataState;
 /// The smallest value of `segment.bytes`.
 const SEGMENT_BYTES_MIN: i64 = 1 << 20;
 
-/// A topic of the broker's own.
+/// An internal topic that stores the state of one kind of coordinator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum InternalTopic {
     /// Groups and their committed offsets.
     ConsumerOffsets,
-    /// Transactions.
+    /// The state of each transactional id.
     TransactionState,
-    /// What share groups are done with.
+    /// The delivery state of share-partitions.
     ShareGroupState,
 }
 
@@ -31,7 +31,7 @@ impl InternalTopic {
     const ALL: [InternalTopic; 3] =
         [InternalTopic::ConsumerOffsets, InternalTopic::TransactionState, InternalTopic::ShareGroupState];
 
-    /// Its name, which is Kafka's.
+    /// Returns the topic's name, which is the same as in Kafka.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             InternalTopic::ConsumerOffsets => "__consumer_offsets",
@@ -40,12 +40,13 @@ impl InternalTopic {
         }
     }
 
-    /// The internal topic of that name.
+    /// Returns the internal topic with this name, if there is one.
     pub(crate) fn by_name(name: &str) -> Option<InternalTopic> {
         InternalTopic::ALL.into_iter().find(|topic| topic.name() == name)
     }
 
-    /// The broker keys for its partitions, its replicas and its segments.
+    /// Returns the broker configuration keys for the topic's partition count, replication factor and segment
+    /// size.
     const fn config_keys(self) -> [&'static str; 3] {
         match self {
             InternalTopic::ConsumerOffsets => [
@@ -67,12 +68,12 @@ impl InternalTopic {
     }
 }
 
-/// Whether clients may append to a topic: what coordinators have written is nobody else's to add to.
+/// Whether clients may produce to a topic. Only coordinators write to the internal topics.
 pub(crate) fn accepts_client_produce(topic: &str) -> bool {
     InternalTopic::by_name(topic).is_none()
 }
 
-/// The partition of an internal topic that is responsible for a name; `None` before the topic exists.
+/// Returns the partition of an internal topic that `name` hashes to; `None` if the topic does not exist yet.
 pub(super) fn partition_of(image: &MetaImage, topic: InternalTopic, name: &str) -> Option<PartitionKey> {
     let topic = image.topic(topic.name())?;
     let count = i32::try_from(topic.partitions.len()).ok().filter(|count| *count > 0)?;
@@ -80,14 +81,15 @@ pub(super) fn partition_of(image: &MetaImage, topic: InternalTopic, name: &str) 
     Some(PartitionKey::new(topic.id, PartitionIndex(partition)))
 }
 
-/// All partitions of an internal topic; none before it exists.
+/// Returns all partitions of an internal topic; empty if the topic does not exist yet.
 pub(super) fn partitions(image: &MetaImage, topic: InternalTopic) -> Vec<PartitionKey> {
     let Some(topic) = image.topic(topic.name()) else { return Vec::new() };
     let indexes = (0..).take(topic.partitions.len());
     indexes.map(|partition| PartitionKey::new(topic.id, PartitionIndex(partition))).collect()
 }
 
-/// The topic key for a size of segments: a topic of clients has none below a megabyte, the brokers' keys allow it.
+/// Returns the topic configuration key for a segment size. `segment.bytes` must be at least 1 MiB, but the
+/// broker keys of the internal topics allow less.
 fn segment_bytes_key(bytes: Option<i64>) -> &'static str {
     if bytes.is_some_and(|bytes| bytes < SEGMENT_BYTES_MIN) {
         "internal.segment.bytes"
@@ -96,7 +98,7 @@ fn segment_bytes_key(bytes: Option<i64>) -> &'static str {
     }
 }
 
-/// Creates the internal topics when they are needed.
+/// Creates the internal topics on demand.
 pub(super) struct InternalTopics {
     pub(super) config: Arc<BrokerConfig>,
     pub(super) metadata: Arc<MetadataState>,
@@ -105,10 +107,11 @@ pub(super) struct InternalTopics {
 }
 
 impl InternalTopics {
-    /// The partition that is responsible for a name. Creates the topic if there is none yet.
+    /// Returns the coordinator partition for `name`. Creates the internal topic if it does not exist.
     ///
     /// # Errors
-    /// COORDINATOR_NOT_AVAILABLE while the topic cannot be created: there is no quorum, or no broker is known yet.
+    /// COORDINATOR_NOT_AVAILABLE while the topic cannot be created, because the metadata quorum is
+    /// unavailable or no broker is registered yet.
     pub(crate) async fn partition_for(
         &self,
         topic: InternalTopic,
@@ -128,7 +131,8 @@ impl InternalTopics {
         partition_of(&self.metadata.image(), topic, name).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
-    /// Several may ask at a time: one creates it and the others are told that it exists.
+    /// Creates an internal topic. Of several concurrent callers one succeeds; the others get
+    /// TOPIC_ALREADY_EXISTS and wait until the topic appears in the local image.
     async fn create_topic(&self, topic: InternalTopic, deadline_ms: u64) {
         let new_topic = self.build_new_topic(topic);
         for (name, outcome) in self.topics.create(vec![new_topic], false, deadline_ms).await {
@@ -160,7 +164,8 @@ impl InternalTopics {
         let configs = [
             ("cleanup.policy", Some("compact".to_owned())),
             ("compression.type", Some("producer".to_owned())),
-            // A quorum has every record that counts; one member short of a larger number must not stop all groups.
+            // Every committed record is on a Raft quorum anyway. A higher value inherited from the broker
+            // could block all groups when one replica is missing.
             ("min.insync.replicas", Some("1".to_owned())),
             (segment_bytes_key(segment_bytes), segment_bytes.map(|bytes| bytes.to_string())),
         ];

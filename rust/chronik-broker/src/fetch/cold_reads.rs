@@ -1,5 +1,7 @@
-//! Reads of a partition for clients. What is not in memory is fetched from the disk elsewhere, while the shard serves
-//! others, and then the read is done again.
+//! Reads partition logs for clients without blocking the shard on disk I/O.
+//!
+//! A read first runs in non-blocking mode. If it needs data that is not in the page cache (a cold read), that
+//! data is prefetched on another thread while the shard serves other requests, and the read is then retried.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -13,7 +15,7 @@ use crate::hosts::{Hosts, ShardGone};
 use crate::limits;
 use crate::runtime::Runtime;
 
-/// Reads the logs of this node's replicas.
+/// Reads the logs of this node's replicas, and prefetches uncached data outside the shard.
 pub(crate) struct LogReader {
     counters: Arc<BrokerCounters>,
     hosts: Hosts,
@@ -25,8 +27,8 @@ impl LogReader {
         LogReader { counters, hosts, runtime }
     }
 
-    /// Runs `read`, which changes nothing, against the host of `key`: as often as it takes until all that it needs is
-    /// in memory, each time with twice as much read ahead.
+    /// Runs `read` on the host of `key`, and retries it until all the data that it needs is cached. Each
+    /// retry doubles the read-ahead. `read` must have no side effects, because it can run several times.
     pub(crate) async fn read<R, F>(&self, key: PartitionKey, read: F) -> Result<R, ShardGone>
     where
         R: Send + 'static,
@@ -40,7 +42,8 @@ impl LogReader {
             let read_ahead_bytes = limits::COLD_READ_BYTES << attempt;
             self.runtime.run_blocking(Box::new(move || cold_range.prefetch(read_ahead_bytes))).await;
         }
-        // The memory is taken away as fast as it is filled: better slow than never.
+        // The prefetched pages are evicted before they can be used. Fall back to a blocking read, so that the
+        // request completes.
         self.hosts.with(key, read).await
     }
 }

@@ -1,4 +1,5 @@
-//! "Turn to that node instead": the leader hints that newer versions carry beside an error.
+//! Leader hints (KIP-951). In newer API versions, an error response can name the partition's current leader
+//! and its address, so that the client can retry there without a Metadata request.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::cluster::shared_view::SharedView;
 
-/// The live, confirmed leader of a partition, or the "unknown" pair.
+/// Returns the id and epoch of the partition's live, confirmed leader, or -1 for both if there is none.
 pub(crate) fn current_leader_hint(view: &SharedView, key: PartitionKey) -> LeaderIdAndEpoch {
     match view.with(|view| view.leader(key)) {
         Some((leader, epoch)) => LeaderIdAndEpoch { leader_id: leader.0, leader_epoch: epoch.0 },
@@ -16,7 +17,7 @@ pub(crate) fn current_leader_hint(view: &SharedView, key: PartitionKey) -> Leade
     }
 }
 
-/// Addresses of the nodes that hints name, each once, for a client that came through `listener`.
+/// Returns the endpoint of each distinct node in `hints`, as advertised to clients of `listener`.
 pub(crate) fn leader_endpoints(
     image: &MetaImage,
     hints: &[LeaderIdAndEpoch],

@@ -1,4 +1,7 @@
-//! Reads for clients: sessions, the read gate of each partition, waiting for records, and who else could answer.
+//! The parts of the fetch path: fetch sessions, the per-partition state machine and log read, long polling,
+//! cold reads, leader hints and the choice of a preferred read replica.
+//!
+//! The header of `handlers::fetch` explains how they work together.
 
 pub(crate) mod cold_reads;
 pub(crate) mod leader_hint;

@@ -1,4 +1,5 @@
-//! Waiting until a partition moves: its visible end, its log start or its leader.
+//! Lets a request wait until a partition changes: its high watermark, its log start offset or its leader.
+//! Long polls and DeleteRecords use this instead of polling the replica.
 
 use std::sync::Arc;
 
@@ -7,21 +8,23 @@ use chronik_wire::types::PartitionKey;
 
 use crate::hosts::Hosts;
 
-/// Keeps a waiter parked at partitions, also when the client goes away in the middle.
+/// A waiter that is registered ("parked") at the replicas of some partitions. Dropping it removes the
+/// registrations, so that a cancelled request does not leak them.
 pub(crate) struct ParkedWaiter {
     hosts: Hosts,
     keys: Vec<PartitionKey>,
-    /// Wakes when one of the partitions moved.
+    /// Is woken when one of the partitions changes.
     pub(crate) waiter: Arc<Waiter>,
 }
 
 impl ParkedWaiter {
-    /// Parks a waiter at every one of `keys`.
+    /// Registers a new waiter at the replica of each partition in `keys`.
     pub(crate) async fn new(hosts: Hosts, keys: Vec<PartitionKey>) -> ParkedWaiter {
         let parked = ParkedWaiter { hosts, keys, waiter: Waiter::new() };
         for key in &parked.keys {
             let (key, waiter) = (*key, Arc::clone(&parked.waiter));
-            // A replica that is gone by now shows at the next look.
+            // Ignore failures. If the replica no longer exists, the caller's next read reports that. If the
+            // replica already has too many waiters, this partition does not wake the request.
             let _ = parked.hosts.with(key, move |host| host.park(key, &waiter)).await;
         }
         parked

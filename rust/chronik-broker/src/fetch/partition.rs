@@ -1,6 +1,16 @@
-//! One partition of a Fetch, from admission to its part of the answer, as steps that run inside the replica's shard.
+//! The steps of a Fetch request that run on the replica's shard, for one partition.
 //!
-//! The order is the rule: refuse cheaply, pass the gate, then take one snapshot and answer from it alone.
+//! The steps always run in this order:
+//!
+//! 1. [`admit`] rejects or redirects the fetch if that is possible without knowing the end of the log.
+//!    Otherwise it enters the read gate, unless the topic's read consistency allows the fetch to skip it.
+//! 2. The handler waits until the gate opens.
+//! 3. [`serve`] takes one [`ReadView`] of the replica and builds the result from it, so that the records, the
+//!    watermarks and the leader epoch are consistent with each other. If the gate fails,
+//!    [`serve_after_gate_failure`] builds the result instead.
+//!
+//! Checks that a lagging replica could get wrong, such as OFFSET_OUT_OF_RANGE and UNKNOWN_LEADER_EPOCH,
+//! belong to step 3.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,40 +34,41 @@ use crate::fetch::preferred_replica::select_preferred_replica;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct FetchTarget {
     pub(crate) key: PartitionKey,
-    /// The topic's setting, which decides whether a read needs the gate.
+    /// The topic's `chronik.read.consistency`, which decides whether a read must pass the read gate.
     pub(crate) consistency: ReadConsistency,
 }
 
 /// The options that all partitions of one request share.
 #[derive(Debug, Clone)]
 pub(crate) struct ReadOptions {
-    /// The request's version.
+    /// The API version of the request.
     pub(crate) version: i16,
-    /// `read_committed`: only up to the last stable offset.
+    /// Whether the isolation level is `read_committed`, which limits reads to the last stable offset.
     pub(crate) committed_only: bool,
-    /// Whether followers serve at all.
+    /// Whether followers may serve fetches (`chronik.fetch.from.followers`).
     pub(crate) fetch_from_followers: bool,
-    /// The client's rack and the racks of the live nodes, when a better replica may be named.
+    /// `None` unless the client may be redirected to a preferred read replica (KIP-392).
     pub(crate) racks: Option<Arc<RackInfo>>,
 }
 
-/// All that a replica needs to know to serve one partition. Cheap to clone: it is sent to the replica's shard.
+/// The parameters that a replica needs to serve one partition. It is cheap to clone, because each read sends
+/// a copy to the replica's shard.
 #[derive(Debug, Clone)]
 pub(crate) struct FetchSpec {
     target: FetchTarget,
     request: FetchPartition,
     options: ReadOptions,
-    /// The index at which the read gate opened; zero if it has not been passed.
+    /// The Raft index at which the read gate opened, or zero if the gate has not been passed.
     gate_index: Index,
 }
 
 impl FetchSpec {
-    /// The spec of a read that has not passed the gate.
+    /// Creates the spec of a read that has not passed the read gate.
     pub(crate) fn new(target: FetchTarget, request: &FetchPartition, options: &ReadOptions) -> FetchSpec {
         FetchSpec { target, request: request.clone(), options: options.clone(), gate_index: Index::ZERO }
     }
 
-    /// The same read after the gate has opened at index `gate_index`.
+    /// Returns the spec with the index at which the read gate opened.
     pub(crate) fn after_gate(self, gate_index: Index) -> FetchSpec {
         FetchSpec { gate_index, ..self }
     }
@@ -72,7 +83,8 @@ pub(crate) struct ReadLimit {
 }
 
 impl ReadLimit {
-    /// The limit for one partition of a response in which the other partitions hold `used_bytes`.
+    /// Returns the limit for one partition of a response in which the other partitions already hold
+    /// `used_bytes`.
     pub(crate) fn new(request: &FetchPartition, response_max_bytes: usize, used_bytes: usize) -> ReadLimit {
         let partition_max_bytes = usize::try_from(request.partition_max_bytes).unwrap_or(0);
         ReadLimit {
@@ -82,38 +94,41 @@ impl ReadLimit {
     }
 }
 
-/// Who is where, for KIP-392.
+/// The rack ids from which a preferred read replica is chosen (KIP-392).
 #[derive(Debug)]
 pub(crate) struct RackInfo {
-    /// The client's.
+    /// The `rack_id` of the Fetch request.
     pub(crate) client_rack: String,
-    /// This node's.
+    /// This node's `broker.rack`.
     pub(crate) local_rack: Option<String>,
-    /// Those of the live nodes.
+    /// The rack of each live node that has one.
     pub(crate) live_node_racks: BTreeMap<NodeId, String>,
 }
 
-/// What admission decided.
+/// The result of [`admit`] for one partition.
 #[derive(Debug)]
 pub(crate) enum Admission {
-    /// The answer is known already: an error or a hint.
+    /// The partition's result is already known: an error, or a redirect to a preferred read replica.
     Finished(Box<PartitionData>),
-    /// No gate is needed for what this read will claim.
+    /// The topic's read consistency allows this read to skip the read gate.
     Ungated(Role),
-    /// The gate was entered.
+    /// The read has entered the read gate. The receiver delivers the gate's result.
     Gated(Role, oneshot::Receiver<Result<GatePass, GateError>>),
 }
 
-/// A partition's part of the answer.
+/// The result of reading one partition.
 #[derive(Debug)]
 pub(crate) struct PartitionReadResult {
-    /// The part.
     pub(crate) data: PartitionData,
-    /// Whether the answer must leave now instead of waiting for more.
+    /// Whether the result ends the long poll, as an error or a diverging epoch does.
     pub(crate) is_final: bool,
 }
 
-/// Refuses what can be refused without a claim about the end, and enters the gate for the rest.
+/// Decides whether a fetch is rejected, redirected, served immediately or must wait, and enters the read gate
+/// in the last case.
+///
+/// Only checks that do not depend on the end of the log are made here, because the replica may still be
+/// behind.
 pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, gate_deadline_ms: u64) -> Admission {
     let view = match host.view(spec.target.key) {
         Ok(view) => view,
@@ -154,7 +169,10 @@ pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, gate_deadline_ms: u64) ->
     }
 }
 
-/// What to answer when the gate could not be passed: never anything that looks like "nothing new".
+/// Builds the result of a fetch that did not pass the read gate.
+///
+/// The result is never an empty success, which the consumer would interpret as having reached the end of the
+/// log.
 pub(crate) fn serve_after_gate_failure(
     host: &mut Host,
     spec: &FetchSpec,
@@ -163,7 +181,7 @@ pub(crate) fn serve_after_gate_failure(
     limit: ReadLimit,
 ) -> PartitionReadResult {
     if spec.target.consistency == ReadConsistency::Tail {
-        // In this mode records below the applied end may be served whatever became of the gate.
+        // With `tail` consistency, records that are already applied may be served without passing the gate.
         let result = serve(host, spec, role, limit);
         if !result.data.records.is_empty() {
             return result;
@@ -186,7 +204,7 @@ pub(crate) fn serve_after_gate_failure(
     PartitionReadResult { data, is_final: true }
 }
 
-/// One snapshot, and an answer from it.
+/// Reads the partition and builds its result from a single [`ReadView`] of the replica.
 pub(crate) fn serve(
     host: &mut Host,
     spec: &FetchSpec,
@@ -251,12 +269,14 @@ pub(crate) fn serve(
     PartitionReadResult { data, is_final: false }
 }
 
-/// An error answer. It carries no watermarks: clients take them for claims.
+/// Builds an error result. Its watermarks are -1, because clients would treat real values as the confirmed
+/// end of the log.
 pub(crate) fn error_data(partition: i32, code: ErrorCode) -> PartitionData {
     PartitionData { partition_index: partition, error_code: code, ..PartitionData::default() }
 }
 
-/// An error response that also names the current leader, if the error sends the client there.
+/// Builds an error result. For NOT_LEADER_OR_FOLLOWER and FENCED_LEADER_EPOCH, it includes the current leader
+/// if that is known.
 fn error_with_leader_hint(spec: &FetchSpec, code: ErrorCode, view: Option<&ReadView>) -> PartitionData {
     let mut data = error_data(spec.request.partition, code);
     let needs_leader_hint =
@@ -272,7 +292,8 @@ fn final_result(data: PartitionData) -> PartitionReadResult {
     PartitionReadResult { data, is_final: true }
 }
 
-/// Asked at every look: what makes this replica the wrong one to ask.
+/// Returns the error code if this replica must not serve the fetch. It is checked at admission and again
+/// before every read, because the replica can stop or change its role or epoch while the request waits.
 fn find_rejection(spec: &FetchSpec, view: &ReadView, role_at_admission: Role) -> Option<ErrorCode> {
     if view.stopped {
         return Some(ErrorCode::KAFKA_STORAGE_ERROR);
@@ -297,7 +318,8 @@ fn find_preferred_replica(spec: &FetchSpec, view: &ReadView) -> Option<NodeId> {
     })
 }
 
-/// A hint claims nothing: no records, no watermarks.
+/// Builds a result that redirects the client to `replica` through `preferred_read_replica`. It has no records
+/// and no watermarks, so it does not need to pass the read gate.
 pub(crate) fn redirect_data(partition: i32, replica: NodeId) -> PartitionData {
     PartitionData {
         partition_index: partition,
@@ -306,10 +328,12 @@ pub(crate) fn redirect_data(partition: i32, replica: NodeId) -> PartitionData {
     }
 }
 
+/// Returns the offset below which the request's isolation level may read.
 fn visible_end(spec: &FetchSpec, view: &ReadView) -> Offset {
     if spec.options.committed_only { view.last_stable_offset } else { view.high_watermark }
 }
 
+/// Builds a successful result with the watermarks and log start offset of `view`, and no records yet.
 fn watermark_data(spec: &FetchSpec, view: &ReadView) -> PartitionData {
     PartitionData {
         partition_index: spec.request.partition,
@@ -321,7 +345,8 @@ fn watermark_data(spec: &FetchSpec, view: &ReadView) -> PartitionData {
     }
 }
 
-/// The aborted transactions that a reader of committed records must leave out of these batches.
+/// Returns the aborted transactions that overlap `batches`. A `read_committed` consumer uses them to skip
+/// aborted records.
 fn aborted_transactions_in(
     host: &Host,
     key: PartitionKey,
@@ -337,7 +362,8 @@ fn aborted_transactions_in(
     Ok(aborted.into_iter().map(to_wire).collect())
 }
 
-/// Where the client's log and this one part (KIP-595), if the client's last epoch ended here before its position.
+/// Returns the epoch and end offset at which the client's view of the log diverges from this log (KIP-595).
+/// It diverges if the client's last fetched epoch does not exist here or ends before the fetch offset.
 fn find_diverging_epoch(host: &Host, spec: &FetchSpec) -> Option<EpochEndOffset> {
     let epoch = spec.request.last_fetched_epoch;
     if epoch == LeaderEpoch::NONE.0 {

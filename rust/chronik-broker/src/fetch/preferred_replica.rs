@@ -1,13 +1,16 @@
-//! KIP-392: which follower a consumer in some rack should read from. A pure choice.
+//! Selects the follower that a consumer in a given rack should fetch from (KIP-392).
 //!
-//! A hint to a dead or lagging follower starves clients, so only a follower that is alive, active in the group and in
-//! sync qualifies.
+//! A consumer that is redirected to a dead or lagging follower stops receiving records. A follower therefore
+//! qualifies only if it is alive, active in the Raft group and in the ISR.
 
 use chronik_replica::{ReadView, Role};
 use chronik_wire::types::NodeId;
 
-/// The follower to name to a consumer in `rack`, or `None` to serve it here. Never names this node: only followers are
-/// looked at. `rack_of` answers for live nodes only.
+/// Returns the most caught-up qualifying follower in `rack`, or `None` if this node should serve the consumer
+/// itself.
+///
+/// Only a confirmed leader in another rack redirects consumers. `rack_of` must return `None` for nodes that
+/// are not alive.
 pub(crate) fn select_preferred_replica(
     view: &ReadView,
     rack: &str,

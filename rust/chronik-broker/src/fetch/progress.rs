@@ -24,7 +24,7 @@ use tokio::sync::oneshot;
 
 use crate::fetch::partition::{Admission, FetchTarget, PartitionReadResult, error_data};
 
-/// How far the fetch of one partition has come.
+/// The progress of one partition within a Fetch request.
 pub(crate) enum FetchState {
     /// The partition has not been found in this node's metadata.
     Unresolved,
@@ -48,11 +48,11 @@ pub(crate) struct ReadPermit {
     pub(crate) target: FetchTarget,
     /// The replica's role at admission. The read fails if the role has changed since.
     pub(crate) role: Role,
-    /// The index at which the read gate opened; zero if no gate was needed.
+    /// The Raft index at which the read gate opened, or zero if no gate was needed.
     pub(crate) gate_index: Index,
 }
 
-/// What the log line and the counters report about a partition. The response does not depend on it.
+/// Details of a partition's fetch for the log line and the counters. The response does not depend on them.
 #[derive(Default)]
 pub(crate) struct FetchDiagnostics {
     /// `None` if the partition was never resolved.
@@ -103,7 +103,7 @@ impl PartitionFetch {
         matches!(self.state, FetchState::Done)
     }
 
-    /// The partition's key, if it is `Served` and a long poll can wait for it to change.
+    /// Returns the partition's key if its log has been read and a long poll can wait for it to change.
     pub(crate) fn long_poll_key(&self) -> Option<PartitionKey> {
         match self.state {
             FetchState::Served(permit) => Some(permit.target.key),
@@ -111,18 +111,18 @@ impl PartitionFetch {
         }
     }
 
-    /// The size of the records in the result.
+    /// Returns the size of the records in the result, in bytes.
     pub(crate) fn record_bytes(&self) -> usize {
         self.result.records.len()
     }
 
-    /// `Unresolved` to `Resolved`.
+    /// Moves from `Unresolved` to `Resolved`.
     pub(crate) fn on_resolved(&mut self, target: FetchTarget) {
         self.diagnostics.key = Some(target.key);
         self.state = FetchState::Resolved(target);
     }
 
-    /// `Resolved` to `Gated`, `Readable` or `Done`, as the replica decided.
+    /// Moves from `Resolved` to `Gated`, `Readable` or `Done`, according to the replica's admission result.
     pub(crate) fn on_admission(&mut self, target: FetchTarget, admission: Admission) {
         match admission {
             Admission::Finished(data) => self.finish(*data),
@@ -131,12 +131,13 @@ impl PartitionFetch {
         }
     }
 
-    /// To `Readable`, without a pass from the read gate.
+    /// Moves to `Readable` without passing the read gate.
     pub(crate) fn skip_gate(&mut self, target: FetchTarget, role: Role) {
         self.state = FetchState::Readable(ReadPermit { target, role, gate_index: Index::ZERO });
     }
 
-    /// `Gated` to `Readable` or `GateFailed`, if the gate has responded. Returns whether the state changed.
+    /// Moves from `Gated` to `Readable` or `GateFailed` if the read gate has responded. Returns whether the
+    /// state changed.
     pub(crate) fn poll_gate(&mut self, task: &mut Context<'_>) -> bool {
         let FetchState::Gated { target, role, ref mut gate } = self.state else { return false };
         let Poll::Ready(reply) = Pin::new(gate).poll(task) else { return false };
@@ -153,27 +154,29 @@ impl PartitionFetch {
         true
     }
 
-    /// `Readable` to `Served` or `Done`.
+    /// Stores the result of a read, and moves from `Readable` to `Served`, or to `Done` if the result is
+    /// final.
     pub(crate) fn on_read(&mut self, permit: ReadPermit, result: PartitionReadResult) {
         self.diagnostics.role = Some(permit.role);
         self.result = result.data;
         self.state = if result.is_final { FetchState::Done } else { FetchState::Served(permit) };
     }
 
-    /// `Served` to `Readable`; does nothing in other states. The gate is not passed a second time.
+    /// Moves from `Served` back to `Readable`, so that the log is read again; does nothing in other states.
+    /// The read gate is not passed a second time.
     pub(crate) fn mark_stale(&mut self) {
         if let FetchState::Served(permit) = self.state {
             self.state = FetchState::Readable(permit);
         }
     }
 
-    /// Any state to `Done`.
+    /// Sets the final result and moves to `Done`.
     pub(crate) fn finish(&mut self, result: PartitionData) {
         self.result = result;
         self.state = FetchState::Done;
     }
 
-    /// Any state to `Done`, with an error in place of the result so far.
+    /// Replaces the result with an error and moves to `Done`.
     pub(crate) fn fail(&mut self, code: ErrorCode) {
         self.finish(error_data(self.request.partition, code));
     }

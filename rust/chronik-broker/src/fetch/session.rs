@@ -1,8 +1,9 @@
-//! Fetch sessions (KIP-227): what a client fetches repeatedly, so that it need not name it each time.
+//! Incremental fetch sessions (KIP-227). A session stores the partitions that a client fetches, so that later
+//! requests and responses only list the partitions that have changed.
 //!
-//! A pure table. Omitting a partition from an incremental answer says "unchanged", which is a claim like any other:
-//! the handler evaluates every partition of the session through the same gate, and this table only decides what to
-//! leave out.
+//! Omitting a partition from a response means that the partition is unchanged, which is a statement about the
+//! end of its log. The handler therefore reads every partition of the session through the read gate, and this
+//! cache only decides which results to omit. The cache is a pure data structure without I/O.
 
 use std::collections::{HashMap, HashSet};
 
@@ -14,33 +15,35 @@ use indexmap::IndexMap;
 use crate::limits;
 
 const NO_SESSION: i32 = 0;
+/// The session epoch of a full fetch that closes its session, if any, and does not create a new one.
 const EPOCH_FULL: i32 = -1;
+/// The session epoch of a full fetch that closes its session, if any, and creates a new one.
 const EPOCH_NEW: i32 = 0;
 
-/// A partition as a fetch names it.
+/// A partition of a Fetch request: its topic and its fetch parameters.
 pub(crate) type RequestedPartition = (TopicNameOrId, FetchPartition);
 
-/// What one Fetch is to do.
+/// The partitions that a Fetch request reads after it has been merged with its session.
 #[derive(Debug)]
 pub(crate) struct FetchPlan {
-    /// The session that the answer belongs to.
     pub(crate) session: SessionKind,
-    /// Every partition to evaluate, in order.
+    /// Every partition to read, in response order.
     pub(crate) partitions: Vec<RequestedPartition>,
 }
 
-/// How a Fetch relates to sessions.
+/// How a Fetch request uses a session. The variants hold the session id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SessionKind {
-    /// No session: the answer holds everything asked for.
+    /// No session. The response includes every requested partition.
     Sessionless,
-    /// The first fetch of a session: the answer holds everything, and the session's id.
+    /// The first fetch of a session. The response includes every requested partition. The id is 0 if no
+    /// session could be created.
     New(i32),
-    /// A later fetch: the answer holds what has changed.
+    /// A later fetch of a session. The response includes only the partitions that have changed.
     Incremental(i32),
 }
 
-/// The figures that a client was last told about a partition.
+/// The offsets of a partition that were last sent to the client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct SentOffsets {
     high_watermark: i64,
@@ -57,24 +60,26 @@ struct CachedPartition {
 #[derive(Debug)]
 struct FetchSession {
     epoch: i32,
+    /// The cache's `use_counter` when the session was last used, for LRU eviction.
     last_used: u64,
     partitions: IndexMap<(TopicNameOrId, i32), CachedPartition>,
 }
 
-/// The sessions of one shard.
+/// The fetch sessions of one shard. When the cache is full, the least recently used session is evicted.
 #[derive(Debug)]
 pub(crate) struct FetchSessionCache {
     sessions: HashMap<i32, FetchSession>,
     next_id: u64,
     use_counter: u64,
-    /// How many there may be.
+    /// The maximum number of sessions. Zero disables the creation of sessions.
     pub(crate) max_sessions: usize,
-    /// Sessions that had to make room, for the counter.
+    /// The total number of evicted sessions.
     pub(crate) evicted: u64,
 }
 
 impl FetchSessionCache {
-    /// An empty table. Ids start at a random place, so that a session of an earlier start is not mistaken for ours.
+    /// Creates an empty cache. Session ids are derived from the random `seed`, so that an id from before a
+    /// restart is unlikely to match a new session.
     pub(crate) fn new(seed: u64) -> FetchSessionCache {
         let max_sessions = limits::FETCH_SESSIONS_MAX;
         FetchSessionCache {
@@ -86,8 +91,10 @@ impl FetchSessionCache {
         }
     }
 
-    /// Reads the session part of a request. Errors are answers for the whole request: FETCH_SESSION_ID_NOT_FOUND or
-    /// INVALID_FETCH_SESSION_EPOCH.
+    /// Creates, updates or closes the request's session, and returns the partitions to read.
+    ///
+    /// # Errors
+    /// FETCH_SESSION_ID_NOT_FOUND or INVALID_FETCH_SESSION_EPOCH. Both apply to the whole request.
     pub(crate) fn begin(
         &mut self,
         request: &FetchRequest,
@@ -123,7 +130,7 @@ impl FetchSessionCache {
         }
         for (topic, partition_request) in requested {
             let key = (topic, partition_request.partition);
-            // Reading on from another place is no reason to be told the same figures again.
+            // A new fetch offset does not require sending unchanged watermarks again.
             let last_sent = session.partitions.get(&key).and_then(|cached| cached.last_sent);
             session.partitions.insert(key, CachedPartition { request: partition_request, last_sent });
         }
@@ -143,7 +150,7 @@ impl FetchSessionCache {
         Ok(FetchPlan { session: SessionKind::Incremental(request.session_id), partitions })
     }
 
-    /// Whether a result has to be in the answer; remembers what the client is told.
+    /// Records a partition's result as sent to the client, and returns whether the response must include it.
     pub(crate) fn record_result(
         &mut self,
         kind: SessionKind,
@@ -169,7 +176,8 @@ impl FetchSessionCache {
             || result.preferred_read_replica >= 0
             || result.diverging_epoch.end_offset >= 0;
         let has_changed = is_always_sent || cached.last_sent != Some(offsets);
-        // After an error or a hint the client must hear the next ordinary answer, whatever its figures.
+        // After an error or a redirect, the next normal result must be sent even if its offsets are
+        // unchanged.
         cached.last_sent = if result.error_code == ErrorCode::NONE && result.preferred_read_replica < 0 {
             Some(offsets)
         } else {
@@ -178,8 +186,11 @@ impl FetchSessionCache {
         has_changed || !incremental
     }
 
-    /// After an answer: who got records goes to the back of the queue. Also when the answer was not full: a batch that
-    /// does not fit beside another partition's must come first one day.
+    /// Moves the partitions that returned records to the end of the session's order, so that no partition
+    /// starves.
+    ///
+    /// This also applies when the response was not full: a batch that exceeds the remaining space is only
+    /// returned once its partition comes first.
     pub(crate) fn rotate(&mut self, kind: SessionKind, served: &HashSet<(TopicNameOrId, i32)>) {
         let (SessionKind::New(id) | SessionKind::Incremental(id)) = kind else { return };
         let Some(session) = self.sessions.get_mut(&id) else { return };
@@ -228,7 +239,8 @@ impl FetchSessionCache {
     }
 }
 
-/// The partitions of a request in order. Of one that it names twice the last counts.
+/// Returns the partitions of a request in order. If a partition is listed twice, the parameters of its last
+/// entry apply.
 fn requested_partitions(request: &FetchRequest, by_id: bool) -> Vec<RequestedPartition> {
     let mut partitions = IndexMap::new();
     for topic in &request.topics {

@@ -1,7 +1,9 @@
 //! AddOffsetsToTxn (key 25), versions 0-4.
 //!
-//! Behaviour: the partition of `__consumer_offsets` that keeps the group becomes part of the transaction.
-//! Versions: 3 flexible · 4 new errors.
+//! Adds the partition of `__consumer_offsets` that stores the group's offsets to the transaction.
+//!
+//! Version 3 is flexible, and version 4 adds TRANSACTION_ABORTABLE (KIP-890).
+//!
 //! Tests: tests/transactions.rs, tests/broker/test_producers.py.
 
 use chronik_coordinator::transactions::{TransactionCoordinator, TransactionReply, TransactionRequest};

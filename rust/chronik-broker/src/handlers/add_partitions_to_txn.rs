@@ -1,9 +1,12 @@
 //! AddPartitionsToTxn (key 24), versions 0-5.
 //!
-//! Behaviour: partitions become part of a transaction, all or none: if one does not exist it gets
-//! UNKNOWN_TOPIC_OR_PARTITION and the others OPERATION_NOT_ATTEMPTED. From version 4 on it is what leaders of
-//! partitions ask: several transactions, also "is it part already" (KIP-890).
-//! Versions: 3 flexible · 4 several transactions · 5 new errors.
+//! Adds partitions to a transaction, either all of them or none. A partition that does not exist gets
+//! UNKNOWN_TOPIC_OR_PARTITION, and the others then get OPERATION_NOT_ATTEMPTED.
+//!
+//! Version 3 is flexible. Versions 4 and later are sent by partition leaders instead of clients: a request
+//! can contain several transactions, and can verify that a partition belongs to a transaction without adding
+//! it (KIP-890). Version 5 adds TRANSACTION_ABORTABLE.
+//!
 //! Tests: tests/transactions.rs, tests/broker/test_producers.py.
 
 use chronik_coordinator::transactions::{TransactionCoordinator, TransactionReply, TransactionRequest};
@@ -76,7 +79,8 @@ async fn add_partitions(
     }
 }
 
-/// One partition does not exist, or nobody knows whether it does: none is added.
+/// Builds the result for a transaction to which no partition is added, because at least one does not exist or
+/// its existence could not be confirmed.
 fn not_attempted_result(
     transaction: AddPartitionsToTxnTransaction,
     found: Vec<Result<(), PartitionLookupError>>,

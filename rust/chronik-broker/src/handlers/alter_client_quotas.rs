@@ -1,10 +1,15 @@
 //! AlterClientQuotas (key 49), versions 0-1.
 //!
-//! Behaviour: any node takes it; the controller decides, each entity on its own, all or nothing within one. Answers
-//! when every live node acts on the change. An entity, a name or a value that makes no sense is INVALID_REQUEST.
-//! `validate_only` changes nothing.
-//! Versions: 1 flexible.
-//! Not done: `request_percentage` and the rates of addresses are kept and shown, and limit nothing.
+//! Any node accepts the request and passes it to the controller. Each entity succeeds or fails independently,
+//! and the changes to one entity are atomic. The response is sent once every live node has applied the
+//! change. An invalid entity, quota name or value gets INVALID_REQUEST. With `validate_only`, nothing is
+//! changed.
+//!
+//! Version 1 is flexible.
+//!
+//! Not supported: `request_percentage` and the connection rates of IP addresses are stored and described, but
+//! not enforced.
+//!
 //! Tests: tests/administration/quotas.rs.
 
 use std::net::IpAddr;
@@ -19,7 +24,6 @@ use super::{Context, HandlerResult};
 use crate::errors;
 use crate::internal_rpc::controller::ControllerError;
 
-/// The kind of entity that is an address.
 const IP_ENTITY_TYPE: &str = "ip";
 
 pub(crate) async fn handle(
@@ -74,7 +78,7 @@ async fn alter_quotas(
     Ok(checked.into_iter().map(|checked| checked.and_then(|()| outcomes.next().unwrap_or(Ok(())))).collect())
 }
 
-/// Refuses an address that is none.
+/// Rejects an `ip` entity whose name is not a valid IP address.
 fn validate_ip_entity(entry: &EntryData) -> Result<(), ItemError> {
     let is_invalid = |part: &EntityData| {
         let name = part.entity_name.as_deref().filter(|name| !name.is_empty());
@@ -96,7 +100,7 @@ fn to_quota_change(entry: EntryData) -> QuotaChange {
     let op = |op: OpData| (op.key, (!op.remove).then(|| QuotaValue::new(op.value)));
     QuotaChange {
         entity: entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect(),
-        // Nothing is left of a quota that nobody could have.
+        // Removing an unknown quota is a no-op instead of an error, because it cannot have been set.
         ops: entry.ops.into_iter().filter(|op| !op.remove || is_quota(&op.key)).map(op).collect(),
     }
 }

@@ -1,9 +1,12 @@
 //! AlterPartitionReassignments (key 45), versions 0-1.
 //!
-//! Behaviour: any node takes it; the controller decides, each partition on its own. Answers once the reassignment is on
-//! record; the data moves afterwards, and ListPartitionReassignments and Metadata show how far it is. A null list of
-//! replicas cancels.
-//! Versions: 1 whether the number of replicas may change.
+//! Any node accepts the request and passes it to the controller. Each partition succeeds or fails
+//! independently. The response is sent once the reassignment is committed to the metadata log. The data moves
+//! afterwards, and ListPartitionReassignments and Metadata show the progress. A null replica list cancels a
+//! reassignment.
+//!
+//! Version 1 adds `allow_replication_factor_change`.
+//!
 //! Tests: tests/reassignments.rs.
 
 use chronik_metadata::{Action, AlterReassignment, AlterReassignments, ItemError, ReplyBody};
@@ -31,7 +34,8 @@ pub(crate) async fn handle(
     let outcome = match call_result {
         Ok(reply) => match reply.body {
             ReplyBody::ReassignmentsAltered(outcomes) => {
-                // Whoever asks this node next sees what was begun.
+                // Wait until this node has applied the change, so that the next request to it sees the
+                // reassignment.
                 context
                     .broker
                     .controller

@@ -1,8 +1,11 @@
 //! AlterReplicaLogDirs (key 34), versions 1-2.
 //!
-//! Behaviour: a node has one directory. Moving a replica there, where it is, succeeds and changes nothing; any other
-//! directory is LOG_DIR_NOT_FOUND, a replica that this node does not hold REPLICA_NOT_AVAILABLE.
-//! Versions: 2 flexible.
+//! A node has exactly one log directory. Moving a replica to that directory succeeds and changes nothing. Any
+//! other directory gets LOG_DIR_NOT_FOUND, and a replica that this node does not host gets
+//! REPLICA_NOT_AVAILABLE.
+//!
+//! Version 2 is flexible.
+//!
 //! Tests: tests/administration/log_dirs.rs.
 
 use chronik_wire::error_code::ErrorCode;

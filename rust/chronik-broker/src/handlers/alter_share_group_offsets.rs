@@ -1,9 +1,12 @@
 //! AlterShareGroupOffsets (key 91), version 0.
 //!
-//! Behaviour: moves the start offsets of a share group without members (NON_EMPTY_GROUP) and forgets what became of its
-//! records; a group that does not exist is made, one of another kind does not count (GROUP_ID_NOT_FOUND). Partitions
-//! that do not exist are UNKNOWN_TOPIC_OR_PARTITION and offsets below 0 are INVALID_REQUEST, each on its own. At the
-//! group's coordinator; another node answers NOT_COORDINATOR.
+//! Sets the start offsets of a share group and discards the delivery state of its records. A group that does
+//! not exist is created. A group with members gets NON_EMPTY_GROUP, and a group of another type gets
+//! GROUP_ID_NOT_FOUND.
+//!
+//! Partitions fail independently: an unknown partition gets UNKNOWN_TOPIC_OR_PARTITION, and a negative offset
+//! gets INVALID_REQUEST. A node that is not the group's coordinator responds with NOT_COORDINATOR.
+//!
 //! Tests: tests/share_groups.rs.
 
 use std::collections::BTreeMap;
@@ -52,10 +55,11 @@ fn error_response(error_code: ErrorCode) -> AlterShareGroupOffsetsResponse {
     AlterShareGroupOffsetsResponse { error_code, error_message, ..Default::default() }
 }
 
-/// Where which partition shall begin.
+/// The topic name and the new start offset of each partition, keyed by topic id and partition index.
 type StartOffsets = BTreeMap<(TopicId, i32), (String, i64)>;
 
-/// What can be done, and the answer in which it has still to be filled in what became of that.
+/// Validates the requested partitions. Returns the start offsets of the valid ones, and a response in which
+/// only the invalid ones have an error so far.
 async fn resolve_partitions(
     context: &Context,
     topics: &[AlterShareGroupOffsetsRequestTopic],
@@ -77,7 +81,8 @@ async fn resolve_partitions(
         for partition in &topic.partitions {
             let partition_index = partition.partition_index;
             let error_code = match found.next() {
-                // Before anything moves: what is refused later has forgotten where the group was.
+                // Reject this before any state is reset. A later rejection would already have lost the
+                // group's position.
                 Some(Ok(_)) if partition.start_offset < 0 => ErrorCode::INVALID_REQUEST,
                 Some(Ok(found)) => {
                     let name_and_offset = (topic.topic_name.clone(), partition.start_offset);

@@ -1,7 +1,10 @@
 //! AlterUserScramCredentials (key 51), version 0.
 //!
-//! Behaviour: any node takes it; the controller sets and removes credentials, each user on its own. Answers when every
-//! live node knows them. What comes is a salted password; what is kept recognises it and does not allow a login.
+//! Any node accepts the request and passes it to the controller, which sets and deletes credentials
+//! independently for each user. The response is sent once every live node has applied the change. The request
+//! contains salted passwords. Only keys derived from them are stored, which can verify a password but cannot
+//! be used to authenticate.
+//!
 //! Tests: tests/authentication.rs, tests/broker/test_security.py.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +22,7 @@ use crate::admin::commit_and_propagate;
 use crate::errors;
 use crate::internal_rpc::controller::ControllerError;
 
-/// A user's credential for one mechanism, by Kafka's number, and what is to become of it.
+/// A user name and Kafka's code for a SCRAM mechanism, with the new credential or `None` to delete it.
 type CredentialChange = ((String, u8), Option<ScramCredential>);
 
 pub(crate) async fn handle(
@@ -45,7 +48,8 @@ pub(crate) async fn handle(
     Ok(Some(AlterUserScramCredentialsResponse { throttle_time_ms: 0, results }))
 }
 
-/// The changes that make sense, and an entry for each user that has one that does not.
+/// Returns the valid changes, and an error for each user with an invalid or duplicate change. All changes of
+/// such a user are dropped.
 fn validate_request(
     request: AlterUserScramCredentialsRequest,
 ) -> (Vec<CredentialChange>, BTreeMap<String, Option<ItemError>>) {

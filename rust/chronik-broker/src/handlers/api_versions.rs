@@ -1,10 +1,14 @@
 //! ApiVersions (key 18), versions 0-4.
 //!
-//! Behaviour: answers from the dispatch table, so what is advertised is what is served. An unknown version is answered
-//! by the dispatcher with UNSUPPORTED_VERSION in the layout of version 0 (KIP-511).
-//! Versions: 3 flexible, features · 4 features from version 0 on.
-//! The versions and the feature levels are those of the release that the node presents (see `release`). Unless it
-//! presents an older release, it also lists the cluster level as the feature `chronik.level`.
+//! Returns the API versions and feature levels of the Kafka release that the node presents (see `release`).
+//! Every advertised API has a handler in the dispatch table. Unless the node presents an older release, it
+//! also lists the cluster level as the feature `chronik.level`.
+//!
+//! The dispatcher responds to an unknown version of this request with UNSUPPORTED_VERSION in the format of
+//! version 0 (KIP-511).
+//!
+//! Version 3 is flexible and adds features. Version 4 allows features whose minimum version is 0.
+//!
 //! Tests: tests/apis.rs, tests/administration/features.rs.
 
 use chronik_wire::level::Level;

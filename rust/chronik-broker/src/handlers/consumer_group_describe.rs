@@ -1,8 +1,11 @@
 //! ConsumerGroupDescribe (key 69), versions 0-1.
 //!
-//! Behaviour: KIP-848 groups with their epochs, members and assignments; GROUP_ID_NOT_FOUND for others.
-//! Each group is asked at its coordinator; another node answers NOT_COORDINATOR.
-//! Versions: 1 types of members.
+//! Describes consumer groups of KIP-848 with their epochs, members and assignments. An unknown group or a
+//! group of another type gets GROUP_ID_NOT_FOUND. A group that this node does not coordinate gets
+//! NOT_COORDINATOR.
+//!
+//! Version 1 adds the member type.
+//!
 //! Tests: tests/groups.rs, tests/broker/test_groups.py.
 
 use chronik_coordinator::groups::{GroupCall, GroupReply};

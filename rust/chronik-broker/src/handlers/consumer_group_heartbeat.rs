@@ -1,8 +1,10 @@
 //! ConsumerGroupHeartbeat (key 68), versions 0-1.
 //!
-//! Behaviour: joins, leaves and reconciles a member of a KIP-848 group; the answer leaves when its records are
-//! committed.
-//! Versions: 1 regular expressions, member ids made by the client.
+//! Lets a member join or leave a consumer group of KIP-848, and reconciles its assignment. The response is
+//! sent once the coordinator's records for the heartbeat are committed.
+//!
+//! Version 1 adds regular expression subscriptions and client-generated member ids.
+//!
 //! Tests: tests/groups.rs, tests/broker/test_groups.py.
 
 use chronik_coordinator::groups::{GroupCall, GroupReply};

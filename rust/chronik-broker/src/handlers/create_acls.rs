@@ -1,9 +1,12 @@
 //! CreateAcls (key 30), versions 1-3.
 //!
-//! Behaviour: any node takes it; the controller keeps each entry on its own, and one that is there already is no error.
-//! Answers when every live node knows them. Without an authorizer SECURITY_DISABLED; an entry that makes no sense is
-//! INVALID_REQUEST.
-//! Versions: 2 flexible · 3 user resources.
+//! Any node accepts the request and passes it to the controller. Each ACL succeeds or fails independently,
+//! and creating an ACL that already exists succeeds. The response is sent once every live node has applied
+//! the change. An invalid ACL gets INVALID_REQUEST. If no authorizer is configured, every ACL gets
+//! SECURITY_DISABLED.
+//!
+//! Version 2 is flexible, and version 3 adds user resources.
+//!
 //! Tests: tests/administration/acls.rs.
 
 use chronik_metadata::{Acl, Action, ItemError, ReplyBody};

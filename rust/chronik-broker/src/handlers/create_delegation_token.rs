@@ -1,8 +1,11 @@
 //! CreateDelegationToken (key 38), versions 1-3.
 //!
-//! Behaviour: any node takes it from a client that has logged in, though not by a token; answers when every live node
-//! knows the token.
-//! Versions: 2 flexible · 3 for another owner, with the right CreateTokens on that user (KIP-373).
+//! Any node accepts the request from an authenticated client, unless the client itself authenticated with a
+//! delegation token. The response is sent once every live node knows the token.
+//!
+//! Version 2 is flexible. Version 3 can create a token for another owner, which requires the CreateTokens
+//! permission on that user (KIP-373).
+//!
 //! Tests: tests/delegation_tokens.rs, tests/broker/test_parity.py.
 
 use chronik_security::{ResourceType, USER};

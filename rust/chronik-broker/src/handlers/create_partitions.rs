@@ -1,12 +1,23 @@
 //! CreatePartitions (key 37), versions 0-3.
 //!
-//! Behaviour: any node takes it; the controller decides, each topic on its own. Answers when every live node knows the
-//! leader of every partition; out of time with the partitions made is REQUEST_TIMED_OUT, and the text says so. An
-//! unknown topic is UNKNOWN_TOPIC_OR_PARTITION, no more partitions than there are INVALID_PARTITIONS, a bad assignment
-//! INVALID_REPLICA_ASSIGNMENT, a topic named twice INVALID_REQUEST, an internal topic INVALID_TOPIC_EXCEPTION.
-//! `validate_only` asks the controller's state behind the metadata gate and changes nothing. A client over its quota of
-//! partitions gets THROTTLING_QUOTA_EXCEEDED from version 3 on, and before that the time to wait alone.
-//! Versions: 2 flexible · 3 quota errors.
+//! Any node accepts the request and passes it to the controller. Each topic succeeds or fails independently.
+//! The response is sent once every live node knows the leader of every partition. With `validate_only`, the
+//! request is checked against the current metadata after passing the metadata read gate, and nothing is
+//! changed.
+//!
+//! Errors, per topic:
+//!
+//! - UNKNOWN_TOPIC_OR_PARTITION: the topic does not exist.
+//! - INVALID_PARTITIONS: the requested count is not greater than the current count.
+//! - INVALID_REPLICA_ASSIGNMENT: the assignment is invalid.
+//! - INVALID_REQUEST: the topic is listed twice.
+//! - INVALID_TOPIC_EXCEPTION: the topic is internal.
+//! - REQUEST_TIMED_OUT: the timeout expired. If the partitions were created nevertheless, the message says
+//!   so.
+//! - THROTTLING_QUOTA_EXCEEDED: the client has exceeded its `controller_mutation_rate` quota.
+//!
+//! Version 2 is flexible. Version 3 adds the quota error; earlier versions only get a throttle time.
+//!
 //! Tests: tests/administration/{partitions,quotas}.rs.
 
 use chronik_metadata::{ItemError, MorePartitions};
@@ -36,7 +47,8 @@ pub(crate) async fn handle(
         .map(|topic| {
             let current_count = image.topic(&topic.name).map(|topic| topic.partitions.len());
             let requested_count = usize::try_from(topic.count).unwrap_or(0);
-            // What will be refused costs nothing.
+            // An unknown topic or a lower partition count is rejected later, so it is not charged to the
+            // quota.
             match current_count.and_then(|current_count| requested_count.checked_sub(current_count)) {
                 Some(added) => mutations.try_charge(added),
                 None => Ok(()),

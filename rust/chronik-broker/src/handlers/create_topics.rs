@@ -1,11 +1,20 @@
 //! CreateTopics (key 19), versions 2-7.
 //!
-//! Behaviour: any node takes it; the controller decides, each topic on its own. Answers when every live node knows the
-//! leader of every new partition; out of time with the topic made is REQUEST_TIMED_OUT, and the text says so.
-//! `validate_only` asks the controller's state behind the metadata gate and changes nothing. A client over its quota of
-//! partitions gets THROTTLING_QUOTA_EXCEEDED from version 6 on, and before that the time to wait alone.
-//! Versions: 4 default partitions and replicas as -1 · 5 flexible, configuration in the answer · 6 quotas · 7 topic
-//! ids. Tests: tests/topics.rs, tests/administration/quotas.rs.
+//! Any node accepts the request and passes it to the controller. Each topic succeeds or fails independently.
+//! The response is sent once every live node knows the leader of every new partition. If the timeout expires
+//! after the topic was created, the error is REQUEST_TIMED_OUT and the message says that the topic exists.
+//! With `validate_only`, the request is checked against the current metadata after passing the metadata read
+//! gate, and nothing is changed.
+//!
+//! Versions:
+//!
+//! - 4: -1 selects the default partition count and replication factor.
+//! - 5: flexible; the response includes the topic's configuration.
+//! - 6: a client that has exceeded its `controller_mutation_rate` quota gets THROTTLING_QUOTA_EXCEEDED.
+//!   Earlier versions only get a throttle time.
+//! - 7: topic ids.
+//!
+//! Tests: tests/topics.rs, tests/administration/quotas.rs.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -49,13 +58,15 @@ pub(crate) async fn handle(
             Err(error) => error_result(topic, error),
         }
     });
-    // Whoever names a topic twice is refused both times, and told once.
+    // If a topic is listed twice, both entries are rejected, but the response lists the topic only once.
     let mut seen = HashSet::new();
     let results = results.filter(|result| seen.insert(result.name.clone()));
     Ok(Some(CreateTopicsResponse { throttle_time_ms, topics: results.collect() }))
 }
 
-/// Whether a topic is tried at all: only brokers create theirs, its name must be its own, and a client has a quota.
+/// Runs the checks that precede the call to the controller: the topic must not be internal, its name must not
+/// collide with another topic's, and its settings must be valid. Then charges its partitions to the client's
+/// quota.
 fn admit_topic(
     context: &Context,
     topic: &NewTopic,
@@ -63,7 +74,7 @@ fn admit_topic(
 ) -> Result<(), ItemError> {
     let image = context.broker.node.image();
     if image.topic(&topic.name).is_some() {
-        // It is refused, and costs nothing.
+        // The controller rejects an existing topic, so it is not charged to the quota.
         return Ok(());
     }
     check_new_topic(&image, topic)?;
@@ -134,8 +145,8 @@ fn success_result(
     }
 }
 
-/// The configuration of the topic as asked for: it is what the topic has at its creation, and what it would have when
-/// the request was only checked.
+/// Returns the effective configuration of the topic. It is computed from the request instead of the stored
+/// topic, so that it also works with `validate_only`.
 fn describe_topic_configs(
     context: &Context,
     image: &MetaImage,

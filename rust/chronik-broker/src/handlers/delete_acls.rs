@@ -1,9 +1,12 @@
 //! DeleteAcls (key 31), versions 1-3.
 //!
-//! Behaviour: any node takes it; the controller removes what matches each filter and tells what that was. Answers when
-//! every live node knows it. Without an authorizer SECURITY_DISABLED; a filter with numbers that Kafka does not have is
-//! INVALID_REQUEST and spares its neighbours.
-//! Versions: 2 flexible · 3 user resources.
+//! Any node accepts the request and passes it to the controller, which deletes and returns the ACLs that
+//! match each filter. The response is sent once every live node has applied the change. A filter with an
+//! unknown resource type, pattern type, operation or permission type gets INVALID_REQUEST and does not affect
+//! the other filters. If no authorizer is configured, the error is SECURITY_DISABLED.
+//!
+//! Version 2 is flexible, and version 3 adds user resources.
+//!
 //! Tests: tests/administration/acls.rs.
 
 use chronik_metadata::{Acl, AclFilter, Action, ItemError, ReplyBody};

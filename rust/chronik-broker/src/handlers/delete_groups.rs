@@ -1,8 +1,10 @@
 //! DeleteGroups (key 42), versions 0-2.
 //!
-//! Behaviour: deletes groups without members, each at its coordinator; NON_EMPTY_GROUP for one with members,
-//! GROUP_ID_NOT_FOUND for an unknown one. How far a share group is goes first.
-//! Versions: 2 flexible.
+//! Deletes empty groups, each at its coordinator. A group with members gets NON_EMPTY_GROUP, and an unknown
+//! group gets GROUP_ID_NOT_FOUND. For a share group, the share-partition states are deleted before the group.
+//!
+//! Version 2 is flexible.
+//!
 //! Tests: tests/groups.rs, tests/broker/test_groups.py.
 
 use std::collections::HashSet;
@@ -40,7 +42,8 @@ pub(crate) async fn handle(
 
 async fn delete_group(context: &Context, group: &str) -> Option<DeletableGroupResult> {
     let group_id = group.to_owned();
-    // Groups of other kinds have nothing to forget: what is wrong with those the deletion itself says.
+    // Delete the share-partition states first. GROUP_ID_NOT_FOUND means that this is not a share group; the
+    // deletion below then reports any error.
     match delete_share_states(context, group, None).await {
         Ok(codes) => {
             if let Some(error_code) = codes.into_values().find(|code| code.is_error()) {

@@ -1,12 +1,21 @@
 //! DeleteRecords (key 21), versions 0-2.
 //!
-//! Behaviour: the leader of a partition, its end confirmed by the read gate, moves the start of the log, and answers
-//! with the new start when that is agreed on and applied; -1 stands for the high watermark. An offset above the high
-//! watermark is OFFSET_OUT_OF_RANGE, a partition that does not exist UNKNOWN_TOPIC_OR_PARTITION, another node's
-//! NOT_LEADER_OR_FOLLOWER, a topic that is only compacted POLICY_VIOLATION, an internal topic INVALID_TOPIC_EXCEPTION,
-//! out of time REQUEST_TIMED_OUT. A start below the present one changes nothing. On a pinned address the leader is
-//! asked on the client's behalf.
-//! Versions: 2 flexible.
+//! The partition's leader passes the read gate to confirm its high watermark, and then proposes the new log
+//! start offset. The response is sent once that entry is committed and applied. Offset -1 means the high
+//! watermark, and an offset below the current log start changes nothing. On the pinned address, the request
+//! is forwarded to the leader.
+//!
+//! Errors, per partition:
+//!
+//! - OFFSET_OUT_OF_RANGE: the offset is above the high watermark or below -1.
+//! - UNKNOWN_TOPIC_OR_PARTITION: the partition does not exist.
+//! - NOT_LEADER_OR_FOLLOWER: this node is not the leader.
+//! - POLICY_VIOLATION: the topic's cleanup policy is `compact` without `delete`.
+//! - INVALID_TOPIC_EXCEPTION: the topic is internal.
+//! - REQUEST_TIMED_OUT: the timeout expired.
+//!
+//! Version 2 is flexible.
+//!
 //! Tests: tests/administration/records.rs.
 
 use std::sync::Arc;
@@ -32,9 +41,9 @@ use crate::metadata::lookup::{PartitionLookupError, ResolvedPartition};
 use crate::metadata::topics::is_internal;
 use crate::runtime::timeout_at;
 
-/// Stands for the high watermark.
+/// The requested offset that means "delete up to the high watermark".
 const HIGH_WATERMARK: i64 = -1;
-/// The version in which nodes ask each other.
+/// The DeleteRecords version that is used to forward a request to the leader.
 const FORWARD_VERSION: i16 = 2;
 
 pub(crate) async fn handle(
@@ -61,7 +70,7 @@ pub(crate) async fn handle(
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(|requested| requested.offset))
         .collect();
-    // Every partition is under way before any is waited for.
+    // Start all partitions before awaiting any, so that they proceed concurrently.
     let started =
         context.broker.lookup.find(context.gate_deadline_ms(), &requested, |index, image, target| {
             let offset = offsets.get(index).copied().unwrap_or(HIGH_WATERMARK);
@@ -97,17 +106,17 @@ pub(crate) async fn handle(
 
 type PendingGate = HostReply<oneshot::Receiver<Result<GatePass, GateError>>>;
 
-/// A partition whose log start shall move.
+/// The deletion in one partition, before the new log start offset is proposed.
 enum StartedDeletion {
-    /// Here, behind the gate.
+    /// Waiting at the local replica's read gate, with the requested offset.
     Local(PartitionKey, i64, PendingGate),
-    /// At its leader, on behalf of a client of the pinned address.
+    /// Forwarded to the leader for a client of the pinned address.
     Forwarded(PeerRequest<DeleteRecordsRequest>),
-    /// It may not.
     Rejected(ErrorCode),
 }
 
-/// A log start that is on its way.
+/// The deletion in one partition, after the new log start offset was proposed locally or the request was
+/// forwarded.
 enum ProposedDeletion {
     Local(PartitionKey, Offset),
     Forwarded(PeerRequest<DeleteRecordsRequest>),
@@ -150,7 +159,7 @@ fn start_deletion(
     StartedDeletion::Local(key, offset, broker.hosts.with(key, move |host| host.enter_gate(key, gate_ms)))
 }
 
-/// The same request for one partition.
+/// Builds the request that forwards one partition to its leader.
 fn single_partition_request(
     target: &ResolvedPartition,
     offset: i64,
@@ -172,7 +181,8 @@ async fn propose_deletion(
         StartedDeletion::Rejected(code) => Err(code),
         StartedDeletion::Forwarded(sent) => Ok(ProposedDeletion::Forwarded(sent)),
         StartedDeletion::Local(key, offset, gate) => {
-            // Whoever lost the leadership, or cannot confirm it, must not judge the offset.
+            // A replica that cannot pass the read gate may have a stale high watermark, so it must not
+            // validate the offset.
             gate.await.map_err(|_| not_leader)?.await.map_err(|_| not_leader)?.map_err(|_| not_leader)?;
             let moved = context.broker.hosts.with(key, move |host| move_log_start(host, key, offset)).await;
             moved
@@ -196,7 +206,7 @@ fn to_error_code(error: &ReplicaError) -> ErrorCode {
     }
 }
 
-/// Waits until the log starts where it should, and returns where that is.
+/// Waits until the log start offset has reached the proposed value, and returns the log start offset.
 async fn wait_for_deletion(
     context: &Context,
     proposed: ProposedDeletion,

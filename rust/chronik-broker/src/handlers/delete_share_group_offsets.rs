@@ -1,8 +1,10 @@
 //! DeleteShareGroupOffsets (key 92), version 0.
 //!
-//! Behaviour: forgets how far a share group without members (NON_EMPTY_GROUP) is in topics; a topic that does not
-//! exist, or that the group has never read, is UNKNOWN_TOPIC_OR_PARTITION, each on its own. At the group's coordinator;
-//! another node answers NOT_COORDINATOR.
+//! Deletes a share group's offsets and delivery state for the given topics. A group with members gets
+//! NON_EMPTY_GROUP. Topics fail independently: a topic that does not exist or that the group has never
+//! consumed gets UNKNOWN_TOPIC_OR_PARTITION. A node that is not the group's coordinator responds with
+//! NOT_COORDINATOR.
+//!
 //! Tests: tests/share_groups.rs.
 
 use chronik_coordinator::groups::Groups;
@@ -31,7 +33,7 @@ pub(crate) async fn handle(
     if request.group_id.is_empty() {
         return Ok(Some(error_response(ErrorCode::INVALID_GROUP_ID)));
     }
-    // Every topic has a first partition.
+    // Look up partition 0, which exists in every topic.
     let names: Vec<_> =
         request.topics.iter().map(|topic| (TopicNameOrId::Name(topic.topic_name.clone()), 0)).collect();
     let found = context.resolve_topics(&names).await;

@@ -1,10 +1,17 @@
 //! DeleteTopics (key 20), versions 1-6.
 //!
-//! Behaviour: any node takes it; the controller decides, each topic on its own. Answers when every live node has
-//! applied the deletion, so that no node shows the topic afterwards; out of time with the topic gone from the metadata
-//! is REQUEST_TIMED_OUT, and the text says so. A client over its quota of partitions gets THROTTLING_QUOTA_EXCEEDED
-//! from version 5 on, and before that the time to wait alone.
-//! Versions: 4 flexible · 5 error messages and quotas · 6 by name or by id.
+//! Any node accepts the request and passes it to the controller. Each topic succeeds or fails independently.
+//! The response is sent once every live node has applied the deletion, so that no node lists the topic
+//! afterwards. If the timeout expires after the deletion was committed, the error is REQUEST_TIMED_OUT and
+//! the message says that the topic was deleted.
+//!
+//! Versions:
+//!
+//! - 4: flexible.
+//! - 5: error messages. A client that has exceeded its `controller_mutation_rate` quota gets
+//!   THROTTLING_QUOTA_EXCEEDED; earlier versions only get a throttle time.
+//! - 6: topics can be identified by name or by id.
+//!
 //! Tests: tests/topics.rs, tests/administration/quotas.rs.
 
 use std::collections::HashSet;
@@ -61,7 +68,7 @@ pub(crate) async fn handle(
             ),
         },
     });
-    // Whoever names a topic twice is refused both times, and told once.
+    // If a topic is listed twice, both entries are rejected, but the response lists the topic only once.
     let mut seen = HashSet::new();
     let responses = responses.filter(|topic| seen.insert((topic.name.clone(), topic.topic_id)));
     Ok(Some(DeleteTopicsResponse { throttle_time_ms, responses: responses.collect() }))

@@ -1,8 +1,11 @@
 //! DescribeAcls (key 29), versions 1-3.
 //!
-//! Behaviour: the entries that match, by resource, as of the metadata gate. Without an authorizer SECURITY_DISABLED; a
-//! filter with numbers that Kafka does not have is INVALID_REQUEST.
-//! Versions: 2 flexible · 3 user resources.
+//! Passes the metadata read gate and returns the ACLs that match the filter, grouped by resource. A filter
+//! with an unknown resource type, pattern type, operation or permission type gets INVALID_REQUEST. If no
+//! authorizer is configured, the error is SECURITY_DISABLED.
+//!
+//! Version 2 is flexible, and version 3 adds user resources.
+//!
 //! Tests: tests/administration/acls.rs.
 
 use chronik_metadata::{AclFilter, ItemError};
@@ -51,7 +54,7 @@ async fn describe_acls(
         return Err(ItemError { code: ErrorCode::LEADER_NOT_AVAILABLE, message });
     }
     let mut resources: Vec<DescribeAclsResource> = Vec::new();
-    // Entries are ordered by resource.
+    // ACLs are sorted by resource, so those of one resource are adjacent.
     for acl in metadata.image.acls.iter().filter(|acl| filter.matches(acl)) {
         let [resource_type, pattern_type, operation, permission_type] = acl_codes_to_wire(acl);
         let is_same_resource = |last: &&mut DescribeAclsResource| {

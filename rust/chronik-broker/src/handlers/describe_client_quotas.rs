@@ -1,9 +1,11 @@
 //! DescribeClientQuotas (key 48), versions 0-1.
 //!
-//! Behaviour: the quotas whose entity matches every component asked about, as of the metadata gate; `strict` leaves out
-//! those with other parts as well. A kind of entity that Kafka does not know is UNSUPPORTED_VERSION, a filter that
-//! makes no sense INVALID_REQUEST.
-//! Versions: 1 flexible.
+//! Passes the metadata read gate and returns the quotas of the entities that match every component of the
+//! filter. With `strict`, entities that have additional entity types are omitted. An unknown entity type gets
+//! UNSUPPORTED_VERSION, and any other invalid filter gets INVALID_REQUEST.
+//!
+//! Version 1 is flexible.
+//!
 //! Tests: tests/administration/quotas.rs.
 
 use std::collections::BTreeMap;
@@ -20,11 +22,11 @@ use crate::admin::configs::invalid_request;
 use crate::errors;
 use crate::metadata::view::MetadataView;
 
-/// This name.
+/// Matches the entity with the given name.
 const MATCH_TYPE_EXACT: i8 = 0;
-/// The default of the kind.
+/// Matches the default entity of the type.
 const MATCH_TYPE_DEFAULT: i8 = 1;
-/// Any name, the default included.
+/// Matches any entity of the type, including the default.
 const MATCH_TYPE_SPECIFIED: i8 = 2;
 
 pub(crate) async fn handle(
@@ -64,7 +66,7 @@ fn error_response(error: ItemError) -> HandlerResult<DescribeClientQuotasRespons
     }))
 }
 
-/// What the name of one kind must be.
+/// The condition that a filter component places on the name of one entity type.
 enum EntityNameFilter {
     Name(String),
     Default,

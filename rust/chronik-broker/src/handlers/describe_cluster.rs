@@ -1,10 +1,14 @@
 //! DescribeCluster (key 60), versions 0-2.
 //!
-//! Behaviour: passes the gate of the metadata group; lists live brokers, from version 2 on request the others too,
-//! marked as fenced. If the gate fails: LEADER_NOT_AVAILABLE, and the other brokers are listed.
-//! Versions: 1 kinds of endpoints · 2 fenced brokers.
-//! Not done: controllers as endpoints of their own; every broker is one, and whoever asks for
+//! Passes the metadata read gate and lists the live brokers. If the gate fails, the response has
+//! LEADER_NOT_AVAILABLE and lists the other brokers, so that the client can try one of them.
+//!
+//! Version 1 adds the endpoint type. From version 2, the client can also request the brokers that are not
+//! live, which are marked as fenced.
+//!
+//! Not supported: separate controller endpoints, because every broker is also a controller. A request for
 //! them gets MISMATCHED_ENDPOINT_TYPE.
+//!
 //! Tests: tests/metadata.rs.
 
 use chronik_wire::error_code::ErrorCode;

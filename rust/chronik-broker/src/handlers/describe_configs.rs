@@ -1,12 +1,17 @@
 //! DescribeConfigs (key 32), versions 1-4.
 //!
-//! Behaviour: passes the gate of the metadata group; every key that Kafka 4 knows for a topic, a broker or a group,
-//! with the value in force here and where it comes from; a group need not exist. A broker's configuration is answered
-//! by that broker alone; the empty name asks for the cluster-wide overrides. Secrets and, as in Kafka, `super.users`
-//! have no value. Settings with a listener prefix are listed where they are set. Each resource fails on its own;
-//! LEADER_NOT_AVAILABLE if the gate fails.
-//! Versions: 3 types, documentation · 4 flexible.
-//! Not done: broker loggers, client metrics (INVALID_REQUEST).
+//! Passes the metadata read gate and returns every configuration key that Kafka 4 defines for a topic, broker
+//! or group, with its effective value and its source. A group does not need to exist. A broker's
+//! configuration must be requested from that broker; the empty name selects the cluster-wide overrides. Keys
+//! with a listener prefix are listed only if they are set. The values of secrets and, as in Kafka, of
+//! `super.users` are hidden.
+//!
+//! Each resource fails independently. If the gate fails, every resource gets LEADER_NOT_AVAILABLE.
+//!
+//! Version 3 adds types and documentation, and version 4 is flexible.
+//!
+//! Not supported: broker loggers and client metrics, which get INVALID_REQUEST.
+//!
 //! Tests: tests/configs.rs.
 
 use std::collections::BTreeMap;
@@ -59,9 +64,9 @@ pub(crate) async fn handle(
     Ok(Some(DescribeConfigsResponse { throttle_time_ms: 0, results }))
 }
 
-/// A key with its value in force.
+/// A configuration key with its effective value.
 struct ConfigEntry {
-    /// The key's name with a listener prefix, if it has one.
+    /// The full name including the listener prefix, or `None` if the setting has no prefix.
     prefixed_name: Option<String>,
     key: &'static ConfigKey,
     resolved: ResolvedConfig,
@@ -175,7 +180,8 @@ fn group_entries(
     Ok(config_catalogue::group_keys().iter().filter_map(entry).collect())
 }
 
-/// The overrides that hold for all brokers; nothing else is known of "all".
+/// Returns the cluster-wide dynamic overrides. Other settings are omitted, because they can differ between
+/// brokers.
 fn cluster_entries(metadata: &MetadataView) -> Vec<ConfigEntry> {
     let overrides = metadata.image.broker_overrides(None).iter();
     overrides
@@ -188,7 +194,8 @@ fn cluster_entries(metadata: &MetadataView) -> Vec<ConfigEntry> {
         .collect()
 }
 
-/// What this node was started with, with what the I/O layer has settled for it.
+/// Returns this node's static configuration, completed with the values that were determined at startup, such
+/// as the node id and the listener address.
 fn effective_static_configs(config: &BrokerConfig) -> BTreeMap<String, String> {
     let mut static_configs = config.broker_config.clone();
     let address = format!("{}://{}:{}", config.protocol, config.advertised.host, config.advertised.port);

@@ -1,8 +1,11 @@
 //! DescribeDelegationToken (key 41), versions 1-3.
 //!
-//! Behaviour: the tokens, with their secrets, that the client owns, has asked for or may renew; and those for which it
-//! has the right Describe, or DescribeTokens on their owner.
-//! Versions: 2 flexible · 3 who asked for each.
+//! Returns the tokens, including their HMACs, of which the client is the owner, the requester or a renewer.
+//! Other tokens are included if the client has the Describe permission on the token or the DescribeTokens
+//! permission on its owner.
+//!
+//! Version 2 is flexible, and version 3 adds the requester of each token.
+//!
 //! Tests: tests/delegation_tokens.rs, tests/broker/test_parity.py.
 
 use std::collections::BTreeSet;

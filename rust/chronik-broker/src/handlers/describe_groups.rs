@@ -1,8 +1,16 @@
 //! DescribeGroups (key 15), versions 0-6.
 //!
-//! Behaviour: classic groups with their state and members; one that does not exist is Dead up to version 5 and 69 after
-//! it. Each group is asked at its coordinator; another node answers NOT_COORDINATOR.
-//! Versions: 3 authorized operations · 4 static members · 5 flexible · 6 GROUP_ID_NOT_FOUND with a message.
+//! Describes classic groups with their state and members. A group that this node does not coordinate gets
+//! NOT_COORDINATOR.
+//!
+//! Versions:
+//!
+//! - 3: authorized operations.
+//! - 4: static members.
+//! - 5: flexible.
+//! - 6: an unknown group gets GROUP_ID_NOT_FOUND with a message. Earlier versions report it in the state
+//!   `Dead`.
+//!
 //! Tests: tests/groups.rs, tests/broker/test_groups.py.
 
 use chronik_coordinator::groups::{GroupCall, GroupReply};

@@ -1,10 +1,19 @@
 //! DescribeLogDirs (key 35), versions 1-5.
 //!
-//! Behaviour: the one directory of this node with the replicas it holds, their sizes in bytes, and how far each is
-//! behind what it knows to be committed. Partitions asked about that are not here are left out, as Kafka does.
-//! Versions: 2 flexible · 3 an error of the request · 4 the size of the volume · 5 cordoned directories.
-//! A node that keeps its records in memory has no volume (-1).
-//! With `include_progress`, which is chronik's own: the offsets of each replica, and how far long work is.
+//! Describes this node's only log directory: its replicas, their sizes in bytes, and how far each log end is
+//! behind the high watermark. As in Kafka, requested partitions that this node does not host are omitted. A
+//! node that stores its records in memory reports -1 as the size of its volume.
+//!
+//! With `include_progress`, a chronik extension, the response also contains the high watermark and log start
+//! offset of each replica, and the progress of background tasks.
+//!
+//! Versions:
+//!
+//! - 2: flexible.
+//! - 3: top-level error code.
+//! - 4: total and usable bytes of the volume.
+//! - 5: cordoned directories.
+//!
 //! Tests: tests/administration/log_dirs.rs.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,9 +1,11 @@
 //! DescribeProducers (key 61), version 0.
 //!
-//! Behaviour: any replica tells of a partition's producers, as its applied state has them, after the read gate: whoever
-//! means to abort a transaction that hangs must not be shown one that another replica knows to have ended. A node that
-//! has no replica, or cannot prove that its own is current, answers NOT_LEADER_OR_FOLLOWER.
-//! Tests: tests/transactions.rs of this crate.
+//! Any replica returns a partition's producers from its applied state, after passing the read gate. The gate
+//! ensures that an operator who wants to abort a hanging transaction is not shown a transaction that has
+//! already ended. A node that has no replica, or cannot confirm that its replica is up to date, responds with
+//! NOT_LEADER_OR_FOLLOWER.
+//!
+//! Tests: tests/transactions.rs.
 
 use chronik_replica::{GateError, GatePass, Host, Index};
 use chronik_wire::error_code::ErrorCode;
@@ -37,7 +39,7 @@ pub(crate) async fn handle(
         topic.partition_indexes.iter().map(move |partition| (name.clone(), *partition)).collect::<Vec<_>>()
     };
     let requested: Vec<_> = request.topics.iter().flat_map(topic_partitions).collect();
-    // Every gate is entered before any is waited for.
+    // Enter all read gates before awaiting any, so that they proceed concurrently.
     let gates = context.broker.lookup.find(deadline_ms, &requested, |_, _, target| {
         let key = target.key;
         (key, context.broker.hosts.with(key, move |host| host.enter_gate(key, deadline_ms)))

@@ -1,9 +1,12 @@
 //! DescribeQuorum (key 55), versions 0-2.
 //!
-//! Behaviour: the metadata group under Kafka's name of its log, `__cluster_metadata`, partition 0; any other partition
-//! is UNKNOWN_TOPIC_OR_PARTITION. Any node takes it and asks the group's leader, since only that knows how far the
-//! others are. Offsets are those of the metadata log. Without a leader that answers the code is REQUEST_TIMED_OUT.
-//! Versions: 1 times of the replicas · 2 messages, directories and nodes.
+//! Describes the metadata Raft group under Kafka's name for its log, partition 0 of `__cluster_metadata`. Any
+//! other partition gets UNKNOWN_TOPIC_OR_PARTITION. Any node accepts the request and forwards it to the
+//! group's leader, because only the leader knows the progress of the other members. Offsets refer to the
+//! metadata log. If no leader responds in time, the error is REQUEST_TIMED_OUT.
+//!
+//! Version 1 adds the replicas' timestamps. Version 2 adds error messages, directory ids and node endpoints.
+//!
 //! Tests: tests/administration/quorum.rs.
 
 use std::sync::Arc;
@@ -19,11 +22,11 @@ use chronik_wire::types::{NodeId, Offset, PartitionKey, TopicId};
 use super::{Context, HandlerResult};
 use crate::runtime::timeout_at;
 
-/// Kafka's name of the metadata log.
+/// Kafka's topic name for the metadata log.
 const METADATA_LOG: &str = "__cluster_metadata";
-/// The listener that clients are told of.
+/// The listener name that the response reports for each voter.
 const LISTENER: &str = "PLAINTEXT";
-/// The version in which nodes ask each other.
+/// The DescribeQuorum version that is used to forward a request to the leader.
 const FORWARD_VERSION: i16 = 2;
 const UNKNOWN_TIME: i64 = -1;
 
@@ -44,7 +47,7 @@ pub(crate) async fn handle(
         if let Some(response) = describe_from_leader(&context, &request, deadline_ms).await {
             return Ok(Some(response));
         }
-        // The leader has changed, or is being elected.
+        // The leader has changed or an election is in progress. Retry when the cluster view changes.
         let changed = timeout_at(&*context.broker.runtime, deadline_ms, view_changes.changed()).await;
         if context.connection.is_forwarded || !matches!(changed, Some(Ok(()))) {
             return Ok(Some(DescribeQuorumResponse {
@@ -74,7 +77,8 @@ fn unknown_partition_response(request: &DescribeQuorumRequest) -> DescribeQuorum
     DescribeQuorumResponse { topics: topics.collect(), ..DescribeQuorumResponse::default() }
 }
 
-/// The answer of the leader, be it this node or another. `None` when nobody answers as leader.
+/// Builds the response if this node is the leader, and otherwise forwards the request to the leader. Returns
+/// `None` if no leader responds. A forwarded request is not forwarded again.
 async fn describe_from_leader(
     context: &Context,
     request: &DescribeQuorumRequest,
@@ -94,13 +98,12 @@ async fn describe_from_leader(
     Some(quorum.to_response(broker.node.image(), leader, broker.runtime.wall_ms()))
 }
 
-/// The metadata group as its leader knows it.
+/// The state of the metadata Raft group, as seen by its leader.
 struct QuorumState {
     view: ReadView,
     log_end: Offset,
-    /// Members with a vote.
     voters: Vec<NodeId>,
-    /// Each other member with the end of its log.
+    /// The progress and log end offset of every member other than the leader.
     members: Vec<(FollowerProgress, Option<Offset>)>,
 }
 
@@ -138,7 +141,8 @@ impl QuorumState {
                 .last_contact_and_lag_ms
                 .map_or(UNKNOWN_TIME, |(_, lag)| timestamp_before(lag)),
         };
-        // The member of a disk that is lost has a vote that nobody can cast.
+        // Report a node that has lost its disk as an observer. Its old member is still a voter in the Raft
+        // configuration, but can no longer vote.
         let is_voter = |state: &ReplicaState| {
             let node = NodeId(state.replica_id);
             let lost = image.brokers.contains_key(&node) && !image.has_vote(node);

@@ -1,9 +1,12 @@
 //! DescribeShareGroupOffsets (key 90), versions 0-1.
 //!
-//! Behaviour: how far share groups are, in the partitions asked for or in all they read; where nothing is known, in
-//! topics that do not exist too, the start offset is -1 without an error. Each group at its coordinator; another node
-//! answers NOT_COORDINATOR.
-//! Versions: 1 the lag: records up to the end that are not done, -1 where nobody has decided where to begin.
+//! Returns the start offsets of share groups, for the requested partitions or for all partitions that a group
+//! consumes. A partition without share state, including one of an unknown topic, has start offset -1 and no
+//! error. A group that this node does not coordinate gets NOT_COORDINATOR.
+//!
+//! Version 1 adds the lag: the number of records between the start offset and the end of the partition whose
+//! delivery is not complete. It is -1 if the start offset has not been determined yet.
+//!
 //! Tests: tests/share_groups.rs.
 
 use std::collections::BTreeMap;
@@ -32,7 +35,7 @@ use crate::share_groups::initialize::UNSET_START_OFFSET;
 use crate::share_groups::initialize::call_share_coordinators;
 
 const LAG_FROM: i16 = 1;
-/// The newest ListOffsets that asks for the end by name.
+/// The ListOffsets version that is used to query a partition's end offset.
 const LIST_OFFSETS_VERSION: i16 = 6;
 
 pub(crate) async fn handle(
@@ -103,12 +106,12 @@ async fn describe_group(
     DescribeShareGroupOffsetsResponseGroup { group_id, topics, ..Default::default() }
 }
 
-/// The partitions asked for; topics that do not exist have no id.
+/// Adds the topic ids to the requested topics. A topic that is not found gets `TopicId::ZERO`.
 async fn resolve_topics(
     context: &Context,
     topics: Vec<DescribeShareGroupOffsetsRequestTopic>,
 ) -> Vec<ShareTopicPartitions> {
-    // Every topic has a first partition.
+    // Look up partition 0, which exists in every topic.
     let names: Vec<_> =
         topics.iter().map(|topic| (TopicNameOrId::Name(topic.topic_name.clone()), 0)).collect();
     let deadline_ms = context.gate_deadline_ms();
@@ -122,7 +125,7 @@ async fn resolve_topics(
     topics.into_iter().zip(found).map(topic).collect()
 }
 
-/// How many records are not done, by partition.
+/// The number of records whose delivery is not complete, keyed by topic id and partition index.
 type Lags = BTreeMap<(TopicId, i32), Result<i64, ErrorCode>>;
 
 async fn compute_lags(
@@ -146,7 +149,7 @@ async fn compute_lags(
     stream::iter(lookups).buffered(limits::SHARE_CALLS_IN_FLIGHT_MAX).collect().await
 }
 
-/// The end of a partition, as its leader says.
+/// Requests the end offset of a partition from its leader with ListOffsets.
 async fn fetch_end_offset(
     context: &Context,
     topic: &str,

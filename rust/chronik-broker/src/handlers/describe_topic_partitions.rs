@@ -1,10 +1,15 @@
 //! DescribeTopicPartitions (key 75), version 0.
 //!
-//! Behaviour: passes the gate of the metadata group; topics by name in order, page by page: the cursor names the first
-//! partition of the next page, and goes on behind a topic that has been deleted meanwhile. If the gate fails: named
-//! topics get LEADER_NOT_AVAILABLE, a request for all closes the connection. A cursor that names no partition is
-//! INVALID_REQUEST.
-//! Not done: eligible leader replicas; who may lead is decided by the Raft log alone, so the lists are empty.
+//! Passes the metadata read gate and describes topics in name order, one page at a time. The cursor names the
+//! first partition of the next page. If the cursor's topic has been deleted in the meantime, the page starts
+//! at the following topic. A cursor with a negative partition index gets INVALID_REQUEST.
+//!
+//! If the gate fails, the requested topics get LEADER_NOT_AVAILABLE, and a request for all topics closes the
+//! connection.
+//!
+//! Not supported: eligible leader replicas (KIP-966). The lists are always empty, because the Raft log alone
+//! determines which replica may lead.
+//!
 //! Tests: tests/metadata.rs.
 
 use std::collections::BTreeSet;
@@ -58,7 +63,7 @@ pub(crate) async fn handle(
     let start_partition_of = |name: &str| if name == first_topic { first_partition } else { 0 };
     let next_cursor = if is_all_topics {
         let topics = metadata.image.topics_from(first_topic);
-        // Before the pages are made: the cursor names a topic, too.
+        // Remove unauthorized topics before paging, because the cursor would otherwise reveal their names.
         let mut topics = topics.filter(|topic| context.permissions.can_describe_topic(&topic.name));
         topics.find_map(|topic| page.add_topic(topic, start_partition_of(&topic.name)))
     } else {
@@ -71,7 +76,7 @@ pub(crate) async fn handle(
     Ok(Some(DescribeTopicPartitionsResponse { topics: page.topics, next_cursor, ..Default::default() }))
 }
 
-/// The answer to a cursor that names no partition.
+/// Builds the response to a request whose cursor has a negative partition index.
 fn invalid_cursor_response(request: DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
     let topic = |name| DescribeTopicPartitionsResponseTopic {
         error_code: ErrorCode::INVALID_REQUEST,
@@ -82,17 +87,18 @@ fn invalid_cursor_response(request: DescribeTopicPartitionsRequest) -> DescribeT
     DescribeTopicPartitionsResponse { topics, ..DescribeTopicPartitionsResponse::default() }
 }
 
-/// The page being filled.
+/// The page of the response that is being filled.
 struct ResponsePage<'a> {
     context: &'a Context,
     metadata: &'a MetadataView,
-    /// Partitions that still fit.
+    /// The number of partitions that still fit on the page.
     capacity: usize,
     topics: Vec<DescribeTopicPartitionsResponseTopic>,
 }
 
 impl ResponsePage<'_> {
-    /// Adds a topic's partitions from `from` on as far as they fit; the cursor if they do not.
+    /// Adds as many of the topic's partitions as fit, starting at index `from`. Returns the cursor of the
+    /// next page if some do not fit.
     fn add_topic(&mut self, topic: &Topic, from: usize) -> Option<Cursor> {
         let remaining = topic.partitions.len().saturating_sub(from);
         let taken = remaining.min(self.capacity);
@@ -114,7 +120,7 @@ impl ResponsePage<'_> {
         })
     }
 
-    /// Adds a topic that cannot be described; it takes no room.
+    /// Adds an error for a topic that cannot be described. It does not count toward the partition limit.
     fn add_topic_error(&mut self, name: &str) -> Option<Cursor> {
         let error_code =
             if self.metadata.confirmed { missing_topic_error(name) } else { ErrorCode::LEADER_NOT_AVAILABLE };

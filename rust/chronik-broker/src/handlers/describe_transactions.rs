@@ -1,7 +1,8 @@
 //! DescribeTransactions (key 65), version 0.
 //!
-//! Behaviour: each transactional id is described by its coordinator; another node answers NOT_COORDINATOR, an unknown
-//! id TRANSACTIONAL_ID_NOT_FOUND.
+//! Each transactional id is described by its coordinator. An id that this node does not coordinate gets
+//! NOT_COORDINATOR, and an unknown id gets TRANSACTIONAL_ID_NOT_FOUND.
+//!
 //! Tests: tests/transactions.rs, tests/broker/test_producers.py.
 
 use chronik_coordinator::transactions::{TransactionCoordinator, TransactionReply, TransactionRequest};

@@ -1,7 +1,9 @@
 //! DescribeUserScramCredentials (key 50), version 0.
 //!
-//! Behaviour: the mechanisms for which users have credentials, and how often each password is hashed; never the keys.
-//! Without names all users that have some; a user without any is RESOURCE_NOT_FOUND, one named twice DUPLICATE_RESOURCE.
+//! Returns the mechanisms for which each user has credentials, and their iteration counts. The keys are never
+//! returned. A request without user names describes all users that have credentials. A user without
+//! credentials gets RESOURCE_NOT_FOUND, and a user that is listed twice gets DUPLICATE_RESOURCE.
+//!
 //! Tests: tests/administration/features.rs, tests/authentication.rs.
 
 use std::collections::BTreeMap;

@@ -1,12 +1,22 @@
 //! ElectLeaders (key 43), versions 0-2.
 //!
-//! Behaviour: any node takes it. A partition that its preferred replica, the first of its list, does not lead is handed
-//! to that replica by its present leader; the answer comes when this node knows the new leader. Where it leads already
-//! the code is ELECTION_NOT_NEEDED; a preferred replica that is down, may not vote or has a full disk is
-//! PREFERRED_LEADER_NOT_AVAILABLE; out of time is REQUEST_TIMED_OUT. Without a list of partitions all are meant, and
-//! those that need nothing are left out. An unclean election is never held: ELECTION_NOT_NEEDED where there is a
-//! leader, ELIGIBLE_LEADERS_NOT_AVAILABLE where there is none.
-//! Versions: 1 kinds of elections · 2 flexible.
+//! Any node accepts the request. If a partition is not led by its preferred replica (the first in its replica
+//! list), the current leader transfers leadership to that replica. The response is sent once this node knows
+//! the new leader. A request without a partition list applies to all partitions, and its response omits those
+//! that need no election.
+//!
+//! Errors, per partition:
+//!
+//! - ELECTION_NOT_NEEDED: the preferred replica is already the leader.
+//! - PREFERRED_LEADER_NOT_AVAILABLE: the preferred replica is down, is not a voter or has a full disk, or the
+//!   partition has no leader.
+//! - REQUEST_TIMED_OUT: the transfer did not complete in time.
+//!
+//! Unclean elections are never held. They get ELECTION_NOT_NEEDED if the partition has a leader, and
+//! ELIGIBLE_LEADERS_NOT_AVAILABLE if it has none.
+//!
+//! Version 1 adds the election type, and version 2 is flexible.
+//!
 //! Tests: tests/administration/elections.rs.
 
 use std::collections::BTreeMap;
@@ -26,13 +36,13 @@ use crate::internal_rpc::peer_requests::PeerRequest;
 use crate::limits;
 use crate::runtime::timeout_at;
 
-/// An election of the preferred replica.
+/// The election type that makes the preferred replica the leader.
 const PREFERRED: i8 = 0;
-/// An election of whoever is left.
+/// The election type that would allow a replica outside the ISR to become the leader.
 const UNCLEAN: i8 = 1;
-/// The first version with kinds of elections; those before mean the preferred replica.
+/// The first version with an election type. Earlier versions always request a preferred election.
 const ELECTION_TYPE_FROM: i16 = 1;
-/// The version in which nodes ask each other.
+/// The ElectLeaders version that is used to forward partitions to their leaders.
 const FORWARD_VERSION: i16 = 2;
 
 pub(crate) async fn handle(
@@ -118,13 +128,13 @@ fn all_partitions(image: &MetaImage) -> Vec<TopicPartitions> {
     image.topics().map(topic).collect()
 }
 
-/// One partition that was asked about.
+/// The election for one requested partition.
 struct PartitionElection {
     topic: String,
     partition: i32,
-    /// What became of it; `None` while it is open.
+    /// The result, or `None` while the election is in progress.
     outcome: Option<ErrorCode>,
-    /// Who leads, and who shall, while it is open.
+    /// The leadership transfer to perform, or `None` if the result was known from the start.
     transfer: Option<LeaderTransfer>,
 }
 
@@ -152,6 +162,7 @@ impl PartitionElection {
     }
 }
 
+/// Returns the leadership transfer that a partition needs, or the error code if none is needed or possible.
 fn plan_transfer(
     context: &Context,
     image: &MetaImage,
@@ -181,7 +192,7 @@ fn plan_transfer(
     }
 }
 
-/// Has the present leaders hand over, and waits until this node knows the new ones.
+/// Starts the leadership transfers at the current leaders, and waits until this node knows the new leaders.
 async fn run_elections(context: &Context, elections: &mut [PartitionElection], deadline_ms: u64) {
     let broker = &context.broker;
     let local_node = broker.node.config.node;
@@ -217,7 +228,7 @@ async fn run_elections(context: &Context, elections: &mut [PartitionElection], d
     }
 }
 
-/// One request to each other node that leads some of the partitions.
+/// Sends one request to each other node that leads some of the partitions.
 fn forward_to_leaders(
     context: &Context,
     elections: &[PartitionElection],
@@ -245,7 +256,8 @@ fn forward_to_leaders(
     by_leader.into_iter().filter_map(forward).collect()
 }
 
-/// The refusals of another node are the outcome; its successes are waited for here, too.
+/// Records the errors in another leader's response as results. Elections that succeeded there stay in
+/// progress until this node also knows the new leader.
 fn record_remote_errors(
     elections: &mut [PartitionElection],
     indexes: &BTreeMap<(String, i32), usize>,
@@ -253,7 +265,8 @@ fn record_remote_errors(
 ) {
     for topic in response.into_iter().flat_map(|response| response.replica_election_results) {
         for result in topic.partition_result {
-            // What that node found done already, this node will soon know.
+            // ELECTION_NOT_NEEDED means that the transfer is already complete, which this node will learn
+            // shortly.
             let failed = result.error_code.is_error() && result.error_code != ErrorCode::ELECTION_NOT_NEEDED;
             let index = indexes.get(&(topic.topic.clone(), result.partition_id));
             if let Some(election) = index.and_then(|index| elections.get_mut(*index)).filter(|_| failed) {

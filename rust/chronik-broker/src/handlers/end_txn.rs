@@ -1,9 +1,12 @@
 //! EndTxn (key 26), versions 0-5.
 //!
-//! Behaviour: commits or aborts. Answered when every partition of the transaction has its marker, so that what was
-//! committed is visible at every replica from then on; CONCURRENT_TRANSACTIONS if that takes too long, and the client
-//! asks again.
-//! Versions: 3 flexible · 4 new errors · 5 the answer brings the epoch of the next transaction (KIP-890).
+//! Commits or aborts a transaction. The response is sent once every partition of the transaction has its
+//! marker, so a committed transaction is visible at every replica from then on. If that takes too long, the
+//! error is CONCURRENT_TRANSACTIONS and the client retries.
+//!
+//! Version 3 is flexible, and version 4 adds TRANSACTION_ABORTABLE. From version 5, the response contains the
+//! producer epoch for the next transaction (KIP-890).
+//!
 //! Tests: tests/transactions.rs, tests/broker/test_producers.py.
 
 use chronik_coordinator::transactions::{TransactionCoordinator, TransactionReply, TransactionRequest};

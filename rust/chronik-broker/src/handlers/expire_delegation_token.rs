@@ -1,7 +1,8 @@
 //! ExpireDelegationToken (key 40), versions 1-2.
 //!
-//! Behaviour: its owner or a renewer says when a token expires, or removes it. Who has logged in by it stays so until
-//! the time that it was told then.
+//! The owner or a renewer of a token sets its expiry time, or deletes it with a negative period. Connections
+//! that have already authenticated with the token stay valid for the session lifetime that they were given.
+//!
 //! Tests: tests/delegation_tokens.rs, tests/broker/test_parity.py.
 
 use chronik_wire::error_code::ErrorCode;

@@ -1,19 +1,60 @@
 //! Fetch (key 1), versions 4-18.
 //!
-//! [`handle`] lists the steps of a request. Each step advances the partitions that are in one [`FetchState`];
-//! `fetch/progress` has the state machine, and `fetch/partition` the code that runs on the replica's shard.
+//! Any replica, leader or follower, serves linearizable fetches: the response reflects every record that was
+//! committed before the request arrived. Before it reads its log, the replica passes the read gate (see
+//! `gate` in `chronik_replica`), which confirms with the leader that the replica is up to date. A topic can
+//! relax this with `chronik.read.consistency`.
 //!
-//! Behaviour: any replica serves; passes the read gate; answers each partition from one snapshot; an error answer
-//! carries no watermarks; parks until `min_bytes` or the deadline, woken by apply; several partitions fail one by one,
-//! and one whose gate is still pending holds back the others' records for 250 ms at most. At a leader, a consumer that
-//! names its rack is told of a follower there (KIP-392), except on the pinned address; a follower that cannot pass its
-//! gate sends such a consumer back to the leader, if it knows one, with an answer that claims nothing. Quotas: the
-//! bytes served count against `consumer_byte_rate`; over it the answer says how long the client should wait, and its
-//! connection waits as long.
-//! Versions: 7 sessions (KIP-227) · 9 leader epoch · 11 rack (KIP-392) · 12 divergence · 13 topic ids · 16 leader hint
-//! with its endpoint (KIP-951; the field exists from 12, an address to go with it does not).
-//! Not done: 15 replica state (replication between brokers does not use Fetch).
-//! Tests: fetch tests of this crate, tests/broker/test_read_your_writes.py, tests/broker/test_rack_consumers.py.
+//! # A fetch at a follower
+//!
+//! A producer has just received the acknowledgement for offset 41. A consumer fetches from offset 41 at a
+//! follower that has only applied the records up to offset 40:
+//!
+//! 1. The handler merges the request with its fetch session, finds the partition in the metadata and
+//!    authorizes the client.
+//! 2. The partition enters the follower's read gate. The follower sends a ReadIndex request to the leader,
+//!    which confirms its leadership with a quorum and responds with its commit index.
+//! 3. The gate opens once the follower has applied that index, and therefore offset 41. The follower reads
+//!    the records and watermarks from one view of its state. Without the gate, it would have reported an
+//!    empty result with high watermark 41.
+//! 4. If there are fewer than `min_bytes` of records, the request waits for up to `max_wait_ms`, and reads
+//!    again whenever the partition changes. This long poll does not pass the gate again.
+//! 5. The handler omits the partitions that are unchanged within the session, and responds.
+//!
+//! [`handle`] has these five steps. Each step advances the partitions that are in a particular
+//! [`FetchState`]. The state machine is in `fetch/progress`, and the code that runs on the replica's shard is
+//! in `fetch/partition`.
+//!
+//! # Errors and redirects
+//!
+//! Partitions fail independently, and an error result has no watermarks. A partition that does not pass its
+//! gate in time gets OFFSET_NOT_AVAILABLE or NOT_LEADER_OR_FOLLOWER, never an empty success. Once another
+//! partition has something to return, pending gates delay the response by at most 250 ms.
+//!
+//! A leader redirects a consumer that specifies its rack to a follower in that rack (KIP-392), except on the
+//! pinned address. A follower that cannot pass its gate redirects such a consumer back to the leader, if it
+//! knows one.
+//!
+//! # Quotas
+//!
+//! The record bytes of the response count toward `consumer_byte_rate`. A client over its quota gets a
+//! throttle time, and its connection is muted for that time.
+//!
+//! # Versions
+//!
+//! - 7: fetch sessions (KIP-227).
+//! - 9: current leader epoch.
+//! - 11: rack id (KIP-392).
+//! - 12: diverging epoch.
+//! - 13: topic ids.
+//! - 16: leader hints with endpoints (KIP-951). The hint field exists from version 12, but is left empty
+//!   because those versions cannot carry the leader's address.
+//!
+//! Not supported: fetches from replicas, including the replica state of version 15, because replication uses
+//! Raft instead of Fetch.
+//!
+//! Tests: tests/follower_reads.rs, tests/read_your_writes.rs, tests/multi_partition.rs,
+//! tests/broker/test_read_your_writes.py, tests/broker/test_rack_consumers.py.
 
 use std::collections::HashSet;
 use std::future::poll_fn;
@@ -52,7 +93,8 @@ const RACK_FROM: i16 = 11;
 const BY_ID_FROM: i16 = 13;
 const ENDPOINTS_FROM: i16 = 16;
 const READ_COMMITTED: i8 = 1;
-/// A read gate responds by its deadline. If it still has not after this grace period, the fetch stops waiting.
+/// How long the fetch keeps waiting after the read gate's deadline. The gate normally responds by its
+/// deadline, so this only limits the wait for a shard that is stalled.
 const GATE_GRACE_MS: u64 = 500;
 
 pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> HandlerResult<FetchResponse> {
@@ -82,7 +124,8 @@ pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> Handl
     fetch.admit().await;
     fetch.retry_unresolved().await;
 
-    // 3. Read each partition when its gate opens: its replica then has every record acknowledged before the request.
+    // 3. Read each partition when its gate opens. Its replica then has every record that was committed before
+    //    the request arrived.
     if fetch.is_gated() {
         fetch.wait_for_gates().await;
     }
@@ -103,7 +146,7 @@ pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> Handl
 /// A Fetch request in progress.
 struct ActiveFetch {
     context: Context,
-    /// In the order of the response, which is also the order in which they use up `max_bytes`.
+    /// The partitions in response order, which is also the order in which they consume `max_bytes`.
     partitions: Vec<PartitionFetch>,
     options: ReadOptions,
     quota: Option<Quota>,
@@ -120,7 +163,8 @@ impl ActiveFetch {
         let gate_ms = wait_ms.max(limits::GATE_WAIT_MS_MIN).min(config.gate_cap_ms);
         let racks = collect_racks(&context, &request.rack_id);
         let quota = find_quota(&context, QuotaType::Fetch);
-        // More than the quota lets through at once would keep the client waiting for longer than it listens.
+        // Limit the response to the quota's burst size. A larger one could throttle the client for longer
+        // than its request timeout.
         let quota_bytes = quota.as_ref().map_or(limits::FETCH_RESPONSE_BYTES_MAX, Quota::burst_bytes);
         let broker = &context.broker;
         let settings = broker.topic_configs.broker(&broker.node.image(), config);
@@ -190,9 +234,9 @@ impl ActiveFetch {
         self.read_partitions().await;
     }
 
-    /// Looks up the `Unresolved` partitions again behind the read gate of the metadata log, because a node with stale
-    /// metadata must not report a new topic as unknown. If the request has other partitions, the wait is as short as
-    /// for any straggler.
+    /// Looks up the `Unresolved` partitions again after passing the metadata read gate, because a node with
+    /// stale metadata must not report a new topic as unknown. If the request also has resolved partitions,
+    /// the wait is limited to `GATE_STRAGGLER_MS_MAX`.
     async fn retry_unresolved(&mut self) {
         if !self.partitions.iter().any(PartitionFetch::is_unresolved) {
             return;
@@ -243,7 +287,7 @@ impl ActiveFetch {
         broker.node.counters.gate_timings.add(broker.runtime.now_us().saturating_sub(entered_us));
     }
 
-    /// Polls every gate. Ready if at least one has responded.
+    /// Polls the read gate of every `Gated` partition. Returns `Ready` if at least one has responded.
     fn poll_gates(&mut self, task: &mut TaskContext<'_>) -> Poll<()> {
         let mut responded = false;
         for part in &mut self.partitions {
@@ -252,8 +296,8 @@ impl ActiveFetch {
         if responded { Poll::Ready(()) } else { Poll::Pending }
     }
 
-    /// Fails the partitions that are still `Gated`. An empty success would tell the consumer that it is at the end of
-    /// the log, which the replica has not confirmed.
+    /// Fails the partitions that are still `Gated`. The consumer would interpret an empty success as the end
+    /// of the log, which the replica has not confirmed.
     fn fail_pending_gates(&mut self) {
         let code = crate::errors::from_fetch_gate_error(GateErrorKind::Behind, self.context.version);
         for part in self.partitions.iter_mut().filter(|part| part.is_gated()) {
@@ -264,10 +308,11 @@ impl ActiveFetch {
 
     /// Builds the results of the `GateFailed` partitions.
     ///
-    /// A client that chose this follower by its rack is redirected to the leader instead of getting the error. After an
-    /// error, some clients (kafka-python, kafkajs) stay for as long as Metadata lists this node, which is minutes if only
-    /// its link to the leader is down. The redirect has no watermarks. It is sent only after the gate's deadline, so two
-    /// nodes that disagree about the leader cannot bounce a client back and forth at network speed.
+    /// A client that chose this follower by its rack is redirected to the leader instead of getting the
+    /// error. After an error, some clients (kafka-python, kafkajs) keep fetching from this node for as long
+    /// as Metadata lists it, which can be minutes if only its link to the leader is down. The redirect has no
+    /// watermarks. It is sent only after the gate's deadline, so two nodes that disagree about the leader
+    /// cannot bounce a client back and forth at network speed.
     async fn finish_failed_gates(&mut self) {
         if !self.partitions.iter().any(|part| matches!(part.state(), FetchState::GateFailed { .. })) {
             return;
@@ -285,7 +330,7 @@ impl ActiveFetch {
                 part.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER);
                 continue;
             };
-            // The other kinds, a stopped or removed replica, are reported before the deadline.
+            // The other error kinds, a stopped or removed replica, are reported before the deadline.
             let timed_out = matches!(error.kind, GateErrorKind::Behind | GateErrorKind::NoLeader);
             let chosen_by_rack = role == Role::Follower && self.options.racks.is_some();
             if timed_out
@@ -301,7 +346,8 @@ impl ActiveFetch {
         }
     }
 
-    /// Reads the `Readable` partitions in order, each within what the others leave of `max_bytes`.
+    /// Reads the `Readable` partitions in order. Each read is limited to the part of `max_bytes` that the
+    /// other partitions have not used.
     async fn read_partitions(&mut self) {
         let mut used_bytes = self.record_bytes();
         for part in &mut self.partitions {
@@ -331,7 +377,8 @@ impl ActiveFetch {
         count(&broker.node.counters.fetches_parked);
         self.context.trace_step("waits for records");
         let parked = ParkedWaiter::new(broker.hosts.clone(), keys).await;
-        // Records applied between the first read and the registration of the waiter did not wake it.
+        // Read again, because records that were applied between the first read and the registration of the
+        // waiter did not wake it.
         self.partitions.iter_mut().for_each(PartitionFetch::mark_stale);
         self.read_partitions().await;
         while !self.is_complete() {
@@ -368,6 +415,7 @@ impl ActiveFetch {
         self.partitions.iter().map(PartitionFetch::record_bytes).sum()
     }
 
+    /// Builds the response, and updates the fetch session, the quota and the counters.
     fn respond(mut self, session: SessionKind) -> FetchResponse {
         let broker = Rc::clone(&self.context.broker);
         let mut sessions = broker.fetch_sessions.borrow_mut();
@@ -393,9 +441,10 @@ impl ActiveFetch {
             if !part.result.records.is_empty() {
                 with_records.insert((part.topic.clone(), part.request.partition));
             }
-            // Behind the pinned address this node is all that exists. Before the version that carries addresses, a
-            // client may not know the leader that is named: kafka-python then throws at its user. The error makes it
-            // ask.
+            // Omit the leader hint in two cases. A client of the pinned address knows only this node. In
+            // versions without `node_endpoints`, the client may not know the hinted leader's address, and
+            // kafka-python then raises an exception in the application. Without the hint, the error makes the
+            // client refresh its metadata.
             if self.context.connection.pinned || self.context.version < ENDPOINTS_FROM {
                 part.result.current_leader = LeaderIdAndEpoch::default();
             }
@@ -416,9 +465,10 @@ impl ActiveFetch {
     }
 }
 
-/// Support for tests: interceptions, timelines and a planted bug.
+/// Test support: interceptions, timelines and a mutant.
 impl ActiveFetch {
-    /// Fails the partitions that a test rejects and, once the fetch `after_serving`, those that it fails afterwards.
+    /// Applies the errors of interceptions. Rejections are applied before the partitions are read, and errors
+    /// that replace a served result are applied with `after_serving`.
     fn inject_errors(&mut self, faults: &Faults, after_serving: bool) {
         if !faults.has_errors() {
             return;
@@ -444,7 +494,7 @@ impl ActiveFetch {
         }
     }
 
-    /// A planted bug: reads the `Gated` partitions as if their gates had opened.
+    /// Implements a mutant (injected bug): reads the `Gated` partitions as if their gates had opened.
     async fn read_without_gates(&mut self) {
         for part in &mut self.partitions {
             match *part.state() {
@@ -456,7 +506,8 @@ impl ActiveFetch {
     }
 }
 
-/// The partitions of the session, for interceptions: an incremental request lists only those that have changed.
+/// Returns the partitions that interception rules are matched against. These are all partitions of the
+/// session, because an incremental request lists only those that have changed.
 fn interception_subject(image: &MetaImage, partitions: &[RequestedPartition]) -> Subject {
     let mut subject = Subject::default();
     for (topic, requested) in partitions {
@@ -481,7 +532,8 @@ fn begin_session(broker: &BrokerParts, request: &FetchRequest, version: i16) -> 
     Ok(plan)
 }
 
-/// The racks to choose a better replica by: only for a client that names its own, and never on the pinned address.
+/// Returns the racks from which a preferred read replica is chosen. Returns `None` if the client must not be
+/// redirected: it has sent no rack id, it uses the pinned address, or follower fetches are disabled.
 fn collect_racks(context: &Context, client_rack: &str) -> Option<Arc<RackInfo>> {
     let config = &context.broker.node.config;
     if client_rack.is_empty()
@@ -504,12 +556,14 @@ fn collect_racks(context: &Context, client_rack: &str) -> Option<Arc<RackInfo>> 
     }))
 }
 
-/// The leader of the partition, if it is known and is another node.
+/// Returns the leader of the partition if it is known and is another node.
 fn remote_leader(node: &NodeState, key: PartitionKey) -> Option<NodeId> {
     let leader = node.view(|view| view.leadership(key).and_then(|known| known.leader));
     leader.filter(|leader| *leader != node.config.node)
 }
 
+/// Appends a partition to the response, and starts a new topic entry unless the last one is for the same
+/// topic.
 fn push_partition(responses: &mut Vec<FetchableTopicResponse>, topic: &TopicNameOrId, data: PartitionData) {
     let is_same_topic =
         responses.last().is_some_and(|last| last.topic == topic.name() && last.topic_id == topic.id());

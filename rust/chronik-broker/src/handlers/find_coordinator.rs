@@ -1,9 +1,17 @@
 //! FindCoordinator (key 10), versions 0-6.
 //!
-//! Behaviour: names the leader of the partition that is responsible for a key, and creates the internal topic when
-//! a client asks for the first time. That request waits for the partition's first leader; during later elections the
-//! response is COORDINATOR_NOT_AVAILABLE. The pinned address names this node for every key and forwards the requests.
-//! Versions: 1 kinds of keys, error message · 3 flexible · 4 several keys · 6 share groups.
+//! Returns the leader of the internal topic's partition that is responsible for a key. The first request
+//! creates the internal topic and waits for the partition's first leader. During later elections, the error
+//! is COORDINATOR_NOT_AVAILABLE. On the pinned address, this node is returned for every key and forwards the
+//! client's requests to the real coordinator.
+//!
+//! Versions:
+//!
+//! - 1: key types and error messages.
+//! - 3: flexible.
+//! - 4: several keys per request.
+//! - 6: share coordinators.
+//!
 //! Tests: tests/groups.rs, tests/broker/test_groups.py.
 
 use chronik_coordinator::share::ShareKey;

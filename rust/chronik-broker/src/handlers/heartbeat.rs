@@ -1,8 +1,11 @@
 //! Heartbeat (key 12), versions 0-4.
 //!
-//! Behaviour: REBALANCE_IN_PROGRESS tells the member to join again, UNKNOWN_MEMBER_ID and ILLEGAL_GENERATION that it is
-//! none any more, FENCED_INSTANCE_ID that a newer one has its instance id.
-//! Versions: 3 static members · 4 flexible.
+//! Keeps a member of a classic group alive. REBALANCE_IN_PROGRESS means that the member must rejoin.
+//! UNKNOWN_MEMBER_ID and ILLEGAL_GENERATION mean that it is no longer a member of the current generation.
+//! FENCED_INSTANCE_ID means that a newer member has taken over its group instance id.
+//!
+//! Version 3 adds static members, and version 4 is flexible.
+//!
 //! Tests: tests/groups.rs, tests/broker/test_groups.py.
 
 use chronik_coordinator::groups::{GroupCall, GroupReply};

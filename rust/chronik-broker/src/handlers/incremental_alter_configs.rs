@@ -1,13 +1,22 @@
 //! IncrementalAlterConfigs (key 44), versions 0-1.
 //!
-//! Behaviour: sets, deletes, appends to and subtracts from single entries; topics, groups and the default of all
-//! brokers at any node, a broker's own configuration at that broker. The controller decides; the answer comes when
-//! every live node acts on the change. An unknown name, a bad value, one outside a broker's bounds for groups, a key
-//! that only counts at start and appending to what is no list are INVALID_CONFIG; an unknown operation, a null value, a
-//! key named twice, a resource named twice, another broker and another kind of resource are INVALID_REQUEST.
-//! `validate_only` changes nothing.
-//! Versions: 1 flexible.
-//! Not done: client metrics and loggers have no configuration here.
+//! Sets, deletes, appends to or subtracts from individual configuration keys. Any node accepts changes to
+//! topics, groups and the cluster-wide broker defaults. A change to a single broker must be sent to that
+//! broker. The controller applies the change, and the response is sent once every live node has applied it.
+//! With `validate_only`, nothing is changed.
+//!
+//! Errors, per resource:
+//!
+//! - INVALID_CONFIG: an unknown key, an invalid value, a group setting outside the broker's bounds, or an
+//!   append to a key that is not a list.
+//! - INVALID_REQUEST: an unknown operation, a null value, a duplicate key or resource, the id of another
+//!   broker, or an unsupported resource type. As in Kafka, an invalid or read-only setting of a broker also
+//!   gets this code.
+//!
+//! Version 1 is flexible.
+//!
+//! Not supported: client metrics and broker loggers.
+//!
 //! Tests: tests/administration/configs.rs.
 
 use chronik_metadata::{ConfigOp, ConfigOpKind, ConfigUpdate, ItemError};

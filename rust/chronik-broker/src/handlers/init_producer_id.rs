@@ -1,10 +1,17 @@
 //! InitProducerId (key 22), versions 0-5.
 //!
-//! Behaviour: without a transactional id any node answers, from a block of ids that the controller reserves for it; an
-//! id and epoch sent along are ignored and a new id is given, as Kafka does. With a transactional id its coordinator
-//! answers: the same id under a new epoch, which fences whoever had it before and aborts what that left open. Without a
-//! controller: COORDINATOR_LOAD_IN_PROGRESS within 2 s, which every client repeats.
-//! Versions: 2 flexible · 3 a known producer's epoch (KIP-360) · 5 KIP-890.
+//! Without a transactional id, any node returns a new producer id from a block that the controller has
+//! reserved for it. As in Kafka, a producer id and epoch in the request are then ignored.
+//!
+//! With a transactional id, the transaction coordinator returns that id's producer id with a new epoch. This
+//! fences the previous producer and aborts its open transaction.
+//!
+//! If a new id is needed and the controller is unavailable, the error is COORDINATOR_LOAD_IN_PROGRESS within
+//! 2 s, which every client retries.
+//!
+//! Version 2 is flexible. Version 3 lets an existing producer bump its epoch (KIP-360), and version 5 adds
+//! TRANSACTION_ABORTABLE (KIP-890).
+//!
 //! Tests: tests/producer_ids.rs, tests/transactions.rs.
 
 use chronik_coordinator::transactions::{TransactionCoordinator, TransactionReply, TransactionRequest};
@@ -54,7 +61,7 @@ async fn init_transactional_producer(
     }
 }
 
-/// A producer id that nobody has; `None` if the controller gives none in time.
+/// Returns an unused producer id, or `None` if the controller does not reserve a block in time.
 async fn allocate_producer_id(context: &Context) -> Option<i64> {
     let deadline_ms = context.arrived_ms + limits::PRODUCER_ID_TIMEOUT_MS;
     let id = context.broker.producer_ids.allocate(deadline_ms).await;
@@ -64,8 +71,8 @@ async fn allocate_producer_id(context: &Context) -> Option<i64> {
     .ok()
 }
 
-/// Asks the coordinator of a transactional id, and again with a fresh producer id if it needs one. `None` if there
-/// is none.
+/// Calls the coordinator of a transactional id. If the coordinator needs a new producer id, allocates one and
+/// repeats the call with it. Returns `None` if no id could be allocated.
 pub(super) async fn call_with_producer_id(
     context: &Context,
     id: &str,

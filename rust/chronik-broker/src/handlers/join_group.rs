@@ -1,8 +1,18 @@
 //! JoinGroup (key 11), versions 0-9.
 //!
-//! Behaviour: the group's coordinator answers once the generation is complete, whichever member that waits for.
-//! Versions: 1 rebalance time-out · 4 a first join is told its member id (79) · 5 static members · 6 flexible · 7
-//! protocol type · 8 reason · 9 the leader may be told to skip the assignment.
+//! Adds a member to a classic group. The coordinator responds once the join phase of the rebalance is
+//! complete, so the request can wait for other members.
+//!
+//! Versions:
+//!
+//! - 1: rebalance timeout.
+//! - 4: a first join gets its member id with MEMBER_ID_REQUIRED and must be repeated.
+//! - 5: static members.
+//! - 6: flexible.
+//! - 7: protocol type in the response.
+//! - 8: reason.
+//! - 9: the group leader can be instructed to skip the assignment.
+//!
 //! Tests: tests/groups.rs, tests/broker/test_groups.py.
 
 use chronik_coordinator::groups::{GroupCall, GroupReply};

@@ -1,7 +1,10 @@
 //! LeaveGroup (key 13), versions 0-5.
 //!
-//! Behaviour: members leave, and the others share what they had.
-//! Versions: 3 several members at once, also by instance id · 4 flexible · 5 reason.
+//! Removes members from a group. The remaining members then rebalance.
+//!
+//! Version 3 can remove several members, also by group instance id. Version 4 is flexible, and version 5 adds
+//! a reason.
+//!
 //! Tests: tests/groups.rs, tests/broker/test_groups.py.
 
 use chronik_coordinator::groups::{GroupCall, GroupReply};

@@ -1,9 +1,12 @@
 //! ListConfigResources (key 74), versions 0-1.
 //!
-//! Behaviour: topics, brokers and the groups that have a configuration of their own, as of the metadata gate, by name
-//! and id; client metrics never have configuration here, so that none is listed. A kind that Kafka does not know is
-//! UNSUPPORTED_VERSION.
-//! Versions: 0 lists client metrics only · 1 the kinds asked for, or all.
+//! Passes the metadata read gate and lists the topics, the live brokers, and the groups that have
+//! configuration overrides. Client metrics cannot be configured, so none are listed. An unknown resource type
+//! gets UNSUPPORTED_VERSION.
+//!
+//! Version 0 lists only client metrics. Version 1 lists the requested resource types, or all types if none is
+//! specified.
+//!
 //! Tests: tests/administration/configs.rs.
 
 use chronik_wire::error_code::ErrorCode;

@@ -1,9 +1,12 @@
 //! ListGroups (key 16), versions 0-5.
 //!
-//! Behaviour: the groups that this node coordinates; a client asks every node. While a partition of
-//! `__consumer_offsets` is led here and its coordinator is not active yet: COORDINATOR_LOAD_IN_PROGRESS. On the pinned
-//! address the groups of all nodes: that client sees no other.
-//! Versions: 3 flexible · 4 states · 5 types.
+//! Lists the groups that this node coordinates; clients send the request to every node. The error is
+//! COORDINATOR_LOAD_IN_PROGRESS while this node leads a partition of `__consumer_offsets` whose coordinator
+//! is not active yet. On the pinned address, the response includes the groups of all nodes, because the
+//! client knows only this node.
+//!
+//! Version 3 is flexible. Version 4 adds group states, and version 5 adds group types.
+//!
 //! Tests: tests/groups.rs, tests/broker/test_groups.py.
 
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};

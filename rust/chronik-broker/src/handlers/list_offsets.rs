@@ -1,13 +1,28 @@
 //! ListOffsets (key 2), versions 1-11.
 //!
-//! Behaviour: any replica answers, every kind of question after the read gate, then from one snapshot. A question by
-//! time is answered to the record, from the log start on.
-//! Timestamps: -1 latest (LSO for `read_committed`) · -2 earliest · -3 the record with the largest timestamp · -4
-//! earliest local (the same as earliest: nothing is tiered) · -5, -6 tiered (-1: there is none).
-//! Versions: 2 isolation · 4 leader epoch · 5 OFFSET_NOT_AVAILABLE · 6 flexible · 7 max timestamp · 8, 9, 11 tiered ·
-//! 10 time-out.
-//! Not done: tiered storage.
-//! Tests: tests of this crate, tests/broker/test_read_your_writes.py.
+//! Any replica serves the request. Every lookup first passes the read gate and then uses one view of the
+//! replica's state. A lookup by timestamp returns the exact record, not just its batch, and ignores records
+//! below the log start offset.
+//!
+//! Special timestamps:
+//!
+//! - -1: the high watermark, or the last stable offset for `read_committed`.
+//! - -2: the log start offset.
+//! - -3: the record with the largest timestamp (from version 7).
+//! - -4: the local log start offset, which always equals -2 (from version 8).
+//! - -5 and -6: offsets in tiered storage, for which the result is always -1 (from versions 9 and 11).
+//!
+//! Other versions:
+//!
+//! - 2: isolation level.
+//! - 4: leader epoch.
+//! - 5: OFFSET_NOT_AVAILABLE.
+//! - 6: flexible.
+//! - 10: timeout.
+//!
+//! Not supported: tiered storage.
+//!
+//! Tests: tests/offset_queries.rs, tests/read_your_writes.rs, tests/broker/test_read_your_writes.py.
 
 use std::collections::{HashMap, HashSet};
 
@@ -34,7 +49,7 @@ use crate::metadata::lookup::PartitionLookupError;
 const READ_COMMITTED: i8 = 1;
 const NONE: i64 = -1;
 
-/// Offset, timestamp and epoch of an answer.
+/// The result of a lookup: offset, timestamp and leader epoch.
 type FoundOffset = (i64, i64, i32);
 const NOT_FOUND: FoundOffset = (NONE, NONE, -1);
 
@@ -63,14 +78,14 @@ pub(crate) async fn handle(
         .filter(|(_, occurrences)| *occurrences > 1)
         .map(|(partition, _)| partition.clone())
         .collect();
-    // Every gate is entered before any is waited for.
+    // Enter all read gates before awaiting any, so that they proceed concurrently.
     let gates = context.broker.lookup.find(deadline_ms, &requested, |_, _, target| {
         let key = target.key;
         (key, context.broker.hosts.with(key, move |host| host.enter_gate(key, deadline_ms)))
     });
     let gates = gates.await;
     let mut gates = gates.into_iter();
-    // Whoever asks about a partition twice is refused, once.
+    // A partition that is listed twice is rejected, and appears only once in the response.
     let mut reported = HashSet::new();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
@@ -132,7 +147,8 @@ async fn read_after_gate(
         .map_err(|_| not_hosted)?
 }
 
-/// One snapshot, one answer.
+/// Looks up the requested offset in a single view of the replica. Runs on the replica's shard after the read
+/// gate.
 fn find_offset(
     host: &mut Host,
     (key, pass): (PartitionKey, Index),
@@ -159,7 +175,8 @@ fn find_offset(
                 first_record_at_or_after(&batch, view.log_start, batch.max_timestamp)
                     .unwrap_or_else(|| offset_from_batch_header(&batch, view.log_start))
             });
-            // The latest record may be one that the client is not to see yet.
+            // With `read_committed`, the record may be at or above the last stable offset and must not be
+            // visible yet.
             Ok(found.filter(|found| found.0 < end.0).unwrap_or(NOT_FOUND))
         }
         time if time >= 0 => {
@@ -170,7 +187,8 @@ fn find_offset(
             let Some(mut batch) = find_batch(view.log_start)? else { return Ok(NOT_FOUND) };
             let mut found = first_record_at_or_after(&batch, view.log_start, time);
             if found.is_none() && batch.base_offset < view.log_start {
-                // The record was deleted and its batch is still there, for those behind it.
+                // The matching records are below the log start offset; the batch only remains for its later
+                // records. Continue with the next matching batch.
                 let Some(next) = find_batch(next_offset(&batch))? else { return Ok(NOT_FOUND) };
                 batch = next;
                 found = first_record_at_or_after(&batch, view.log_start, time);
@@ -181,7 +199,7 @@ fn find_offset(
     }
 }
 
-/// The first version in which a client may ask for this timestamp.
+/// Returns the first API version that allows this timestamp.
 const fn min_version_for(timestamp: i64) -> i16 {
     match timestamp {
         MAX_TIMESTAMP => 7,
@@ -192,14 +210,16 @@ const fn min_version_for(timestamp: i64) -> i16 {
     }
 }
 
-/// The first record of a batch, from the log start on, that is not older than `time`.
+/// Returns the first record of a batch that is at or above `log_start` and has a timestamp of at least
+/// `time`.
 fn first_record_at_or_after(batch: &FoundBatch, log_start: Offset, time: i64) -> Option<FoundOffset> {
     let view = BatchView::parse(batch.batch.clone()).ok()?;
     let (offset, timestamp) = first_record_since(&view, log_start, time).ok()??;
     Some((offset.0, timestamp, leader_epoch_of(batch)))
 }
 
-/// The answer for a batch that was stored before records were looked at: they cannot be read, or its header was wrong.
+/// Returns an approximate result from the batch header. This is the fallback for batches that were stored
+/// without record validation, whose records cannot be decoded or do not match the header's maximum timestamp.
 fn offset_from_batch_header(batch: &FoundBatch, log_start: Offset) -> FoundOffset {
     (batch.base_offset.max(log_start).0, batch.max_timestamp, leader_epoch_of(batch))
 }

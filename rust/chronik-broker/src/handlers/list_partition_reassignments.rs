@@ -1,8 +1,10 @@
 //! ListPartitionReassignments (key 46), version 0.
 //!
-//! Behaviour: passes the metadata gate, so that a reassignment that was begun anywhere is shown; out of time is
-//! REQUEST_TIMED_OUT. Only partitions that are being moved are named, also among those that were asked for. Tests:
-//! tests/reassignments.rs.
+//! Passes the metadata read gate, so that the response includes reassignments that were started through any
+//! node. If the gate fails, the error is REQUEST_TIMED_OUT. Only partitions with a reassignment in progress
+//! are listed, even if the request names others.
+//!
+//! Tests: tests/reassignments.rs.
 
 use chronik_metadata::{Assignment, Topic};
 use chronik_wire::error_code::ErrorCode;
@@ -54,7 +56,8 @@ fn ongoing_reassignments(topic: &Topic, requested: Option<&[i32]>) -> Option<Ong
         .map(|(index, assignment)| OngoingPartitionReassignment {
             partition_index: index,
             replicas: to_broker_ids(&assignment.replicas),
-            // Those that an earlier target added go like all the others that go.
+            // A replica that an earlier target added and the current target drops is only listed as being
+            // removed.
             adding_replicas: to_broker_ids(&adding_replicas(assignment)),
             removing_replicas: to_broker_ids(&assignment.removing),
         })

@@ -1,8 +1,11 @@
 //! ListTransactions (key 66), versions 0-2.
 //!
-//! Behaviour: the transactional ids that this node coordinates and that pass the filters; a client asks every node.
-//! COORDINATOR_LOAD_IN_PROGRESS while a coordinator here is not active yet. On the pinned address those of all nodes.
-//! Versions: 1 duration · 2 pattern.
+//! Lists the transactional ids that this node coordinates and that match the filters; clients send the
+//! request to every node. The error is COORDINATOR_LOAD_IN_PROGRESS while a coordinator on this node is not
+//! active yet. On the pinned address, the response includes the transactions of all nodes.
+//!
+//! Version 1 adds the duration filter, and version 2 adds the transactional id pattern.
+//!
 //! Tests: tests/transactions.rs, tests/broker/test_producers.py.
 
 use chronik_coordinator::transactions::{TransactionCoordinator, TransactionReply, TransactionRequest};
@@ -35,7 +38,7 @@ pub(crate) async fn handle(
     Ok(Some(merge_responses(parts)))
 }
 
-/// One answer out of several; an error of one is the answer.
+/// Merges the responses of several coordinators. If any has an error, only the first error is returned.
 fn merge_responses(parts: Vec<ListTransactionsResponse>) -> ListTransactionsResponse {
     let mut merged = ListTransactionsResponse::default();
     for part in parts {

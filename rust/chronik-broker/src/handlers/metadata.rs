@@ -1,14 +1,28 @@
 //! Metadata (key 3), versions 0-13.
 //!
-//! Behaviour: passes the gate of the metadata group, so an answer holds everything acknowledged before the request and
-//! UNKNOWN_TOPIC_OR_PARTITION is true. Lists live brokers only. Creates missing topics on request, and answers once
-//! they are usable. If the gate fails: named topics get LEADER_NOT_AVAILABLE and the other brokers are listed; a
-//! request for all topics closes the connection, since there is no field to say so. On the pinned address this node is
-//! all there is.
-//! Versions: 0 an empty list asks for all · 1 racks, controller, null asks for all · 2 cluster id · 4 flag for creation
-//! (true before) · 5 offline replicas · 7 leader epochs · 8 authorized operations · 9 flexible · 10 topic ids · 12
-//! topics by id · 13 top-level error.
-//! Not done: 13 the top-level error (it asks a client to bootstrap anew, which nothing here needs).
+//! Passes the metadata read gate, so the response reflects every change that was acknowledged before the
+//! request, and UNKNOWN_TOPIC_OR_PARTITION is never stale. Only live brokers are listed. If automatic topic
+//! creation is allowed, missing topics are created and the response is sent once they are usable. On the
+//! pinned address, the response lists only this node.
+//!
+//! If the gate fails, the requested topics get LEADER_NOT_AVAILABLE, and the response lists the other brokers
+//! so that the client can try one of them. A request for all topics closes the connection instead, because
+//! the response has no field for that error.
+//!
+//! Versions:
+//!
+//! - 0: an empty topic list requests all topics.
+//! - 1: racks and controller id; a null topic list requests all topics.
+//! - 2: cluster id.
+//! - 4: `allow_auto_topic_creation`, which is implicitly true in earlier versions.
+//! - 5: offline replicas.
+//! - 7: leader epochs.
+//! - 8: authorized operations.
+//! - 9: flexible.
+//! - 10: topic ids in the response.
+//! - 12: topics can be requested by id.
+//! - 13: top-level error code. It is never set, because chronik never needs a client to rebootstrap.
+//!
 //! Tests: tests/metadata.rs.
 
 use std::collections::{BTreeMap, HashSet};
@@ -37,12 +51,12 @@ const NULL_MEANS_ALL_FROM: i16 = 1;
 const CREATION_FLAG_FROM: i16 = 4;
 const TOPICS_BY_ID_FROM: i16 = 12;
 
-/// One topic as it was asked for.
+/// A topic as identified in the request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum RequestedTopic {
     Name(String),
     Id(TopicId),
-    /// Neither a name nor an id that this version may use.
+    /// The entry has neither a name nor an id, or has an id that this API version does not allow.
     Invalid,
 }
 
@@ -55,7 +69,7 @@ impl RequestedTopic {
     }
 }
 
-/// Why topics that were asked for could not be created, by name.
+/// The errors of topics that could not be created automatically, by topic name.
 type CreationErrors = BTreeMap<String, ErrorCode>;
 
 pub(crate) async fn handle(
@@ -93,7 +107,8 @@ pub(crate) async fn handle(
         }
     };
     if faults.has_errors() {
-        // The brokers stay: a client that is told of none has nobody left to ask.
+        // Inject errors only into topics. The brokers stay in the response, because the client needs them to
+        // retry.
         for topic in &mut topics {
             let Some(error_code) = faults.error(topic.name.as_deref().unwrap_or_default(), None) else {
                 continue;
@@ -121,7 +136,7 @@ pub(crate) async fn handle(
     }))
 }
 
-/// The topics named in the request, each once; `None` asks for all.
+/// Returns the requested topics without duplicates, or `None` if the request is for all topics.
 fn requested_topics(request: &MetadataRequest, version: i16) -> Option<Vec<RequestedTopic>> {
     let topics = request.topics.as_ref()?;
     if topics.is_empty() && version < NULL_MEANS_ALL_FROM {
@@ -138,8 +153,9 @@ fn requested_topics(request: &MetadataRequest, version: i16) -> Option<Vec<Reque
     Some(topics.iter().map(to_requested).filter(|requested| seen.insert(requested.clone())).collect())
 }
 
-/// Takes out of the answer what the client may not know of. Of topics that it named itself it learns that, and not
-/// whether they are there.
+/// Hides the topics that the client may not describe. In a request for all topics (`requested_ids` is
+/// `None`), they are omitted. Otherwise they get TOPIC_AUTHORIZATION_FAILED, which for a topic requested by
+/// name does not reveal whether it exists.
 fn hide_unauthorized_topics(
     permissions: &Permissions,
     topics: &mut Vec<MetadataResponseTopic>,
@@ -163,7 +179,7 @@ fn hide_unauthorized_topics(
     }
 }
 
-/// The topics a test's rules may be about.
+/// Returns the topics that interception rules are matched against.
 fn interception_topics(requested: Option<&[RequestedTopic]>) -> RequestedTopics {
     let Some(requested) = requested else { return RequestedTopics::AllTopics };
     let name = |requested: &RequestedTopic| match requested {
@@ -174,7 +190,8 @@ fn interception_topics(requested: Option<&[RequestedTopic]>) -> RequestedTopics 
     RequestedTopics::Topics(requested.iter().filter_map(name).collect())
 }
 
-/// Creates what is asked for by name and does not exist, if the client and the configuration allow it.
+/// Creates the topics that are requested by name and do not exist, if the request, the configuration and the
+/// ACLs allow it. Returns the errors of those that could not be created.
 async fn auto_create_topics(
     context: &Context,
     request: &MetadataRequest,
@@ -194,7 +211,7 @@ async fn auto_create_topics(
         if metadata.image.topic(name).is_some() || is_internal(name) || faults.rejects(name, None) {
             continue;
         }
-        // Nobody creates what it may not know of.
+        // A client that may not describe a topic must not create it.
         if !context.permissions.can_describe_topic(name) {
             continue;
         }
@@ -224,7 +241,8 @@ async fn auto_create_topics(
             }
         }
     }
-    // Somebody else was quicker, perhaps by a moment: the client is to find the topic usable all the same.
+    // These topics exist although this request's creation failed, usually because another client created them
+    // concurrently. Wait until they are usable too.
     context
         .broker
         .controller
@@ -233,7 +251,8 @@ async fn auto_create_topics(
     creation_errors
 }
 
-/// What a client is told whose topic could not be created: LEADER_NOT_AVAILABLE where it should ask again.
+/// Maps the error of an automatic creation to the code for the client. A timeout becomes
+/// LEADER_NOT_AVAILABLE, which clients retry.
 fn auto_creation_error(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::REQUEST_TIMED_OUT => ErrorCode::LEADER_NOT_AVAILABLE,
@@ -297,7 +316,7 @@ fn topic_error(
         RequestedTopic::Id(id) => (None, *id),
         RequestedTopic::Invalid => (None, TopicId::ZERO),
     };
-    // Before version 12 a response has no null names.
+    // Topic names in the response are not nullable before version 12.
     let name = if context.version < TOPICS_BY_ID_FROM { Some(name.unwrap_or_default()) } else { name };
     let topic_authorized_operations = match requested {
         RequestedTopic::Name(name) => {

@@ -1,5 +1,17 @@
-//! One file per Kafka API. A handler decodes nothing, locks nothing across an await and knows no file or socket: it
-//! turns a request into a response by asking the image, the replicas and the controller.
+//! The request handlers, one file per Kafka API.
+//!
+//! A handler turns a decoded request into a response, using the metadata image, the replicas, the
+//! coordinators and the controller. It does not decode frames, access files or sockets, or hold a lock across
+//! an await.
+//!
+//! The header of each file describes the API's behaviour and what its versions add. The headers use these
+//! terms:
+//!
+//! - The *metadata read gate* is the read gate of the metadata Raft group. A node that has passed it has
+//!   applied every metadata change that was committed before the request arrived.
+//! - The *pinned address* is an additional address on which a node presents itself as the only broker. The
+//!   node serves reads itself, and forwards writes and coordinator requests to the responsible node.
+//! - A *flexible* version uses the compact encoding with tagged fields (KIP-482).
 
 pub(crate) use crate::request::{Context, HandlerResult};
 

@@ -1,10 +1,19 @@
 //! OffsetCommit (key 8), versions 2-10.
 //!
-//! Behaviour: topics that do not exist get UNKNOWN_TOPIC_OR_PARTITION (UNKNOWN_TOPIC_ID by id) and leave the others
-//! alone; the rest is answered by the group's coordinator once it is committed: whoever reads it back later, wherever,
-//! sees it or a newer one.
-//! Versions: 5 without retention time (which counts before, as with Kafka) · 6 leader epoch · 7 static members ·
-//! 8 flexible · 9 member epochs · 10 topic ids.
+//! Passes the offsets to the group's coordinator, which responds once they are committed to its log. A later
+//! OffsetFetch therefore returns these offsets or newer ones, even after the coordinator has moved. An
+//! unknown topic gets UNKNOWN_TOPIC_OR_PARTITION (UNKNOWN_TOPIC_ID if identified by id) and does not affect
+//! the other topics.
+//!
+//! Versions:
+//!
+//! - 5: removes the retention time, which earlier versions honour as in Kafka.
+//! - 6: leader epoch.
+//! - 7: static members.
+//! - 8: flexible.
+//! - 9: member epochs (KIP-848).
+//! - 10: topic ids.
+//!
 //! Tests: tests/groups.rs, tests/broker/test_groups.py.
 
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};
@@ -48,7 +57,8 @@ pub(crate) async fn handle(
     Ok(Some(response))
 }
 
-/// What the coordinator gets, by name; and the answer, in which it has still to be filled in what became of that.
+/// Looks up the requested partitions. Returns the existing ones, identified by topic name, for the
+/// coordinator, and a response in which only the others have an error so far.
 async fn resolve_partitions(
     context: &Context,
     topics: Vec<OffsetCommitRequestTopic>,
@@ -91,7 +101,8 @@ async fn resolve_partitions(
     (known, response)
 }
 
-/// The coordinator answers what it was given, in that order.
+/// Copies the coordinator's results to the partitions that have no error yet. The coordinator returns its
+/// results in request order.
 fn merge_coordinator_results(
     response: &mut OffsetCommitResponse,
     coordinator_response: OffsetCommitResponse,

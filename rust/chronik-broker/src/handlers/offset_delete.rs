@@ -1,7 +1,8 @@
-//! OffsetDelete (key 47), versions 0.
+//! OffsetDelete (key 47), version 0.
 //!
-//! Behaviour: forgets offsets of topics that the group does not subscribe to; GROUP_SUBSCRIBED_TO_TOPIC for the others.
-//! Versions: 0.
+//! Deletes a group's committed offsets for topics that the group does not subscribe to. A subscribed topic
+//! gets GROUP_SUBSCRIBED_TO_TOPIC.
+//!
 //! Tests: tests/groups.rs, tests/broker/test_groups.py.
 
 use chronik_coordinator::groups::{GroupCall, GroupReply};

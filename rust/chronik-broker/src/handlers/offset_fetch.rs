@@ -1,11 +1,23 @@
 //! OffsetFetch (key 9), versions 1-10.
 //!
-//! Behaviour: committed offsets of groups, each from its coordinator, never older than an acknowledged commit. An
-//! unknown group, like a partition nobody has committed, is offset -1 without an error; clients start such a group with
-//! this question. So is a topic created anew under the name of a deleted one. UNSTABLE_OFFSET_COMMIT for offsets of
-//! open transactions where the client insists on stable ones.
-//! Versions: 2 all topics at once · 5 leader epoch · 6 flexible · 7 stable offsets · 8 several groups · 9 members of
-//! KIP-848 · 10 topic ids.
+//! Returns the committed offsets of groups, each from its coordinator. The result is never older than an
+//! acknowledged commit.
+//!
+//! A partition without a committed offset has offset -1 and no error. The same applies to an unknown group,
+//! because every new group starts with this request, and to a topic that was deleted and created again under
+//! the same name. With `require_stable`, a partition with offsets in an open transaction gets
+//! UNSTABLE_OFFSET_COMMIT.
+//!
+//! Versions:
+//!
+//! - 2: a null topic list requests all topics.
+//! - 5: leader epoch.
+//! - 6: flexible.
+//! - 7: `require_stable`.
+//! - 8: several groups per request.
+//! - 9: member id and epoch (KIP-848).
+//! - 10: topic ids.
+//!
 //! Tests: tests/groups.rs, tests/broker/test_groups.py.
 
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};
@@ -22,7 +34,7 @@ use super::{Context, HandlerResult};
 
 const BATCHED_GROUPS_FROM: i16 = 8;
 const BY_ID_FROM: i16 = 10;
-/// First version with an error code for the group as a whole.
+/// The first version with a group-level error code.
 const GROUP_ERROR_FROM: i16 = 2;
 const NO_OFFSET: i64 = -1;
 const NO_EPOCH: i32 = -1;
@@ -73,7 +85,8 @@ async fn fetch_group_offsets(
         let gate_result = context.broker.controller.pass_metadata_gate(context.gate_deadline_ms()).await;
         reply = match gate_result {
             Ok(_) => context.call_group_coordinator(&name, call(true)).await,
-            // Retriable: the offsets may be those of a topic that is gone.
+            // Without current metadata, the offsets could belong to a deleted topic. Return a retriable
+            // error.
             Err(_) => call(true).error_reply(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
         };
     }
@@ -87,14 +100,15 @@ async fn fetch_group_offsets(
     };
     if by_id {
         let image = context.broker.node.image();
-        // A topic that is gone has no id to answer with.
+        // Omit deleted topics, because they have no id for the response.
         response.topics.retain_mut(|topic| set_topic_id(&image, topic));
         response.topics.extend(unknown);
     }
     response
 }
 
-/// Gives the topics of a request their names; the answers for those that do not exist.
+/// Sets the names of the topics that are requested by id. Removes the unknown topics from `group` and returns
+/// their error results.
 async fn resolve_topic_ids(
     context: &Context,
     group: &mut OffsetFetchRequestGroup,
@@ -104,7 +118,8 @@ async fn resolve_topic_ids(
         topics.iter().all(|topic| image.topic_by_id(topic.topic_id).is_some())
     };
     if !knows_all(&context.broker.node.image(), topics) {
-        // Whether it is known or not: what is missing behind the gate is said to be missing.
+        // Catch up with the metadata log. Even if the gate fails, topics that are still missing are reported
+        // as unknown.
         let _ = context.broker.controller.pass_metadata_gate(context.gate_deadline_ms()).await;
     }
     let image = context.broker.node.image();
@@ -137,12 +152,13 @@ fn unknown_topic_result(topic: &OffsetFetchRequestTopics) -> OffsetFetchResponse
     }
 }
 
+/// Sets the topic's id from its name. Returns whether the topic exists.
 fn set_topic_id(image: &MetaImage, topic: &mut OffsetFetchResponseTopics) -> bool {
     topic.topic_id = image.topic(&topic.name).map_or(TopicId::ZERO, |known| known.id);
     topic.topic_id != TopicId::ZERO
 }
 
-/// A request for one group in the form of those for several.
+/// Converts a single-group request (before version 8) to one group of the batched format.
 fn to_batched_request(request: &OffsetFetchRequest) -> OffsetFetchRequestGroup {
     let topics = request.topics.as_ref().map(|topics| {
         let converted = topics.iter().map(|topic| OffsetFetchRequestTopics {
@@ -155,7 +171,8 @@ fn to_batched_request(request: &OffsetFetchRequest) -> OffsetFetchRequestGroup {
     OffsetFetchRequestGroup { group_id: request.group_id.clone(), topics, ..Default::default() }
 }
 
-/// An answer for one group in its old form. Version 1 has no place for an error of the group: each partition bears it.
+/// Converts one group's result to the single-group format (before version 8). Version 1 has no group-level
+/// error code, so such an error is set on every requested partition.
 fn to_legacy_response(
     version: i16,
     requested: &OffsetFetchRequestGroup,

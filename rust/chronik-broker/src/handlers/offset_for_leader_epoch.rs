@@ -1,10 +1,14 @@
 //! OffsetForLeaderEpoch (key 23), versions 2-4.
 //!
-//! Behaviour: any replica answers, after the read gate; the end offset of the largest epoch not above the one asked
-//! for, with that epoch. The epochs are those of applied entries.
-//! Versions: 2 leader epoch of the client · 3 replica id · 4 flexible.
-//! Not done: requests of replicas (replication between brokers does not use this).
-//! Tests: tests of this crate.
+//! Any replica serves the request after passing the read gate. It returns the largest epoch that is not above
+//! the requested one, and that epoch's end offset. Only applied entries are considered.
+//!
+//! Version 2 adds the client's current leader epoch, version 3 adds the replica id, and version 4 is
+//! flexible.
+//!
+//! Not supported: requests from replicas, because replication uses Raft instead of this API.
+//!
+//! Tests: tests/offset_queries.rs, tests/multi_partition.rs.
 
 use chronik_replica::{GateError, GatePass, Host, Index};
 use chronik_wire::api::ApiKey;
@@ -39,7 +43,7 @@ pub(crate) async fn handle(
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(move |requested| (name(topic), requested.partition)))
         .collect();
-    // Every gate is entered before any is waited for.
+    // Enter all read gates before awaiting any, so that they proceed concurrently.
     let gates = context.broker.lookup.find(deadline_ms, &requested, |_, _, target| {
         let key = target.key;
         (key, context.broker.hosts.with(key, move |host| host.enter_gate(key, deadline_ms)))
@@ -103,6 +107,8 @@ async fn read_after_gate(
         .map_err(|_| not_hosted)?
 }
 
+/// Returns the epoch and its end offset, or -1 for both if the requested epoch is -1 or newer than the
+/// current one.
 fn find_epoch_end(
     host: &Host,
     (key, gate_index): (PartitionKey, Index),
@@ -117,7 +123,7 @@ fn find_epoch_end(
     }
     let end =
         host.epoch_end_offset(key, LeaderEpoch(epoch)).map_err(|error| errors::from_read_error(&error))?;
-    // What is left of the log was written after that epoch.
+    // `end` is `None` if the epoch is negative or the replica has not applied any entry.
     let fallback = if epoch == -1 { (-1, -1) } else { (epoch, view.log_start.0) };
     Ok(end.map_or(fallback, |end| (end.epoch.0, end.end_offset.0)))
 }

@@ -1,16 +1,33 @@
-//! Produce (key 0), versions 3-13 (0-2 are advertised for old librdkafka and refused).
+//! Produce (key 0), versions 3-13. Versions 0-2 are advertised for old librdkafka clients, but rejected.
 //!
-//! Behaviour: checks each batch (one per partition: length, magic, CRC, counts) and its records, appends all of them
-//! before the first suspension so that produces of one connection may be pipelined, then waits for what `acks` asks
-//! for. If a topic is not known here yet, the produces behind wait for this one to append. A partition fails alone.
-//! `acks=0` gets no answer; its failure closes the connection. The first batch of a transaction in a partition is
-//! appended once the transaction's coordinator has said that the partition belongs to it (KIP-890). Quotas: the bytes
-//! of the request count against `producer_byte_rate` when it comes; over it the answer says how long the client should
-//! wait, and its connection waits as long.
-//! Versions: 3 record batches v2 only, transactions · 7 zstd · 8 error message · 9 flexible · 10 leader hints · 11
-//! TRANSACTION_ABORTABLE · 12 partitions are added to the transaction here · 13 topic ids. On the pinned address a
-//! batch for another leader is carried there.
-//! Tests: produce and transaction tests of this crate, tests/broker/test_producers.py.
+//! The handler takes these steps:
+//!
+//! 1. It validates the single batch of each partition (length, magic, CRC and counts) and its records.
+//! 2. It submits all batches to their replicas before it first suspends, so that the Produce requests of one
+//!    connection can be pipelined and stay in order. If a topic is not yet known on this node, later requests
+//!    of the connection wait until this one has submitted its batches.
+//! 3. The first batch of a transaction in a partition is appended only after the transaction coordinator has
+//!    confirmed that the partition belongs to the transaction (KIP-890; see `produce/verification`).
+//! 4. It waits for the acknowledgements that `acks` requires, and responds.
+//!
+//! Partitions fail independently. With `acks=0` there is no response, and a failure closes the connection. On
+//! the pinned address, a batch for a partition with another leader is forwarded to that leader.
+//!
+//! The size of the request counts toward `producer_byte_rate` on arrival. A client over its quota gets a
+//! throttle time, and its connection is muted for that time.
+//!
+//! Versions:
+//!
+//! - 3: transactions; only record batches of format v2.
+//! - 7: zstd.
+//! - 8: error messages.
+//! - 9: flexible.
+//! - 10: leader hints (KIP-951).
+//! - 11: TRANSACTION_ABORTABLE.
+//! - 12: the request itself adds its partitions to the transaction.
+//! - 13: topic ids.
+//!
+//! Tests: tests/produce.rs, tests/transactions.rs, tests/broker/test_producers.py.
 
 use std::sync::Arc;
 
@@ -49,12 +66,12 @@ const BY_ID_FROM: i16 = 13;
 const LEADER_HINT_FROM: i16 = 10;
 const ZSTD_FROM: i16 = 7;
 
-/// What the batches of one request have in common.
+/// The options that all batches of one request share.
 struct AppendOptions {
     acks: Acks,
     deadline_ms: u64,
     transaction: Option<ProduceTransaction>,
-    /// Injected by a test.
+    /// The faults that a test's interceptions inject into this request.
     faults: Faults,
 }
 
@@ -109,7 +126,8 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
     Ok(Some(build_response(&context, results, throttle_time_ms)))
 }
 
-/// Replaces the results of the partitions that a test fails, whether or not their batches were appended.
+/// Replaces the results of the partitions for which an interception injects an error, whether or not their
+/// batches were appended.
 fn inject_errors(
     image: &MetaImage,
     faults: &Faults,
@@ -122,7 +140,7 @@ fn inject_errors(
     }
 }
 
-/// The partitions of a request, and the batch for each.
+/// Returns the partitions of a request and their batches, as two parallel lists.
 fn flatten_partitions(
     request: ProduceRequest,
     version: i16,
@@ -138,9 +156,11 @@ fn flatten_partitions(
     (partitions, records)
 }
 
-/// Hands every batch whose topic is known to its replica before the first suspension, the others once they are. Those
-/// of one connection take turns: a produce that waits for its topic or for its transaction's coordinator is not
-/// overtaken.
+/// Submits every batch to its replica. Batches of known topics are submitted before the first suspension, and
+/// the others after the metadata read gate.
+///
+/// The requests of one connection run this function one at a time, so a request that waits for metadata or
+/// for the transaction coordinator is not overtaken by a later one.
 async fn start_appends(
     context: &Context,
     partitions: &[(TopicNameOrId, i32)],
@@ -163,7 +183,7 @@ async fn start_appends(
     let mut pending: Vec<PendingBatch> =
         started.await.into_iter().map(|started| started.unwrap_or_else(reject_absent)).collect();
     if let Some(transaction) = &options.transaction {
-        // Boxed, or the future of every produce would have room for it.
+        // Box the future below, because it would otherwise enlarge the future of every Produce request.
         let AppendOptions { acks, deadline_ms, .. } = *options;
         Box::pin(transactional::verify_and_append(transaction, context, &mut pending, acks, deadline_ms))
             .await;
@@ -172,7 +192,8 @@ async fn start_appends(
     pending
 }
 
-/// Checks one batch and hands it to its replica.
+/// Validates one batch and submits it to the local replica, or forwards it to the leader on the pinned
+/// address.
 fn start_append(
     context: &Context,
     image: &Arc<MetaImage>,
@@ -203,7 +224,7 @@ fn start_append(
     };
     let transactional = header.attributes.is_transactional();
     if transactional && options.transaction.is_none() {
-        // Nobody may write into a transaction without its name.
+        // A transactional batch requires a transactional id in the request.
         return PendingBatch::Rejected(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED.into());
     }
     let key = target.key;
@@ -245,12 +266,14 @@ fn start_append(
     }
 }
 
-/// A batch that would keep the buffer of a much larger request, for as long as it is kept itself, is copied out of it.
+/// Copies a batch that is smaller than half of its request frame. The batch would otherwise keep the whole
+/// frame's buffer allocated for as long as it stays in memory.
 fn detach_from_frame(records: Bytes, frame_bytes: usize) -> Bytes {
     if records.len() < frame_bytes / 2 { Bytes::copy_from_slice(&records) } else { records }
 }
 
-/// One valid batch, in a buffer that nobody else refers to, and its header.
+/// Validates a partition's batch. Returns it as it will be stored, in an unshared buffer, together with its
+/// original header.
 fn validate_batch(
     records: Option<Bytes>,
     settings: &TopicConfig,
@@ -268,6 +291,7 @@ fn validate_batch(
     Ok((prepare_for_storage(view, settings, wall_ms)?, header))
 }
 
+/// Waits for the outcome of one batch, updates the counters and builds the partition's result.
 async fn finish_append(
     context: &Context,
     partition: i32,
@@ -288,7 +312,8 @@ async fn finish_append(
             (target, reply, records_and_bytes, append_time_ms)
         }
     };
-    // A replica or shard that is gone answers nobody any more; whether the batch commits is open.
+    // If the replica or its shard no longer exists, the batch may or may not commit. Report that as a
+    // timeout.
     let outcome = match reply.await {
         Ok(AppendStart::Appending(outcome)) => outcome.await.unwrap_or(Err(AppendError::TimedOut)),
         Ok(AppendStart::Unverified(_, unverified)) => {
@@ -351,7 +376,7 @@ fn build_response(
         let code = errors::for_version(result.error_code, ApiKey::Produce, context.version);
         result.error_code = errors::for_release(code, context.release());
         if context.connection.pinned {
-            // This node is all that exists behind that address.
+            // Omit the leader hint, because a client of the pinned address knows only this node.
             result.current_leader = LeaderIdAndEpoch::default();
         }
         if context.version >= LEADER_HINT_FROM && result.error_code.is_error() {

@@ -1,7 +1,8 @@
 //! RenewDelegationToken (key 39), versions 1-2.
 //!
-//! Behaviour: its owner or a renewer lets a token that has not expired count for another period, never beyond its
-//! longest life.
+//! The owner or a renewer of an unexpired token extends it by another period, but never beyond its maximum
+//! lifetime.
+//!
 //! Tests: tests/delegation_tokens.rs, tests/broker/test_parity.py.
 
 use chronik_wire::error_code::ErrorCode;

@@ -1,9 +1,12 @@
 //! SaslAuthenticate (key 36), versions 0-2.
 //!
-//! Behaviour: hands the client's token to the login and answers with the broker's. A client that is refused is answered
-//! SASL_AUTHENTICATION_FAILED after `connection.failed.authentication.delay.ms`, and its connection is closed; a token
-//! that was not due is ILLEGAL_SASL_STATE.
-//! Versions: 1 how long the login counts (KIP-368) · 2 flexible.
+//! Passes the client's token to the connection's SASL exchange and returns the broker's token. If
+//! authentication fails, the response is SASL_AUTHENTICATION_FAILED after
+//! `connection.failed.authentication.delay.ms`, and the connection is closed. An unexpected token gets
+//! ILLEGAL_SASL_STATE.
+//!
+//! Version 1 adds the session lifetime for re-authentication (KIP-368), and version 2 is flexible.
+//!
 //! Tests: tests/authentication.rs, tests/broker/test_security.py.
 
 use chronik_wire::error_code::ErrorCode;

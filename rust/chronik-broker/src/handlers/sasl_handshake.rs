@@ -1,9 +1,13 @@
 //! SaslHandshake (key 17), versions 0-1.
 //!
-//! Behaviour: chooses the mechanism of the login that follows. One that the listener does not offer is
-//! UNSUPPORTED_SASL_MECHANISM with the names of those that it does, and closes the connection; where nobody is asked to
-//! log in, or the client has done so for good, ILLEGAL_SASL_STATE.
-//! Versions: 0 the tokens follow as frames without a header.
+//! Selects the SASL mechanism for the authentication that follows. A mechanism that the listener does not
+//! offer gets UNSUPPORTED_SASL_MECHANISM with the list of enabled mechanisms, and the connection is closed.
+//! The error is ILLEGAL_SASL_STATE if the listener does not use SASL, an exchange is in progress, or the
+//! client is already authenticated with a session that does not expire.
+//!
+//! After version 0, the tokens follow as raw frames without a request header. After version 1, they are sent
+//! with SaslAuthenticate.
+//!
 //! Tests: tests/authentication.rs, tests/broker/test_security.py.
 
 use chronik_wire::error_code::ErrorCode;

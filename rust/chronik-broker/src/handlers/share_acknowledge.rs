@@ -1,9 +1,13 @@
 //! ShareAcknowledge (key 79), versions 1-2.
 //!
-//! Behaviour: a member says what became of records it has. Per partition all of it counts or none; it is answered when
-//! the share coordinator has it written down. Closing the session gives back what the member still has.
-//! Versions: 2 renewed locks (KIP-1222).
-//! Not done: the pinned address, as for ShareFetch.
+//! A member of a share group acknowledges records that it has acquired. The acknowledgements for one
+//! partition are applied atomically, and the response is sent once the share coordinator has committed them.
+//! Closing the share session releases the records that the member still holds.
+//!
+//! Version 2 can renew acquisition locks (KIP-1222).
+//!
+//! Not supported: forwarding from the pinned address, as for ShareFetch.
+//!
 //! Tests: tests/share_fetches.rs, tests/clients/test_java.py.
 
 use chronik_wire::error_code::ErrorCode;
@@ -52,7 +56,7 @@ pub(crate) async fn handle(
         context.broker.node.share.close_session(&member, None);
     }
     let image = context.broker.node.image();
-    // Who held records of a topic that is gone has nothing left to say about them.
+    // Acknowledgements for a deleted topic get UNKNOWN_TOPIC_ID, whatever their result was.
     let check_topic_exists = |((topic, partition), code)| match image.topic_by_id(topic) {
         Some(_) => ((topic, partition), code),
         None => ((topic, partition), ErrorCode::UNKNOWN_TOPIC_ID),
@@ -80,7 +84,8 @@ pub(crate) async fn handle(
     Ok(Some(response))
 }
 
-/// Tells the leaders what a member says of records, as far as it may read their topics.
+/// Passes a member's acknowledgements to the share-partition leaders, except for topics that it is not
+/// authorized to read. Returns one error code per partition, in order.
 pub(super) async fn submit_acknowledgements(
     context: &Context,
     member: ShareMember,

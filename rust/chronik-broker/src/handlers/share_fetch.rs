@@ -1,13 +1,19 @@
 //! ShareFetch (key 78), versions 1-2.
 //!
-//! Behaviour: a member gets records of the partitions of its share session that nobody else has, with locks that run on
-//! the broker clock; says what became of those it had; both at once, and neither waits for the other. Every partition
-//! is confirmed to be led here by its read gate first. Without records the answer waits until there are some, or
-//! `max_wait_ms` is over. What is said counts, and is answered, when the share coordinator has it written down. A
-//! partition that is led elsewhere is answered with its leader. Quotas: the bytes served count against
-//! `consumer_byte_rate`, as for a fetch.
-//! Versions: 2 strict limits (KIP-1206), renewed locks (KIP-1222).
-//! Not done: the pinned address, behind which records of other leaders are not to be had (NOT_LEADER_OR_FOLLOWER).
+//! A member of a share group acquires available records from the partitions of its share session. The
+//! acquisition locks expire on the broker clock. The same request can acknowledge records that the member
+//! acquired earlier; fetching and acknowledging run concurrently. Acknowledgements take effect, and the
+//! response is sent, once the share coordinator has committed them.
+//!
+//! Each partition first passes its read gate to confirm that this node is the leader. A partition with
+//! another leader gets an error with a leader hint. If no records are available, the request waits for up to
+//! `max_wait_ms`. The record bytes count toward `consumer_byte_rate`, as for Fetch.
+//!
+//! Version 2 adds strict record limits (KIP-1206) and lock renewal (KIP-1222).
+//!
+//! Not supported: forwarding from the pinned address. Partitions with another leader get
+//! NOT_LEADER_OR_FOLLOWER there.
+//!
 //! Tests: tests/share_fetches.rs, tests/clients/test_java.py.
 
 use std::future::{Future, poll_fn};
@@ -43,7 +49,7 @@ use crate::share_groups::{
 const RENEWALS_FROM: i16 = 2;
 const ACQUIRE_MODE_RECORD_LIMIT: i8 = 1;
 
-/// A partition as a session names it.
+/// The topic id and partition index that identify a partition in a share session.
 type SharePartitionId = (chronik_wire::types::TopicId, i32);
 
 pub(crate) async fn handle(
@@ -69,7 +75,7 @@ pub(crate) async fn handle(
     let plan = match begin_session(&context, &member, &request) {
         Ok(plan) => plan,
         Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED) => {
-            // A client that is refused at once asks again at once.
+            // Delay the error by `max_wait_ms`, because the client retries immediately.
             context.broker.runtime.sleep_until(wait_deadline_ms(&context, &request)).await;
             return error_response(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
         }
@@ -95,7 +101,7 @@ fn wait_deadline_ms(context: &Context, request: &ShareFetchRequest) -> u64 {
     context.arrived_ms + wait_ms
 }
 
-/// What the request says of records, by partition.
+/// Removes the acknowledgement batches from the request and returns them by partition.
 fn take_acknowledgements(request: &mut ShareFetchRequest) -> Vec<PartitionAcknowledgements> {
     let topics = request.topics.iter_mut();
     let partitions =
@@ -106,15 +112,17 @@ fn take_acknowledgements(request: &mut ShareFetchRequest) -> Vec<PartitionAcknow
     acknowledgements.filter(|(_, batches)| !batches.is_empty()).collect()
 }
 
-/// One partition of the fetch.
+/// One partition of a ShareFetch request, and its result so far.
 struct SharePartitionFetch {
     partition: SharePartitionId,
-    /// Its key and the way to its leader, once it is known to be led here.
+    /// The partition's key and the handle of its share-partition leader. `None` if this node is not the
+    /// confirmed leader or the client is not authorized.
     leader: Option<(PartitionKey, ShareHandle)>,
     error: ErrorCode,
     acquired: AcquiredBatches,
 }
 
+/// The fetching half of a ShareFetch request in progress.
 struct ActiveShareFetch {
     context: Context,
     member: ShareMember,
@@ -127,7 +135,7 @@ struct ActiveShareFetch {
     long_poll_deadline_ms: u64,
 }
 
-/// What a fetch came to.
+/// The per-partition results of a share fetch, and the quota to charge for them.
 struct ShareFetchResult {
     parts: Vec<SharePartitionFetch>,
     quota: Option<Quota>,
@@ -180,7 +188,8 @@ impl ActiveShareFetch {
         ShareFetchResult { parts, quota: self.quota }
     }
 
-    /// Asks every leader for what there is, within what is left of the limits.
+    /// Acquires the available records from each share-partition leader in order, until the record or byte
+    /// limit is reached.
     async fn acquire_records(&self, parts: &mut [SharePartitionFetch]) {
         let (mut records, mut bytes) = (0, 0);
         for part in parts {
@@ -212,13 +221,15 @@ impl ActiveShareFetch {
                     part.acquired = acquired;
                 }
                 Some(Err(code)) => part.error = code,
-                // Its state is not known yet: where to begin cannot be said.
+                // The leader did not respond in time, typically because it is still loading the
+                // share-partition state.
                 None => part.error = ErrorCode::OFFSET_NOT_AVAILABLE,
             }
         }
     }
 
-    /// Waits until there is something: in the log, or because somebody has given it back.
+    /// Waits until records can be acquired, an error occurs or the deadline passes. Records become available
+    /// when they are appended or released.
     async fn long_poll(&self, parts: &mut [SharePartitionFetch]) {
         let broker = &self.context.broker;
         let keys: Vec<PartitionKey> =
@@ -229,7 +240,8 @@ impl ActiveShareFetch {
         count(&broker.node.counters.share_fetches_parked);
         let parked = ParkedWaiter::new(broker.hosts.clone(), keys).await;
         loop {
-            // Something may have come since the last look; from here on a change wakes.
+            // Records may have arrived before the waiter was registered, so try first. Any later change wakes
+            // the request.
             self.acquire_records(parts).await;
             if has_result(parts) {
                 return;
@@ -250,7 +262,7 @@ impl ActiveShareFetch {
     }
 }
 
-/// Completes when one of them changes or is gone; never without any.
+/// Completes when any receiver changes or its sender is dropped. Never completes if `receivers` is empty.
 async fn wait_for_any_change(receivers: Vec<&mut watch::Receiver<u64>>) {
     let mut changes: Vec<_> = receivers.into_iter().map(|receiver| Box::pin(receiver.changed())).collect();
     poll_fn(|task| {
@@ -260,7 +272,8 @@ async fn wait_for_any_change(receivers: Vec<&mut watch::Receiver<u64>>) {
     .await;
 }
 
-/// Whether nothing more is waited for: records, which run out of time from now on, or an error.
+/// Whether the response should be sent now: a partition has an error, or has acquired records, whose locks
+/// are already running.
 fn has_result(parts: &[SharePartitionFetch]) -> bool {
     parts.iter().any(|part| part.error != ErrorCode::NONE || !part.acquired.ranges.is_empty())
 }
@@ -269,7 +282,8 @@ fn record_count(range: &AcquiredRange) -> i64 {
     range.last.0 - range.first.0 + 1
 }
 
-/// The answer; the first of a session names every partition, later ones only those that something is said of.
+/// Builds the response. The first response of a session lists every partition. Later ones list only the
+/// partitions with records, an error or an acknowledgement result.
 fn build_response(
     context: &Context,
     member: &ShareMember,
@@ -339,7 +353,8 @@ fn to_partition_data(part: SharePartitionFetch) -> PartitionData {
     }
 }
 
-/// The code that says whether the leader is another one.
+/// Returns the fetch error, or else the acknowledgement error. This code decides whether the partition gets a
+/// leader hint.
 fn effective_error(data: &PartitionData) -> ErrorCode {
     if data.error_code == ErrorCode::NONE { data.acknowledge_error_code } else { data.error_code }
 }

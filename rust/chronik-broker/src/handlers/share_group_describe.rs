@@ -1,7 +1,8 @@
 //! ShareGroupDescribe (key 77), version 1.
 //!
-//! Behaviour: share groups with their epochs, members and assignments; GROUP_ID_NOT_FOUND for others.
-//! Each group is asked at its coordinator; another node answers NOT_COORDINATOR.
+//! Describes share groups with their epochs, members and assignments. An unknown group or a group of another
+//! type gets GROUP_ID_NOT_FOUND. A group that this node does not coordinate gets NOT_COORDINATOR.
+//!
 //! Tests: tests/share_groups.rs.
 
 use chronik_coordinator::groups::{GroupCall, GroupReply};

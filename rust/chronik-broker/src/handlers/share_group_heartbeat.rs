@@ -1,8 +1,9 @@
 //! ShareGroupHeartbeat (key 76), version 1.
 //!
-//! Behaviour: joins, keeps alive and leaves a share group; the answer leaves when its records are committed. Partitions
-//! that nobody has read yet get a state at their share coordinator before the member gets them, within the same
-//! heartbeat.
+//! Lets a member join or leave a share group, and keeps its membership alive. The response is sent once the
+//! coordinator's records for the heartbeat are committed. Partitions that have no share state yet are
+//! initialized at their share coordinator within the same heartbeat, before they are assigned to the member.
+//!
 //! Tests: tests/share_groups.rs.
 
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};

@@ -1,15 +1,20 @@
-//! InitializeShareGroupState, ReadShareGroupState, WriteShareGroupState, DeleteShareGroupState and
-//! ReadShareGroupStateSummary (keys 83 to 87). Between brokers.
+//! The inter-broker APIs of the share coordinator (keys 83 to 87). Each partition of a request is a separate
+//! call to its share coordinator.
 //!
-//! Behaviour: every partition of a request is a question of its own to the share coordinator.
-//! Initialize: a state is begun, or begun anew at a given offset (FENCED_STATE_EPOCH in a lower state epoch); one that
-//! exists stays if no offset is given, since several may want it begun.
-//! Read: the leader of a partition takes a state over, and the leaders before it are fenced (FENCED_LEADER_EPOCH).
-//! Write: that leader tells what is new; FENCED_LEADER_EPOCH if a newer one has read since, FENCED_STATE_EPOCH if the
-//! state was initialized anew. INVALID_REQUEST, here and for a read, if there is no state.
-//! Delete: a state that does not exist is deleted already.
-//! Summary: how far a group is; start offset -1 if there is no state.
-//! Versions: 1 of Write and Summary the number of records that are done (KIP-1226), which the coordinator counts itself.
+//! - InitializeShareGroupState creates a share-partition state, or resets it to a given start offset. A lower
+//!   state epoch gets FENCED_STATE_EPOCH. Without a start offset, an existing state is kept, because several
+//!   requests may initialize the same partition.
+//! - ReadShareGroupState is sent by a partition's leader to load the state. It fences earlier leaders with
+//!   FENCED_LEADER_EPOCH.
+//! - WriteShareGroupState stores that leader's changes. It gets FENCED_LEADER_EPOCH if a newer leader has
+//!   read the state, and FENCED_STATE_EPOCH if the state has been initialized again. Reads and writes get
+//!   INVALID_REQUEST if there is no state.
+//! - DeleteShareGroupState deletes the state, and also succeeds if there is none.
+//! - ReadShareGroupStateSummary returns the group's start offset, or -1 if there is no state.
+//!
+//! Version 1 of WriteShareGroupState and ReadShareGroupStateSummary adds the number of records whose delivery
+//! is complete (KIP-1226). The coordinator computes this number itself.
+//!
 //! Tests: tests/share_state.rs.
 
 use std::sync::Arc;
@@ -42,7 +47,7 @@ pub(crate) async fn handle<Q: StateRequest>(context: Context, request: Q) -> Han
     Ok(Some(Q::build_response(replies.into_iter().map(result).collect())))
 }
 
-/// Has the coordinators that this node is answer, one question per partition, in order.
+/// Calls this node's share coordinator for each partition in order, and returns the replies.
 async fn call_share_coordinators(
     context: &Context,
     group: &str,

@@ -1,7 +1,8 @@
 //! StreamsGroupDescribe (key 89), version 0.
 //!
-//! Behaviour: streams groups with their epochs, topologies, members and tasks; GROUP_ID_NOT_FOUND for others.
-//! Each group is asked at its coordinator; another node answers NOT_COORDINATOR.
+//! Describes streams groups with their epochs, topologies, members and tasks. An unknown group or a group of
+//! another type gets GROUP_ID_NOT_FOUND. A group that this node does not coordinate gets NOT_COORDINATOR.
+//!
 //! Tests: tests/streams_groups.rs.
 
 use chronik_coordinator::groups::{GroupCall, GroupReply};

@@ -1,8 +1,12 @@
 //! StreamsGroupHeartbeat (key 88), version 0.
 //!
-//! Behaviour: joins, keeps alive and leaves a streams group; the answer leaves when its records are committed. Internal
-//! topics that the application lacks are created first, within the same heartbeat, so that a member gets its tasks at
-//! once. That requires CREATE on the cluster or on all of them; otherwise the status reports them as missing.
+//! Lets a member join or leave a streams group, and keeps its membership alive. The response is sent once the
+//! coordinator's records for the heartbeat are committed.
+//!
+//! Missing internal topics of the application are created within the same heartbeat, so that the member gets
+//! its tasks immediately. This requires the Create permission on the cluster or on all of these topics;
+//! otherwise the response's status reports them as missing.
+//!
 //! Tests: tests/streams_groups.rs.
 
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};
@@ -17,7 +21,7 @@ use crate::admin::topics::check_new_topic;
 use crate::connection::CloseReason;
 use crate::limits;
 
-/// What asks the controller for the cluster's default.
+/// The replication factor that selects the cluster's default.
 const DEFAULT_REPLICATION: i16 = -1;
 
 pub(crate) async fn handle(
@@ -32,7 +36,8 @@ pub(crate) async fn handle(
     let creation_errors = match context.broker.controller.pass_metadata_gate(context.gate_deadline_ms()).await
     {
         Ok(()) => create_internal_topics(&context, topics_to_create).await,
-        // Nobody is told that topics are missing who may only be early.
+        // This node's metadata may be stale, so return a retriable error instead of reporting the topics as
+        // missing.
         Err(_) => {
             let error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
             return Ok(Some(StreamsGroupHeartbeatResponse { error_code, ..Default::default() }));
@@ -57,8 +62,11 @@ async fn submit_heartbeat(
     }
 }
 
-/// Creates internal topics of an application. Says what went wrong, topic by topic. Members ask again and again, so
-/// that nothing is proposed that the controller would refuse.
+/// Creates the internal topics of a Streams application. Returns the error messages of the topics that
+/// failed, or an empty string.
+///
+/// Members repeat this on every heartbeat. The topics are therefore validated first, so that commands that
+/// the controller would reject are not appended to the metadata log.
 async fn create_internal_topics(context: &Context, topics: Vec<TopicInfo>) -> String {
     let deadline_ms = context.arrived_ms + limits::INTERNAL_CALL_TIMEOUT_MS;
     let broker = &context.broker;
@@ -92,7 +100,7 @@ async fn create_internal_topics(context: &Context, topics: Vec<TopicInfo>) -> St
     let mut messages = Vec::new();
     for (name, error) in failures {
         if error.code == ErrorCode::TOPIC_ALREADY_EXISTS {
-            // Another member was quicker, and this node is about to hear of it.
+            // Another member created the topic concurrently. Wait until this node has applied that.
             let exists = |image: &MetaImage| image.topic(&name).is_some();
             broker.controller.await_image(deadline_ms, exists).await;
         } else {

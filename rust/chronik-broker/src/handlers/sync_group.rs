@@ -1,7 +1,11 @@
 //! SyncGroup (key 14), versions 0-5.
 //!
-//! Behaviour: the coordinator answers with the member's assignment once the leader's is committed.
-//! Versions: 3 static members · 4 flexible · 5 protocol type and name, checked.
+//! Returns a member's assignment. The coordinator responds once the assignment from the group leader is
+//! committed.
+//!
+//! Version 3 adds static members, and version 4 is flexible. Version 5 adds the protocol type and name, which
+//! the coordinator validates.
+//!
 //! Tests: tests/groups.rs, tests/broker/test_groups.py.
 
 use chronik_coordinator::groups::{GroupCall, GroupReply};

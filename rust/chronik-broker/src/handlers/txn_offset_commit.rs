@@ -1,10 +1,20 @@
 //! TxnOffsetCommit (key 28), versions 0-5.
 //!
-//! Behaviour: offsets that count when the transaction is committed. The group's coordinator takes them once the
-//! transaction's coordinator has said that the partition of `__consumer_offsets` is part of the transaction, or from
-//! version 5 on has made it so (KIP-890). If the transaction ends before they are written they are not, with 16, and
-//! who asks again is told why. Topics that do not exist get UNKNOWN_TOPIC_OR_PARTITION and leave the others alone.
-//! Versions: 2 leader epoch · 3 flexible, generation and member · 4 new errors · 5 adds the group to the transaction.
+//! Stores offsets that take effect when the transaction commits. The group coordinator accepts them only
+//! after the transaction coordinator has confirmed that the group's partition of `__consumer_offsets` belongs
+//! to the transaction (KIP-890).
+//!
+//! If the transaction ends between that verification and the write, the offsets are not written and the error
+//! is NOT_COORDINATOR. The client's retry is then verified again and gets the specific error. An unknown
+//! topic gets UNKNOWN_TOPIC_OR_PARTITION and does not affect the other topics.
+//!
+//! Versions:
+//!
+//! - 2: leader epoch.
+//! - 3: flexible; generation and member id.
+//! - 4: TRANSACTION_ABORTABLE.
+//! - 5: the request itself adds the group's partition to the transaction.
+//!
 //! Tests: tests/transactions.rs, tests/broker/test_producers.py.
 
 use std::sync::Arc;
@@ -78,7 +88,7 @@ async fn commit_offsets(
     let mut results = results.into_iter().map(|partition| partition.error_code);
     for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
         if partition.error_code == ErrorCode::NONE {
-            // The coordinator answers what it was given, in that order.
+            // The coordinator returns its results in request order.
             partition.error_code = if code.is_error() {
                 code
             } else {
@@ -89,10 +99,12 @@ async fn commit_offsets(
     Ok(Some(response))
 }
 
-/// Finds out that the group's partition is part of the transaction; `None` where nobody wants to know.
+/// Verifies that the group's offsets partition belongs to the transaction, or adds it from version 5. Returns
+/// `None` if verification is disabled.
 ///
 /// # Errors
-/// It is not, or nobody could tell.
+/// This node is not the group's coordinator, the partition does not belong to the transaction, or the
+/// transaction coordinator is unavailable.
 async fn verify_transaction(
     context: &Context,
     request: &TxnOffsetCommitRequest,
@@ -124,7 +136,8 @@ async fn verify_transaction(
     let codes = broker.transactions.verify(&check, deadline_ms).await;
     match codes.first().copied().unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
         ErrorCode::NONE => Ok(verified),
-        // Producers can abort on the older name of the same thing, and end for good on this one.
+        // Use the older code for fencing. A producer can recover from it by aborting, whereas PRODUCER_FENCED
+        // is fatal.
         ErrorCode::PRODUCER_FENCED => Err(ErrorCode::INVALID_PRODUCER_EPOCH),
         code => Err(code),
     }
@@ -134,7 +147,8 @@ fn offsets_partition(key: PartitionKey) -> (PartitionKey, Arc<str>) {
     (key, InternalTopic::ConsumerOffsets.name().into())
 }
 
-/// What the coordinator gets; and the answer, in which it has still to be filled in what became of that.
+/// Looks up the requested partitions. Returns the existing ones for the coordinator, and a response in which
+/// only the others have an error so far.
 async fn resolve_partitions(
     context: &Context,
     topics: Vec<TxnOffsetCommitRequestTopic>,

@@ -1,9 +1,11 @@
 //! UnregisterBroker (key 64), version 0.
 //!
-//! Any node accepts the request, and the controller removes the broker's registration, even if the broker is running.
-//! The request fails with INVALID_REQUEST if the broker holds replicas or the metadata quorum needs it for a live
-//! majority, and with BROKER_ID_NOT_REGISTERED if it is unknown. Unlike in Kafka, the broker needs an empty disk to
-//! rejoin. Tests: tests/administration/quorum.rs.
+//! Any node accepts the request, and the controller removes the broker's registration, even if the broker is
+//! running. The request fails with INVALID_REQUEST if the broker holds replicas or the metadata quorum needs
+//! it for a live majority, and with BROKER_ID_NOT_REGISTERED if it is unknown. Unlike in Kafka, the broker
+//! needs an empty disk to rejoin.
+//!
+//! Tests: tests/administration/quorum.rs.
 
 use chronik_metadata::{Action, ReplyBody};
 use chronik_wire::error_code::ErrorCode;

@@ -1,9 +1,12 @@
 //! UpdateFeatures (key 57), versions 0-2.
 //!
-//! Behaviour: every Kafka feature has one level (see `features`). Asking for it succeeds and changes nothing; any other
-//! level, and a feature that does not exist, is INVALID_UPDATE_VERSION, and then nothing of the request is carried out.
-//! `chronik.level` raises the cluster level (see `cluster::levels`) and never lowers it.
-//! Versions: 1 kinds of upgrades, only checking · 2 no results per feature.
+//! Every Kafka feature has one fixed level (see `features`). Requesting that level succeeds and changes
+//! nothing. Any other level, or an unknown feature, gets INVALID_UPDATE_VERSION, and the whole request then
+//! has no effect. The feature `chronik.level` raises the cluster level (see `cluster::levels`), which can
+//! never be lowered.
+//!
+//! Version 1 adds upgrade types and `validate_only`. Version 2 removes the per-feature results.
+//!
 //! Tests: tests/administration/features.rs.
 
 use chronik_wire::error_code::ErrorCode;
@@ -17,11 +20,11 @@ use crate::admin::features::{CLUSTER_LEVEL_FEATURE, features};
 use crate::cluster::levels::RaiseError;
 use crate::release::Release;
 
-/// The first version that says what kind of update is meant.
+/// The first version with an upgrade type.
 const UPGRADE_TYPE_FROM: i16 = 1;
 /// The last version with a result per feature.
 const RESULTS_UNTIL: i16 = 1;
-/// The kind of update that only raises a level.
+/// The upgrade type that only allows raising a level.
 const UPGRADE: i8 = 1;
 
 pub(crate) async fn handle(
@@ -57,7 +60,7 @@ fn error_response(error_code: ErrorCode, reason: &str) -> UpdateFeaturesResponse
     UpdateFeaturesResponse { error_code, error_message: Some(message), ..UpdateFeaturesResponse::default() }
 }
 
-/// Carries out the request's update of the cluster level, if it has one.
+/// Applies the request's update of the cluster level, if it has one.
 async fn update_cluster_level(
     context: &Context,
     request: &UpdateFeaturesRequest,
@@ -89,7 +92,7 @@ async fn update_cluster_level(
     })
 }
 
-/// Why an update of one of Kafka's features is rejected.
+/// Returns the error message if an update of one of Kafka's features must be rejected.
 fn kafka_feature_error(update: &FeatureUpdateKey, release: Release) -> Option<String> {
     if update.feature == CLUSTER_LEVEL_FEATURE {
         return None;

@@ -1,11 +1,15 @@
 //! WriteTxnMarkers (key 27), versions 1-2.
 //!
-//! Behaviour: writes the markers into partitions led here and answers once they are committed; a partition fails alone.
-//! A marker that has been written succeeds again without a second one. Epochs fence: INVALID_PRODUCER_EPOCH for a
-//! producer's older one, TRANSACTION_COORDINATOR_FENCED for a coordinator's. Coordinators use it between brokers,
-//! administrators to abort a transaction that hangs.
-//! Versions: 2 transaction version (KIP-890).
-//! Tests: tests/transactions.rs of this crate.
+//! Writes transaction markers to partitions that this node leads, and responds once they are committed.
+//! Transaction coordinators send this request, and administrators use it to abort a hanging transaction.
+//!
+//! Partitions fail independently. A duplicate marker succeeds without being written again. An outdated
+//! producer epoch gets INVALID_PRODUCER_EPOCH, and an outdated coordinator epoch gets
+//! TRANSACTION_COORDINATOR_FENCED.
+//!
+//! Version 2 adds the transaction version (KIP-890).
+//!
+//! Tests: tests/transactions.rs.
 
 use chronik_replica::EndMarker;
 use chronik_wire::error_code::ErrorCode;
@@ -31,7 +35,7 @@ pub(crate) async fn handle(
     }
     let broker = &context.broker;
     let deadline_ms = context.arrived_ms + limits::MARKER_WAIT_MS_MAX;
-    // All are under way before any is waited for.
+    // Start all writes before awaiting any, so that they proceed concurrently.
     let started = broker.lookup.find(deadline_ms, &partitions, |index, _, target| {
         let marker = *markers.get(index)?;
         Some(write_marker(&broker.hosts, &broker.node.counters, target.key, marker, deadline_ms))
@@ -48,7 +52,7 @@ pub(crate) async fn handle(
     Ok(Some(build_response(request, codes.into_iter())))
 }
 
-/// Every partition of every marker, and the marker for it.
+/// Returns every partition of the request and its marker, as two parallel lists.
 fn flatten_markers(
     context: &Context,
     request: &WriteTxnMarkersRequest,

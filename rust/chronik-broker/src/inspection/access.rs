@@ -1,4 +1,4 @@
-//! Who looks, and what they may see: the users and rights of Kafka's clients.
+//! Authenticates and authorizes HTTP clients with the same users and ACLs as Kafka clients.
 
 use std::sync::Arc;
 
@@ -14,10 +14,11 @@ use crate::connection::Connection;
 use crate::internal_rpc::message::ForwardedClient;
 use crate::node_state::NodeState;
 
-/// Checks the one token of PLAIN or OAUTHBEARER as a listener with these settings would; who it is, as `User:name`.
+/// Validates the single message of a PLAIN or OAUTHBEARER exchange, as a listener with these settings would.
+/// Returns the principal as `User:name`.
 ///
 /// # Errors
-/// It proves nothing.
+/// The credentials are invalid, or the mechanism requires several messages.
 pub fn authenticate(
     node: &NodeState,
     settings: &Arc<SaslSettings>,
@@ -34,18 +35,20 @@ pub fn authenticate(
     }
 }
 
-/// The principal under which to serve the HTTP requests of a client whose certificate maps to `principal`.
+/// Returns the principal under which to serve the HTTP requests of a client whose certificate maps to
+/// `principal`.
 pub fn certificate_principal(node: &NodeState, principal: &str) -> String {
     let auth = AuthenticationState::authenticated(principal, true);
     node.access.warn_if_legacy_name_is_configured(&auth);
     node.access.forwarded_principal(&auth).to_owned()
 }
 
-/// What one client may know of.
+/// Decides which resources one client may see, by its Describe permissions.
 pub struct Visibility(Permissions);
 
 impl Visibility {
-    /// `None` while the node does not know the rights of the time of its start.
+    /// Returns `None` if the client is subject to ACLs and the node has not caught up with the metadata since
+    /// it started.
     pub fn for_client(node: &NodeState, client: &ForwardedClient) -> Option<Visibility> {
         let permissions = Permissions::for_connection(
             &node.access,
@@ -55,22 +58,22 @@ impl Visibility {
         (permissions.is_unrestricted() || node.membership.has_caught_up()).then_some(Visibility(permissions))
     }
 
-    /// Whether it may describe a topic.
+    /// Whether the client may describe a topic.
     pub fn may_describe_topic(&self, name: &str) -> bool {
         self.0.allows(Operation::Describe, ResourceType::Topic, name)
     }
 
-    /// Whether it may describe the cluster.
+    /// Whether the client may describe the cluster.
     pub fn may_describe_cluster(&self) -> bool {
         self.0.allows(Operation::Describe, ResourceType::Cluster, CLUSTER_NAME)
     }
 
-    /// Like `may_describe_topic`, for a request that fails otherwise: a denial is logged.
+    /// Like [`Visibility::may_describe_topic`], but logs a denial. Use it where a denial fails the request.
     pub fn authorize_topic(&self, name: &str) -> bool {
         self.0.authorize_describe_topic(name).is_ok()
     }
 
-    /// Like `may_describe_cluster`, for a request that fails otherwise: a denial is logged.
+    /// Like [`Visibility::may_describe_cluster`], but logs a denial. Use it where a denial fails the request.
     pub fn authorize_cluster(&self) -> bool {
         self.0.authorize(Operation::Describe, ResourceType::Cluster, CLUSTER_NAME).is_ok()
     }

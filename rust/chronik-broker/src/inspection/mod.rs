@@ -1,6 +1,6 @@
-//! A node as it is seen from outside Kafka's protocol: by the web UI, by metrics, in the log.
+//! Read-only access to a node's state outside the Kafka protocol, for the web UI, metrics and log output.
 //!
-//! Nothing here changes a cluster, wakes a sleeping partition or passes a read gate.
+//! Nothing here changes the cluster, wakes a hibernating partition or passes a read gate.
 
 mod access;
 mod progress;

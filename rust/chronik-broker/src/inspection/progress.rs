@@ -1,4 +1,5 @@
-//! How far replicas are that move or catch up. Only their leader knows, so it tells.
+//! Reports the progress of replicas that are being reassigned or are catching up. Only a partition's leader
+//! tracks this, so the leader reports it.
 
 use std::sync::Arc;
 
@@ -11,7 +12,8 @@ use crate::background_tasks::BackgroundTaskKind;
 use crate::hosts::Hosts;
 use crate::node_state::NodeState;
 
-/// The long work that a node does, and that which it sees to as a leader.
+/// Returns the progress of a node's own background tasks, and of the followers of the partitions that it
+/// leads.
 pub(crate) async fn all_progress(node: &NodeState, hosts: &Hosts) -> Vec<WorkProgress> {
     let (image, live) = (node.image(), Arc::new(node.view(|view| view.live_nodes())));
     let mut all = node.background_tasks.progress(node.config.node, &image);
@@ -27,7 +29,7 @@ fn follower_progress(host: &Host, image: &MetaImage, live: &[NodeId]) -> Vec<Wor
         let Some(replica) = host.replica(key).filter(|replica| replica.is_leader()) else { continue };
         let Some(topic) = image.topic_by_id(key.topic) else { continue };
         let (Some(assignment), Ok(view)) = (topic.partition(key.partition), host.view(key)) else { continue };
-        // What retention has dropped is not sent.
+        // Entries deleted by retention are not replicated, so they do not count.
         let dropped = replica.log().first_index().0.saturating_sub(1);
         let total = replica.log().last_index().0.saturating_sub(dropped);
         for node in assignment.replicas.iter().filter(|node| **node != host.config().node) {

@@ -1,43 +1,44 @@
-//! The replicas of a node and its disk, as they are at this moment.
+//! Collects the current state of a node's replicas and disk.
 
 use chronik_replica::Host;
 use chronik_wire::types::{Offset, PartitionKey};
 
 use crate::hosts::Hosts;
 
-/// One replica, by its own word.
+/// The local state of one replica, which is not confirmed by the read gate.
 #[derive(Debug, Clone, Copy)]
 pub struct ReplicaStatus {
-    /// Its partition.
+    /// The partition that the replica belongs to.
     pub key: PartitionKey,
-    /// The size of its log.
+    /// The size of the log in bytes.
     pub bytes: u64,
-    /// Its first offset.
+    /// The log start offset.
     pub log_start: Offset,
-    /// The offset after its last record, committed or not.
+    /// The offset after the last record, committed or not.
     pub log_end: Offset,
-    /// The offset after the last record that it knows to be committed.
+    /// The offset after the last record that the replica knows to be committed.
     pub high_watermark: Offset,
-    /// Whether it leads.
+    /// Whether the replica is the partition's leader.
     pub is_leader: bool,
-    /// Whether its group is quiet and gets no ticks.
+    /// Whether the replica's Raft group is hibernating and gets no ticks.
     pub is_hibernating: bool,
-    /// Whether it has stopped after a fault.
+    /// Whether the replica has stopped after a fault.
     pub is_stopped: bool,
 }
 
-/// What a node holds.
+/// The replicas and the disk usage of a node.
 #[derive(Debug, Default)]
 pub struct Inventory {
-    /// The replicas of topics.
+    /// All replicas except that of the metadata partition.
     pub replicas: Vec<ReplicaStatus>,
-    /// The size of its volume and what is free of it, in bytes; `None` in memory.
+    /// The total and the free bytes of the volume; `None` for a node without a disk.
     pub volume: Option<(u64, u64)>,
     /// Whether the node avoids leadership because its disk is full.
     pub is_disk_full: bool,
 }
 
-/// Asks every shard. One that is gone holds nothing any more: the node is stopping.
+/// Collects the inventory from every shard. A shard that has stopped, because the node is shutting down,
+/// contributes nothing.
 pub(crate) async fn inventory(hosts: &Hosts) -> Inventory {
     let mut replicas = Vec::new();
     for shard_reply in hosts.query_each(replica_statuses) {

@@ -9,16 +9,16 @@ use super::rule::{InterceptionAction, InterceptionRule};
 pub(crate) struct Faults {
     /// The sum of the rules' delays.
     pub(super) delay_ms: u64,
-    /// In the order in which their rules were added.
+    /// The errors to inject, in the order in which their rules were added.
     errors: Vec<InjectedError>,
-    /// The connection closes instead of a response.
+    /// Whether the connection is closed instead of sending a response.
     pub(super) closes_connection: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 struct InjectedError {
     code: ErrorCode,
-    /// The request is served before it fails.
+    /// Whether the request is served before it fails.
     is_after_serving: bool,
     topic: Option<String>,
     partition: Option<i32>,
@@ -40,22 +40,22 @@ impl Faults {
         self.errors.push(InjectedError { code, is_after_serving, topic, partition });
     }
 
-    /// True if any part of the request gets an error.
+    /// Whether any part of the request gets an error.
     pub(crate) fn has_errors(&self) -> bool {
         !self.errors.is_empty()
     }
 
-    /// True if a topic, or one partition of it, must not be served.
+    /// Whether a topic, or one partition of it, must not be served.
     pub(crate) fn rejects(&self, topic: &str, partition: Option<i32>) -> bool {
         self.errors_of(topic, partition).any(|error| !error.is_after_serving)
     }
 
-    /// The error that the response carries for a topic, or for one partition of it.
+    /// Returns the error that the response carries for a topic, or for one partition of it.
     pub(crate) fn error(&self, topic: &str, partition: Option<i32>) -> Option<ErrorCode> {
         prevailing_error(self.errors_of(topic, partition))
     }
 
-    /// The error of a request that can only fail as a whole.
+    /// Returns the error for a request that can only fail as a whole.
     pub(super) fn request_error(&self) -> Option<ErrorCode> {
         prevailing_error(self.errors.iter())
     }
@@ -76,7 +76,8 @@ impl Faults {
     }
 }
 
-/// The oldest rejection, or else the oldest late error: a rejected request is never served.
+/// Returns the rejection of the oldest rule, or else the oldest error that is injected after serving.
+/// Rejections take precedence because a rejected request is never served.
 fn prevailing_error<'a>(errors: impl Iterator<Item = &'a InjectedError>) -> Option<ErrorCode> {
     errors.min_by_key(|error| error.is_after_serving).map(|error| error.code)
 }

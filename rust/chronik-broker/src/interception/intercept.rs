@@ -25,9 +25,11 @@ pub(crate) fn check_reachable(context: &Context, api: ApiKey) -> Result<(), Clos
     Ok(())
 }
 
-/// Counts and delays a request, and returns its other faults. The caller injects their errors and calls [`finish`].
+/// Counts and delays a request, and returns its other faults. The caller injects their errors and calls
+/// [`finish`].
 ///
-/// The request's timeout starts after the delay. Later requests of the connection wait too, as behind a slow broker.
+/// The request's timeout starts after the delay. Later requests of the connection wait too, as they would
+/// with a slow broker.
 pub(crate) async fn intercept(
     context: &mut Context,
     api: ApiKey,
@@ -51,7 +53,7 @@ pub(crate) async fn intercept(
     faults
 }
 
-/// To be called when the response is ready. Fails if the response must be dropped.
+/// Completes an interception once the response is ready. Fails if the response must be dropped.
 pub(crate) fn finish(context: &Context, faults: &Faults) -> Result<(), CloseReason> {
     if faults.has_error_after_serving() {
         context.trace_step("gets an error from the test after it was served");
@@ -59,7 +61,7 @@ pub(crate) fn finish(context: &Context, faults: &Faults) -> Result<(), CloseReas
     if faults.closes_connection { Err(CloseReason::ResponseDropped) } else { Ok(()) }
 }
 
-/// Intercepts a request that can only fail as a whole. It exists only while there are rules.
+/// Intercepts a request that can only fail as a whole. It is created only while there are rules.
 pub(crate) struct Interceptor {
     /// A copy, because the handler consumes the original.
     context: Context,
@@ -89,7 +91,8 @@ impl Interceptor {
         self.faults.has_rejection()
     }
 
-    /// The error that replaces the response, if any, with the body of the request. Fails if the response must be dropped.
+    /// Returns the error that replaces the response, if any, together with the body of the request. Fails if
+    /// the response must be dropped.
     pub(crate) fn finish(&self) -> Result<Option<(ErrorCode, Reader)>, CloseReason> {
         finish(&self.context, &self.faults)?;
         Ok(self.faults.request_error().map(|code| (code, self.body.clone())))
@@ -110,7 +113,8 @@ fn envelope(context: &Context, api: ApiKey) -> Envelope<'_> {
     }
 }
 
-/// The subject of a request. An incremental share fetch lists only what has changed, so its session supplies the rest.
+/// Returns the subject of a request. An incremental share fetch lists only what has changed, so its session
+/// supplies the rest.
 fn subject_of(
     image: &MetaImage,
     share: &ShareTable,

@@ -17,17 +17,17 @@ use crate::limits;
 /// A request that a rule intercepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InterceptedRequest {
-    /// Its API.
+    /// The API of the request.
     pub api: ApiKey,
     /// The version of the API.
     pub version: i16,
-    /// The client id in its header.
+    /// The client id in the request header.
     pub client_id: Option<String>,
-    /// The topics that it names, at most [`limits::INTERCEPTED_TOPICS_MAX`].
+    /// The topics that the request names, at most [`limits::INTERCEPTED_TOPICS_MAX`].
     pub topics: Vec<String>,
-    /// The node that received it.
+    /// The node that received the request.
     pub node: NodeId,
-    /// The broker clock at its arrival, in milliseconds since the Unix epoch.
+    /// The broker clock at the request's arrival, in milliseconds since the Unix epoch.
     pub wall_ms: i64,
 }
 
@@ -35,7 +35,7 @@ pub struct InterceptedRequest {
 #[derive(Debug)]
 struct ActiveRule {
     rule: InterceptionRule,
-    /// Requests that passed the filters, including those that the triggers let through.
+    /// The number of requests that passed the filters, including those that `skip` or `chance` exempted.
     candidates: AtomicU64,
     count: AtomicU64,
     removed: AtomicBool,
@@ -82,22 +82,24 @@ pub struct Interception {
 }
 
 impl Interception {
-    /// The rule.
+    /// Returns the rule that this handle controls.
     pub fn rule(&self) -> &InterceptionRule {
         &self.active.rule
     }
 
-    /// How many requests it has intercepted.
+    /// Returns the number of requests that the rule has intercepted.
     pub fn count(&self) -> u64 {
         self.active.count.load(Ordering::Relaxed)
     }
 
-    /// The newest requests that it has intercepted, oldest first; at most [`limits::INTERCEPTED_REQUESTS_MAX`].
+    /// Returns the most recently intercepted requests, oldest first; at most
+    /// [`limits::INTERCEPTED_REQUESTS_MAX`].
     pub fn requests(&self) -> Vec<InterceptedRequest> {
         self.active.requests.lock().iter().cloned().collect()
     }
 
-    /// True until it is removed or has intercepted `times` requests.
+    /// Whether the rule still applies: it has not been removed and has intercepted fewer than `times`
+    /// requests.
     pub fn is_active(&self) -> bool {
         !self.active.removed.load(Ordering::Relaxed) && !self.active.is_exhausted()
     }
@@ -112,10 +114,10 @@ impl Interception {
 /// The rules of one cluster.
 #[derive(Debug, Default)]
 pub struct Interceptions {
-    /// Whether there is any rule. Without one, requests read nothing else.
+    /// Whether `rules` is non-empty. While it is empty, requests read only this flag and take no lock.
     has_rules: AtomicBool,
     rules: Mutex<Vec<Arc<ActiveRule>>>,
-    /// Client ids in the order of their first connection, to detect a misspelt one.
+    /// Client ids in the order of their first connection, kept to detect a misspelt `client_id` filter.
     client_ids: Mutex<IndexSet<String>>,
 }
 
@@ -164,7 +166,8 @@ impl Interceptions {
         known.insert(client_id.to_owned());
     }
 
-    /// The ids of the clients that have connected; at most the newest [`limits::KNOWN_CLIENT_IDS_MAX`].
+    /// Returns the ids of the clients that have connected; at most the newest
+    /// [`limits::KNOWN_CLIENT_IDS_MAX`].
     pub fn client_ids(&self) -> Vec<String> {
         self.client_ids.lock().iter().cloned().collect()
     }
@@ -173,13 +176,13 @@ impl Interceptions {
         !self.has_rules.load(Ordering::Acquire)
     }
 
-    /// True if a rule closes the connection of this request before it is decoded.
+    /// Whether a rule closes the connection of this request before the request is decoded.
     pub(super) fn should_close(&self, envelope: &Envelope<'_>) -> bool {
         self.apply(envelope, &Subject::default(), |action| action == InterceptionAction::Close)
             .closes_connection
     }
 
-    /// The faults of a decoded request.
+    /// Applies the rules to a decoded request and returns the resulting faults.
     pub(super) fn faults(&self, envelope: &Envelope<'_>, subject: &Subject) -> Faults {
         self.apply(envelope, subject, |action| action != InterceptionAction::Close)
     }
@@ -191,7 +194,7 @@ impl Interceptions {
         includes_action: fn(InterceptionAction) -> bool,
     ) -> Faults {
         let mut faults = Faults::default();
-        // Under the lock, so that two shards cannot both take the last of `times`.
+        // The lock is held throughout, so that two shards cannot both use the last of a rule's `times`.
         for active in self.rules.lock().iter() {
             if includes_action(active.rule.action) && active.select(envelope, subject) {
                 faults.add(&active.rule);
@@ -200,7 +203,6 @@ impl Interceptions {
         faults
     }
 
-    /// Drops the rules that were removed.
     fn drop_removed_rules(&self) {
         let mut rules = self.rules.lock();
         rules.retain(|active| !active.removed.load(Ordering::Relaxed));
@@ -226,7 +228,7 @@ mod tests {
         Envelope { api, version: 9, client_id: Some("app"), node: NodeId(node), wall_ms: 0 }
     }
 
-    /// The faults of a request for partition 0 of each topic.
+    /// Returns the faults of a request for partition 0 of each topic.
     fn send(rules: &Interceptions, node: i32, api: ApiKey, topics: &[&str]) -> Faults {
         let (mut subject, image) = (Subject::default(), MetaImage::default());
         for topic in topics {

@@ -1,4 +1,4 @@
-//! Which requests a test intercepts, and what happens to them.
+//! Interception rules, which describe the requests that a test intercepts and what happens to them.
 
 use chronik_splitmix::SplitMix;
 use chronik_wire::api::ApiKey;
@@ -26,9 +26,9 @@ pub struct InterceptionRule {
     pub client_id: Option<String>,
     /// Only requests to this node.
     pub node: Option<NodeId>,
-    /// How many requests pass unaffected first.
+    /// The number of matching requests to let through before intercepting any.
     pub skip: u64,
-    /// Intercepts only a random share of the requests.
+    /// Intercepts only a random fraction of the requests.
     pub chance: Option<Chance>,
     /// How many requests to intercept; `None` for all until the rule is removed.
     pub times: Option<u64>,
@@ -65,7 +65,7 @@ pub struct Chance {
 }
 
 impl Chance {
-    /// The decision at position `index` of the sequence, by SplitMix64.
+    /// Whether the decision at position `index` of the SplitMix64 sequence selects its request.
     pub(super) fn selects(self, index: u64) -> bool {
         SplitMix::at(self.seed, index).chance(self.probability)
     }
@@ -74,7 +74,7 @@ impl Chance {
 /// Why a rule was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InterceptionError {
-    /// A filter for a field that requests of the API do not have.
+    /// The rule filters by a field that requests of its API do not have.
     #[error("{api} requests name no {field}, so {field}= can never match; omit it, or filter by client_id=")]
     NoSuchField {
         /// The API of the rule.
@@ -82,7 +82,7 @@ pub enum InterceptionError {
         /// The name of the filter.
         field: &'static str,
     },
-    /// A delay above the limit.
+    /// The rule's delay exceeds the limit.
     #[error(
         "a delay of {delay_ms} ms exceeds the limit of {} ms; pass a shorter delay",
         limits::INTERCEPTION_DELAY_MS_MAX
@@ -91,7 +91,7 @@ pub enum InterceptionError {
         /// The requested delay.
         delay_ms: u64,
     },
-    /// Too many active rules.
+    /// The maximum number of rules is already active.
     #[error("{} interceptions are active; remove one first", limits::INTERCEPTIONS_MAX)]
     TooManyRules,
 }
@@ -120,7 +120,7 @@ impl InterceptionRule {
         Ok(())
     }
 
-    /// True if a request passes all filters.
+    /// Whether a request passes all filters.
     pub(super) fn matches(&self, envelope: &Envelope<'_>, subject: &Subject) -> bool {
         self.api.is_none_or(|api| api == envelope.api)
             && self.node.is_none_or(|node| node == envelope.node)
@@ -131,7 +131,7 @@ impl InterceptionRule {
             && subject.includes(self.topic.as_deref(), self.partition)
     }
 
-    /// A field that this rule filters by and that requests of `api` do not have.
+    /// Returns a field that this rule filters by but that requests of `api` do not have.
     fn field_missing_from(&self, api: ApiKey) -> Option<Field> {
         let filters = [
             (Field::Topic, self.topic.is_some()),

@@ -1,7 +1,8 @@
-//! The topics, partitions, groups and transactional ids of a request.
+//! Extracts the topics, partitions, groups and transactional ids of a request.
 //!
-//! One table per field lists the requests that have it. The same table extracts the field and answers whether an API
-//! has it, so the two cannot disagree. Requests are passed as `dyn Any`, so that none of this is compiled per API.
+//! One table per field lists the requests that have it. The same table is used to extract the field and to
+//! determine whether an API has it, so the two cannot disagree. Requests are passed as `dyn Any`, so that
+//! none of this is compiled per API.
 
 use std::any::Any;
 
@@ -14,7 +15,7 @@ use chronik_wire::types::TopicId;
 /// Key types of FindCoordinator.
 const GROUP_KEY: i8 = 0;
 const TRANSACTION_KEY: i8 = 1;
-/// The resource type of a group in requests about configuration.
+/// Kafka's resource type of a group in the configuration APIs.
 const GROUP_RESOURCE: i8 = 32;
 
 /// A field that rules can filter by and that only some APIs have.
@@ -36,7 +37,7 @@ impl Field {
         }
     }
 
-    /// True if requests of `api` can have this field.
+    /// Whether requests of `api` can have this field.
     pub(super) fn is_in(self, api: ApiKey) -> bool {
         match self {
             Field::Topic => WITH_TOPICS_ONLY.contains(&api) || Field::Partition.is_in(api),
@@ -48,10 +49,10 @@ impl Field {
     }
 }
 
-/// What a request refers to.
+/// The topics, partitions, groups and transactional ids that a request refers to.
 #[derive(Debug, Default)]
 pub(crate) struct Subject {
-    /// The request is for all topics and partitions, and lists none.
+    /// Whether the request is for all topics and partitions, without listing them.
     is_for_all_topics: bool,
     /// Topic names, each with the partitions that the request lists. A topic may occur more than once.
     topics: Vec<(String, Vec<i32>)>,
@@ -60,7 +61,8 @@ pub(crate) struct Subject {
 }
 
 impl Subject {
-    /// The subject of a request whose topics are `requested_topics`.
+    /// Extracts the subject of a request. `requested_topics` supplies the topics of a request that lists no
+    /// partitions.
     pub(crate) fn from_request(
         image: &MetaImage,
         request: &dyn Any,
@@ -91,7 +93,7 @@ impl Subject {
         }
     }
 
-    /// True if the request is for this topic and partition; `None` matches any.
+    /// Whether the request is for this topic and partition; `None` matches any.
     pub(super) fn includes(&self, topic: Option<&str>, partition: Option<i32>) -> bool {
         let is_match = |(name, partitions): &(String, Vec<i32>)| {
             topic.is_none_or(|topic| topic == name)
@@ -100,7 +102,7 @@ impl Subject {
         (topic.is_none() && partition.is_none()) || self.is_for_all_topics || self.topics.iter().any(is_match)
     }
 
-    /// The first `max` distinct topic names.
+    /// Returns the first `max` distinct topic names.
     pub(super) fn topic_names(&self, max: usize) -> Vec<String> {
         let mut names = Vec::new();
         for (name, _) in &self.topics {
@@ -112,7 +114,7 @@ impl Subject {
     }
 }
 
-/// The name of a topic that a request identifies by name or by id; empty for an unknown id.
+/// Returns the name of a topic that a request identifies by name or by id; empty for an unknown id.
 pub(crate) fn topic_name<'a>(image: &'a MetaImage, topic: &'a TopicNameOrId) -> &'a str {
     match topic {
         TopicNameOrId::Name(name) => name,
@@ -212,7 +214,8 @@ field! {
     }
 }
 
-// Fields that a request's version does not have are empty, and no filter is empty.
+// A field that the request's version does not have is empty. It never matches, because filters are never
+// empty.
 field! {
     WITH_GROUPS,
     fn groups(request) -> String {

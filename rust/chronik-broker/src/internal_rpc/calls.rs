@@ -1,4 +1,4 @@
-//! Calls to other nodes that wait for an answer, by their numbers.
+//! Tracks the calls to other nodes that are waiting for a response, by call id.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,37 +9,40 @@ use tokio::sync::oneshot;
 
 use crate::limits;
 
-/// What came back for a call to another node.
+/// The response to a call to another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum CallResponse {
-    /// The controller's encoded reply, or a forwarded response.
+    /// An encoded controller reply, or the response frame of a forwarded request.
     Bytes(Bytes),
-    /// The node got there.
+    /// The condition that the call waited for or queried holds.
     Done,
-    /// The node asked cannot do it.
+    /// The node could not serve the call or had no response frame to return, or the queried condition does
+    /// not hold.
     Rejected,
 }
 
-/// The open calls of one node, over all its shards.
+/// The calls in flight from one node, across all its shards.
 pub(crate) struct PendingCalls {
     pending: Mutex<HashMap<u64, oneshot::Sender<CallResponse>>>,
     next_id: AtomicU64,
 }
 
 impl PendingCalls {
-    /// No calls yet. Each incarnation numbers its own from a random place, `first_id`: an answer to an earlier one must
-    /// find nobody here.
+    /// Creates an empty table whose call ids begin at `first_id`. Each incarnation passes a random value, so
+    /// that a late response to an earlier incarnation does not match a new call.
     pub(crate) fn new(first_id: u64) -> PendingCalls {
         PendingCalls { pending: Mutex::default(), next_id: AtomicU64::new(first_id) }
     }
 
-    /// Opens a call: its number and where its answer arrives. `None` when too many are open.
+    /// Registers a call, and returns its id and the receiver for its response. Returns `None` if too many
+    /// calls are in flight.
     pub(crate) fn register(&self) -> Option<(u64, oneshot::Receiver<CallResponse>)> {
         let call_id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
         let mut pending = self.pending.lock();
         if pending.len() >= limits::PENDING_CALLS_MAX {
-            // Callers that gave up leave their entry behind until somebody needs the room.
+            // A caller that was dropped leaves its entry behind. Such entries are removed only when the table
+            // is full.
             pending.retain(|_, caller| !caller.is_closed());
         }
         if pending.len() >= limits::PENDING_CALLS_MAX {
@@ -49,14 +52,15 @@ impl PendingCalls {
         Some((call_id, receiver))
     }
 
-    /// Ends a call; an unknown number is ignored, since its caller has gone or was answered already.
+    /// Delivers the response to a call. An unknown id is ignored, because that call has already completed or
+    /// been abandoned.
     pub(crate) fn complete(&self, call_id: u64, response: CallResponse) {
         if let Some(sender) = self.pending.lock().remove(&call_id) {
             let _ = sender.send(response);
         }
     }
 
-    /// Forgets a call that its caller has given up.
+    /// Removes a call whose caller is no longer waiting.
     pub(crate) fn remove(&self, call_id: u64) {
         self.pending.lock().remove(&call_id);
     }

@@ -1,7 +1,8 @@
-//! Calls to the controller: found wherever the leader of the metadata group is, repeated until answered or out of time.
+//! Sends commands to the controller, which is the leader of the metadata group, and retries until it replies
+//! or the deadline passes.
 //!
-//! A command carries an id and the controller remembers its replies, so sending one twice is the same as sending it
-//! once. No caller sees "not the controller".
+//! Retries are idempotent, because each command has an id and the controller caches its replies. The client
+//! follows leader changes itself, so callers never see a NOT_CONTROLLER error.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -29,31 +30,32 @@ use crate::partitions::local_replicas::LocalReplicas;
 use crate::runtime::{Runtime, timeout_at};
 use crate::shard_context::ShardContext;
 
-/// Why the controller gave no reply.
+/// Why a controller call failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ControllerError {
-    /// No reply within the time given. The command may still take effect.
+    /// No reply arrived before the deadline. The command may still take effect.
     #[error(
         "The request timed out. The controller did not respond within {waited_ms} ms; a majority of the nodes may \
          be unreachable."
     )]
     TimedOut {
-        /// How long was waited.
+        /// The time spent waiting.
         waited_ms: u64,
     },
-    /// The command is over its size limit.
+    /// The encoded command exceeds the size limit.
     #[error("The request is too large for one metadata command: {0}")]
     TooLarge(String),
-    /// Too many calls are open at this node.
+    /// Too many calls from this node are in flight. Holds the limit.
     #[error("{0} controller requests are already in flight. Retry later.")]
     Overloaded(usize),
-    /// The controller refused the command as a whole.
+    /// The command was rejected as a whole.
     #[error("{}", .0.message)]
     Rejected(ItemError),
 }
 
 impl ControllerError {
-    /// The error behind a reply that is not the one the command asks for.
+    /// Converts a reply that is not of the expected type into an error, using the rejection in it if there is
+    /// one.
     pub(crate) fn from_reply(body: &ReplyBody) -> ControllerError {
         ControllerError::Rejected(body.rejection().cloned().unwrap_or_else(|| ItemError {
             code: ErrorCode::UNKNOWN_SERVER_ERROR,
@@ -62,7 +64,7 @@ impl ControllerError {
     }
 }
 
-/// The controller's client at this node.
+/// A shard's client for the controller.
 pub(crate) struct ControllerClient {
     config: Arc<BrokerConfig>,
     counters: Arc<BrokerCounters>,
@@ -93,7 +95,7 @@ impl ControllerClient {
         })
     }
 
-    /// Has the controller apply `action` and returns what it replied.
+    /// Sends `action` to the controller and returns the reply.
     pub(crate) async fn call(
         &self,
         action: Action,
@@ -128,19 +130,21 @@ impl ControllerClient {
                 }
                 None => {}
             }
-            // A reply that is too large for a message reaches this node with the metadata log.
+            // A reply that is too large for a message is not sent. This node computes it when it applies the
+            // command itself.
             if let Some(reply) = self.metadata.cached_reply(id) {
                 return Ok(reply);
             }
-            // Whoever was asked could not do it. Try again as soon as the view changes, or after a pause.
+            // This attempt failed. Retry as soon as the view changes, or after a backoff.
             let pause_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
             timeout_at(&*self.runtime, pause_ms, view_changes.changed()).await;
         }
         Err(ControllerError::TimedOut { waited_ms: self.runtime.now_ms() - started_ms })
     }
 
-    /// Whoever may pass a command on. A node that is still to register hears of no leader but those it was told of at
-    /// its start, and the controller need not be one of them.
+    /// Chooses a live peer, round-robin, to relay a command to the controller. Returns `None` if this node is
+    /// registered. An unregistered node is in contact only with the nodes in its configuration, which need
+    /// not include the controller.
     fn choose_relay_node(&self, attempt: usize) -> Option<NodeId> {
         let own_id = self.config.node;
         let live = self.view.with(|view| view.live_peers());
@@ -148,7 +152,8 @@ impl ControllerClient {
         live.get(index).copied().filter(|_| !self.metadata.image().brokers.contains_key(&own_id))
     }
 
-    /// What the controller would reply to `action` now, by its state at this node behind the gate. Changes nothing.
+    /// Returns the reply that `action` would get now, without changing anything. It passes the metadata read
+    /// gate and then evaluates the action on this node's state.
     pub(crate) async fn dry_run(
         &self,
         action: Action,
@@ -162,7 +167,8 @@ impl ControllerClient {
         Ok(self.metadata.dry_run(&Command { id: self.rpc.next_command_id(), action }))
     }
 
-    /// The leader of the metadata group as this node knows it.
+    /// Returns the leader of the metadata group according to the local replica or, failing that, the cluster
+    /// view.
     pub(crate) async fn leader(&self) -> Option<NodeId> {
         let local_view =
             self.hosts.with(PartitionKey::META, |host| host.view(PartitionKey::META)).await.ok()?.ok();
@@ -173,7 +179,8 @@ impl ControllerClient {
         raft_leader.or_else(|| self.view.with(|view| view.leader(PartitionKey::META)).map(|(node, _)| node))
     }
 
-    /// Appends a command to the metadata log at this node, its leader. `None` if it is not, or no longer.
+    /// Appends a command to the local metadata log and returns its reply. Returns `None` if this node is not
+    /// the leader, or if the command was not applied in time.
     async fn apply_locally(&self, id: CommandId, command: Bytes, deadline_ms: u64) -> Option<CommandReply> {
         if let Some(reply) = self.metadata.cached_reply(id) {
             return Some(reply);
@@ -200,7 +207,7 @@ impl ControllerClient {
         }
     }
 
-    /// The reply to a command that must not be appended, because the metadata would exceed its size limit.
+    /// Returns a rejection if the command would make the metadata exceed its size limit.
     fn reject_if_full(&self, command: &Bytes) -> Option<CommandReply> {
         let error = self.metadata.check_size_limit(&Command::decode(command).ok()?.action).err()?;
         count(&self.counters.state_limit_rejections);
@@ -208,7 +215,8 @@ impl ControllerClient {
         Some(CommandReply { offset: self.metadata.image().offset, body: ReplyBody::Rejected(error) })
     }
 
-    /// Sends a command to another node. `None` when that node cannot do it or does not answer for a while.
+    /// Sends a command to another node. Returns `None` if that node cannot apply it, or does not respond
+    /// within the resend interval.
     async fn apply_remotely(
         &self,
         node: NodeId,
@@ -225,7 +233,8 @@ impl ControllerClient {
         })
     }
 
-    /// Sends one message to a node and waits for its answer until `until_ms`.
+    /// Sends the message that `message` builds from a new call id, and waits for the response. Returns `None`
+    /// if there is none by `until_ms`.
     pub(crate) async fn call_node(
         &self,
         node: NodeId,
@@ -240,7 +249,7 @@ impl ControllerClient {
         Ok(response.and_then(Result::ok))
     }
 
-    /// Another node asks this one, as leader of the metadata group, to apply a command.
+    /// Handles a command that another node sent to this node as the controller, and sends the reply.
     pub(crate) async fn handle_call(self: Rc<Self>, from: NodeId, call_id: u64, command: Bytes) {
         let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
         let reply = match Command::decode(&command) {
@@ -267,7 +276,7 @@ impl ControllerClient {
         self.rpc.send(from, NodeMessage::ControllerReply { call_id, reply });
     }
 
-    /// Carries the command of a node that is still to register to the controller.
+    /// Relays the command of an unregistered node to the controller.
     async fn relay_to_controller(&self, command: Bytes, deadline_ms: u64) -> Option<CommandReply> {
         let own_id = self.config.node;
         let controller = self.leader().await.filter(|node| *node != own_id)?;
@@ -275,7 +284,8 @@ impl ControllerClient {
     }
 }
 
-/// One command as a record batch; `None` if it cannot be built, which the size check of the command rules out.
+/// Wraps an encoded command in a record batch. The size limit on commands ensures that this never returns
+/// `None`.
 fn build_command_batch(command: &[u8], wall_ms: i64) -> Option<BytesMut> {
     BatchBuilder::new().record(wall_ms, None, Some(command)).build_mut().ok()
 }

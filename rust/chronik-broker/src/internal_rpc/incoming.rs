@@ -1,4 +1,4 @@
-//! What other nodes say, on its way to the part it is for.
+//! Dispatches messages from other nodes to the components that handle them.
 
 use std::rc::Rc;
 
@@ -9,7 +9,7 @@ use crate::internal_rpc::message::NodeMessage;
 use crate::limits;
 use crate::parts::BrokerParts;
 
-/// Takes a message from another node.
+/// Passes a message from another node to its handler. Runs on shard 0.
 pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, message: NodeMessage) {
     let BrokerParts { node, runtime, cluster, controller, peers, removal, .. } = &**broker;
     match message {

@@ -1,7 +1,8 @@
-//! What a node tells its peers about cluster levels.
+//! The report in which a node advertises its supported and stored cluster levels to its peers (see
+//! `cluster::levels`).
 //!
-//! The report is the tail of heartbeats and of bootstrap replies. Release 0.1 ignores that tail and sends none, so the
-//! report can be exchanged at every level.
+//! The report is appended to `Heartbeat` and `VoterStatusReply` messages. Release 0.1 ignores these trailing
+//! bytes and sends none, so the report can be exchanged at every level.
 
 use bytes::BufMut;
 use chronik_log::StoredLevels;
@@ -13,16 +14,17 @@ use chronik_wire::types::DirectoryId;
 /// The levels that a node supports and has stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LevelReport {
-    /// What its binary supports.
+    /// The release of the node's binary and the levels that it supports.
     pub support: LevelSupport,
-    /// What is durable on its disk.
+    /// The required and active levels that are durable on the node's disk.
     pub stored: StoredLevels,
-    /// Identifies its cluster: the first disk that the cluster was bootstrapped with. Zero before the bootstrap.
+    /// The first disk in the list of initial members, which identifies the cluster. Zero before the
+    /// bootstrap.
     pub origin: DirectoryId,
 }
 
 impl LevelReport {
-    /// What is true of a node that sends no report.
+    /// The report that is assumed for a node that sends none.
     pub const RELEASE_0_1: LevelReport = LevelReport {
         support: LevelSupport::RELEASE_0_1,
         stored: StoredLevels::at(Level::V1),

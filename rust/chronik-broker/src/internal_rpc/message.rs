@@ -1,7 +1,7 @@
-//! Messages between nodes: what replicas say to each other, and what nodes say to each other.
+//! The messages that nodes exchange, and their wire format.
 //!
-//! They are read as Kafka's messages are: counts and lengths are checked against what remains before anything is
-//! allocated, and payloads are slices of the received frame.
+//! They are decoded with the same bounded reader as Kafka messages: counts and lengths are checked against
+//! the remaining input before anything is allocated, and payloads are slices of the received frame.
 
 use std::net::{IpAddr, Ipv6Addr};
 
@@ -16,163 +16,173 @@ use chronik_wire::types::{DirectoryId, LeaderEpoch, NodeId, Offset, PartitionInd
 use super::level_report::LevelReport;
 use crate::limits;
 
-/// Anything one node sends to another.
+/// Any message from one node to another.
 #[derive(Debug, Clone)]
 pub enum PeerMessage {
-    /// From a replica of a partition to its counterpart.
+    /// A message between two replicas of the given partition.
     Replica(PartitionKey, ReplicaMessage),
-    /// From node to node.
+    /// A message that is addressed to the node rather than to one of its replicas.
     Node(NodeMessage),
 }
 
-/// What nodes tell each other beside replication. Unlike Raft's messages these rely on a connection: they come in order
-/// and not after the end of the receiver's process. A copy within its incarnation does no harm.
+/// A message between nodes that is not part of replication.
+///
+/// Unlike Raft messages, these rely on the guarantees of a connection: they arrive in order, and are not
+/// delivered to a later incarnation of the receiver. A duplicate within one incarnation is harmless.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeMessage {
-    /// "I am alive", every heartbeat interval.
+    /// Shows that the sender is alive. Sent every heartbeat interval.
     Heartbeat {
-        /// The sender's start number.
+        /// The sender's incarnation, which changes when it restarts.
         incarnation: u64,
-        /// Version of the sender's own leaderships, so that a receiver notices what it missed.
+        /// The version of the sender's leadership announcements, from which the receiver detects missed ones.
         leadership_version: u64,
-        /// The sender's levels; `None` from release 0.1.
+        /// The sender's levels, or `None` if it runs release 0.1.
         levels: Option<LevelReport>,
     },
-    /// The sender wants every leadership of the receiver, having missed some.
+    /// Requests the complete list of partitions that the receiver leads, after the sender has missed an
+    /// announcement.
     LeadershipRequest,
-    /// Changes of what the sender leads, versions `from_version..=to_version` of them.
+    /// Announces leadership and ISR changes of the sender's replicas.
     Leadership {
-        /// First version that these changes cover.
+        /// The first version that these changes cover, or 0 for the complete list.
         from_version: u64,
-        /// Last version that they cover.
+        /// The last version that these changes cover, or 0 if more chunks of the complete list follow.
         to_version: u64,
-        /// The changes.
+        /// The new leadership of each affected partition.
         changes: Vec<LeaderChange>,
     },
     /// A command for the controller, sent to the leader of the metadata group.
     ControllerCall {
-        /// The caller's number for the call.
+        /// The id that the reply echoes.
         call_id: u64,
-        /// An encoded command.
+        /// The encoded `Command`.
         command: Bytes,
     },
-    /// The answer to a call: an encoded reply, or none when the receiver does not lead the group.
+    /// The response to `ControllerCall`.
     ControllerReply {
-        /// The call answered.
+        /// The id from the request.
         call_id: u64,
-        /// The encoded reply.
+        /// The encoded `CommandReply`, or `None` if the sender could not apply the command or the reply is
+        /// too large to send.
         reply: Option<Bytes>,
     },
-    /// "Tell me when you know these topics and all their leaders."
+    /// Requests a reply as soon as the receiver has applied the given metadata and knows all leaders of the
+    /// given topics.
     AwaitTopics {
-        /// The caller's number for the call.
+        /// The id that the reply echoes.
         call_id: u64,
         /// The metadata offset that the receiver must have applied.
         applied: Offset,
-        /// Topics whose leaders must be known; deleted ones count as known.
+        /// The topics whose partition leaders must be known. Deleted topics are ignored.
         topics: Vec<TopicId>,
     },
-    /// The receiver of `AwaitTopics` has got there.
+    /// The response to `AwaitTopics`. It is sent only if the condition was met in time.
     AwaitTopicsReply {
-        /// The call answered.
+        /// The id from the request.
         call_id: u64,
     },
-    /// "Does the metadata group consist of the members that the metadata wants?", to its leader.
+    /// Queries the leader of the metadata group whether the group has reached its target members.
     QuorumStatusRequest {
-        /// The caller's number for the call.
+        /// The id that the reply echoes.
         call_id: u64,
-        /// The metadata offset that the receiver must have acted on.
+        /// The metadata offset that the receiver must have reconciled its replicas with.
         applied: Offset,
     },
-    /// The answer to `QuorumStatusRequest`; no, too, when the sender does not lead the group.
+    /// The response to `QuorumStatusRequest`.
     QuorumStatusReply {
-        /// The call answered.
+        /// The id from the request.
         call_id: u64,
-        /// Whether it does.
+        /// Whether the group has reached its target members. False if the sender is not the leader.
         settled: bool,
     },
-    /// A Kafka request carried to the leader on behalf of a client of the sender's pinned address.
+    /// A Kafka request for the receiver to serve, sent by a node for itself or on behalf of a client, such as
+    /// a client of its pinned address.
     ForwardRequest {
-        /// The caller's number for the call.
+        /// The id that the reply echoes.
         call_id: u64,
-        /// Whose rights count; `None` if there is nothing left to look at.
+        /// The client whose ACLs apply, or `None` if the request needs no further authorization.
         client: Option<ForwardedClient>,
-        /// The whole request frame.
+        /// The request frame, without its length prefix.
         frame: Bytes,
     },
-    /// "Is your disk new, or which disks does the cluster consist of?"
+    /// Requests the receiver's disk id and its list of initial members (see `cluster::bootstrap`).
     VoterStatusRequest {
-        /// The asker's start number.
+        /// The sender's incarnation, which the reply echoes.
         incarnation: u64,
     },
-    /// What the sender's disk is.
+    /// The response to `VoterStatusRequest`. It is also sent unsolicited to distribute the list of initial
+    /// members.
     VoterStatusReply {
-        /// The incarnation of the asker; 0 when nobody asked.
+        /// The incarnation from the request, or 0 if the message is unsolicited.
         incarnation: u64,
-        /// The sender's disk.
+        /// The id of the sender's disk.
         directory: DirectoryId,
-        /// The disks the cluster was bootstrapped with; empty from a disk that is new or not among them.
+        /// The disks that the cluster was bootstrapped with. Empty if the sender has not stored that list
+        /// yet.
         members: InitialMembers,
-        /// The sender's levels; `None` from release 0.1.
+        /// The sender's levels, or `None` if it runs release 0.1.
         levels: Option<LevelReport>,
     },
-    /// The history of the sender's disk, for the receiver to check and record.
+    /// The history of the sender's disk, for the receiver to check and record (see `cluster::rollback`).
     DiskHistory {
-        /// The sender's start number.
+        /// The sender's incarnation, which the reply echoes.
         incarnation: u64,
-        /// The sender's disk.
+        /// The id of the sender's disk.
         directory: DirectoryId,
-        /// The epochs that are stored on it.
+        /// The epochs that are stored on that disk.
         lineage: Lineage,
     },
     /// The response to `DiskHistory`.
     DiskHistoryReply {
-        /// The start number in the request.
+        /// The incarnation from the request.
         incarnation: u64,
         /// The newest epoch in the request, or the default epoch if its lineage is empty.
         checked: DiskEpoch,
-        /// An epoch of that disk which the sender has seen and the lineage lacks.
+        /// An epoch of the checked disk that the sender has seen but the lineage lacks, which indicates a
+        /// rollback.
         missing: Option<DiskEpoch>,
     },
-    /// The response to a forwarded request, without its length prefix; none when it must be closed instead.
+    /// The response to `ForwardRequest`.
     ForwardReply {
-        /// The call answered.
+        /// The id from the request.
         call_id: u64,
-        /// The response frame.
+        /// The response frame without its length prefix. `None` if the request has no response (`acks=0`), or
+        /// failed in a way that would close a client's connection.
         frame: Option<Bytes>,
     },
 }
 
-/// Bytes from a peer that are no message.
+/// Why a message from a peer could not be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PeerDecodeError {
-    /// The message ends early, or a length points past its end.
+    /// The message is truncated, or a length points past its end.
     #[error("peer message: {0}")]
     Malformed(#[from] DecodeError),
-    /// A kind this version does not know.
+    /// The message kind is unknown to this release.
     #[error("peer message has unknown kind {0}")]
     UnknownKind(u8),
-    /// A list or payload is over its bound.
+    /// A list or payload exceeds its size limit.
     #[error("peer message: {what} has {count} entries, at most {max} are allowed")]
     TooMany {
-        /// What is too long.
+        /// The name of the list or payload.
         what: &'static str,
-        /// Its length.
+        /// The actual number of elements or bytes.
         count: usize,
-        /// The bound.
+        /// The maximum number of elements or bytes.
         max: usize,
     },
-    /// A replica message does not decode.
+    /// The enclosed replica message is malformed.
     #[error("replica message: {0}")]
     Replica(String),
 }
 
-/// The client for whom a node passes a request on.
+/// The client on whose behalf a node forwards a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForwardedClient {
-    /// Who it is, as `User:name`.
+    /// The client's principal, in the form `User:name`.
     pub principal: String,
-    /// Where it calls from.
+    /// The client's IP address, for ACLs that name a host.
     pub address: IpAddr,
 }
 
@@ -198,11 +208,11 @@ const KIND_DISK_HISTORY_REPLY: u8 = 18;
 const HEAD_CAPACITY: usize = 64;
 const KEY_BYTES: usize = 20;
 const MEMBER_BYTES: usize = 4 + 16;
-/// Smallest leadership entry: key, flag, epoch, empty in-sync set.
+/// The smallest encoded `LeaderChange`: partition key, leader id, epoch, and the length of an empty ISR.
 const LEADER_CHANGE_BYTES_MIN: usize = KEY_BYTES + 4 + 4 + 2;
 
 impl PeerMessage {
-    /// The lowest cluster level at which this message may be sent.
+    /// Returns the lowest cluster level at which this message may be sent.
     pub fn level(&self) -> Level {
         match self {
             PeerMessage::Replica(_, message) => message.level(),
@@ -210,7 +220,7 @@ impl PeerMessage {
         }
     }
 
-    /// The message as pieces to be written one after the other; payloads are not copied.
+    /// Encodes the message as chunks to be written in order. Payloads are not copied.
     pub fn encode(&self) -> Vec<Bytes> {
         match self {
             PeerMessage::Replica(key, message) => {
@@ -223,8 +233,8 @@ impl PeerMessage {
         }
     }
 
-    /// Whether the message tells that somebody lives, leads or holds something. Such messages are small, and groups
-    /// elect other leaders when they come late: they may go before the records that wait to be sent.
+    /// Whether the message may overtake records that are queued for sending. Urgent messages, such as those
+    /// about liveness, leadership and acknowledgements, are small, and delaying them would cause elections.
     pub fn is_urgent(&self) -> bool {
         match self {
             PeerMessage::Replica(_, message) => message.is_urgent(),
@@ -233,22 +243,22 @@ impl PeerMessage {
         }
     }
 
-    /// Whether it is a heartbeat of a group.
+    /// Whether this is a Raft heartbeat, as opposed to a node heartbeat.
     pub fn is_heartbeat(&self) -> bool {
         matches!(self, PeerMessage::Replica(_, message) if message.is_heartbeat())
     }
 
-    /// Whether it is an append of a group's leader.
+    /// Whether this is a Raft append from a leader.
     pub fn is_append(&self) -> bool {
         matches!(self, PeerMessage::Replica(_, message) if message.is_append())
     }
 
-    /// Whether it is an append without entries, which only tells what is committed.
+    /// Whether this is a Raft append without entries, which only carries the commit index.
     pub fn is_empty_append(&self) -> bool {
         matches!(self, PeerMessage::Replica(_, message) if message.is_empty_append())
     }
 
-    /// Reads one whole message.
+    /// Decodes one complete message.
     pub fn decode(bytes: Bytes) -> Result<PeerMessage, PeerDecodeError> {
         let mut reader = Reader::new(bytes);
         reader.set_context("kind");
@@ -264,7 +274,7 @@ impl PeerMessage {
 }
 
 impl NodeMessage {
-    /// The lowest cluster level at which this message may be sent.
+    /// Returns the lowest cluster level at which this message may be sent.
     pub fn level(&self) -> Level {
         match self {
             NodeMessage::Heartbeat { .. }
@@ -281,7 +291,8 @@ impl NodeMessage {
             | NodeMessage::VoterStatusReply { .. }
             | NodeMessage::ForwardReply { .. } => Level::V1,
             NodeMessage::DiskHistory { .. } => Level::V2,
-            // Its receiver has shown that it reads level 2, and may be the only node that can bring the sender there.
+            // The receiver sent a `DiskHistory`, so it supports level 2. It may be the only node that can
+            // bring the sender to that level, so the reply must not be dropped.
             NodeMessage::DiskHistoryReply { .. } => Level::V1,
         }
     }
@@ -385,7 +396,7 @@ impl NodeMessage {
     }
 
     fn decode(kind: u8, reader: &mut Reader) -> Result<NodeMessage, PeerDecodeError> {
-        // All that have a number begin with it.
+        // Every message that has a call id, an incarnation or a version begins with that number.
         reader.set_context("number");
         Ok(match kind {
             KIND_HEARTBEAT => NodeMessage::Heartbeat {
@@ -499,7 +510,8 @@ fn read_key(reader: &mut Reader) -> Result<PartitionKey, DecodeError> {
     Ok(PartitionKey::new(TopicId(reader.read_u128()?), PartitionIndex(reader.read_i32()?)))
 }
 
-/// A list whose elements take so many bytes at least.
+/// Reads a list with a `u32` count. Each element occupies at least `element_bytes_min` bytes, which bounds
+/// the allocation.
 fn read_list<T>(
     reader: &mut Reader,
     what: &'static str,

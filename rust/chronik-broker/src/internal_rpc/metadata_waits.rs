@@ -1,4 +1,5 @@
-//! Waiting for metadata: for what was acknowledged anywhere, for an image, and until all nodes know a new topic.
+//! Waits for metadata: until the local image is up to date, until it satisfies a condition, or until all live
+//! nodes can serve a new topic.
 
 use std::sync::Arc;
 
@@ -14,7 +15,8 @@ use crate::limits;
 use crate::runtime::timeout_at;
 
 impl ControllerClient {
-    /// Passes the read gate of the metadata group: afterwards the image holds everything acknowledged before the call.
+    /// Passes the read gate of the metadata group. Afterwards, the image contains every command that was
+    /// acknowledged before this call.
     pub(crate) async fn pass_metadata_gate(&self, deadline_ms: u64) -> Result<(), MetadataGateError> {
         if is_injected(Mutant::MetadataUngated) {
             return Ok(());
@@ -27,8 +29,9 @@ impl ControllerClient {
         Ok(())
     }
 
-    /// Waits until every live node has applied metadata up to `applied`, has its replicas in line with it, and knows a
-    /// leader for every partition of `topics`. False when a node did not get there in time.
+    /// Waits until every live node has applied the metadata up to `applied`, has reconciled its replicas with
+    /// it, and knows a leader for every partition of `topics`. Returns false if any node is not ready by the
+    /// deadline.
     pub(crate) async fn await_topics(&self, applied: Offset, topics: &[TopicId], deadline_ms: u64) -> bool {
         let mut view_changes = self.view.subscribe();
         let mut pending = Vec::new();
@@ -50,11 +53,11 @@ impl ControllerClient {
                 };
                 match timeout_at(&*self.runtime, deadline_ms.min(resend_ms), received).await {
                     Some(Some(is_ready)) => break is_ready,
-                    // A node that dies meanwhile is not waited for: it will learn everything when it comes back.
+                    // Stop waiting for a node that has gone down. It catches up when it returns.
                     Some(None) if !self.view.with(|view| view.is_alive(node)) => break true,
                     Some(None) => {}
                     None if self.runtime.now_ms() >= deadline_ms => break false,
-                    // The question or the answer was lost, or the node has given up waiting.
+                    // The request or its response was lost, or the wait timed out on the other node.
                     None => {
                         resend_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
                         self.send_await_topics(node, call_id, applied, topics);
@@ -71,7 +74,7 @@ impl ControllerClient {
         self.rpc.send(node, NodeMessage::AwaitTopics { call_id, applied, topics: topics.to_vec() });
     }
 
-    /// The part of [`ControllerClient::await_topics`] that concerns this node.
+    /// Waits until this node meets the condition of [`ControllerClient::await_topics`].
     pub(crate) async fn await_topics_locally(
         &self,
         applied: Offset,
@@ -99,7 +102,7 @@ impl ControllerClient {
         }
     }
 
-    /// Waits until the applied image satisfies `condition`, or `deadline_ms`. Returns whether it did.
+    /// Waits until the applied image satisfies `condition`. Returns false if `deadline_ms` passes first.
     pub(crate) async fn await_image(
         &self,
         deadline_ms: u64,
@@ -128,10 +131,10 @@ impl ControllerClient {
     }
 }
 
-/// The gate of the metadata group could not be passed.
+/// Why the read gate of the metadata group could not be passed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum MetadataGateError {
-    /// The replica refused.
+    /// The local metadata replica failed the read.
     #[error("the metadata of the cluster cannot be confirmed: {:?}", .0.kind)]
     Rejected(GateError),
     /// The node is stopping.

@@ -1,4 +1,5 @@
-//! Messages between nodes, and requests that another node answers: the controller's, a leader's, a whole client request.
+//! RPC between nodes: the message formats, controller calls, and the forwarding of Kafka requests to other
+//! nodes.
 
 pub(crate) mod calls;
 pub(crate) mod controller;

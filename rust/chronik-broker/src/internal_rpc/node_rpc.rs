@@ -1,4 +1,5 @@
-//! A node's end of the internal RPC, shared by all its shards: outgoing messages, open calls and command ids.
+//! A node's RPC endpoint, shared by all its shards. It holds the outgoing messages and the pending calls, and
+//! allocates command ids.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,7 +27,8 @@ pub struct NodeRpc {
 }
 
 impl NodeRpc {
-    /// `levels` limits which messages are sent, and `wake` notifies the I/O layer that the outbox is not empty.
+    /// Creates the endpoint. `levels` limits which messages are sent, and `wake` notifies the I/O layer that
+    /// the outbox is not empty.
     pub(crate) fn new(
         config: &BrokerConfig,
         levels: watch::Receiver<StoredLevels>,
@@ -43,8 +45,11 @@ impl NodeRpc {
         }
     }
 
-    /// Queues a message for another node. A full outbox drops the message, because every sender retries or recovers. A
-    /// message above this node's level is dropped too: it can only be a response to a peer that stored the level earlier.
+    /// Queues a message for another node.
+    ///
+    /// The message is dropped if the outbox is full, which is safe because every sender retries or recovers.
+    /// A message above this node's active level is dropped too; it can only be a response to a peer that
+    /// activated the level earlier.
     pub(crate) fn send(&self, to: NodeId, message: NodeMessage) {
         if message.level() > self.levels.borrow().active {
             tracing::debug!(peer = to.0, "dropping a message above this node's cluster level");
@@ -63,7 +68,7 @@ impl NodeRpc {
         std::mem::take(&mut self.outbox.lock())
     }
 
-    /// A command id that was never used before.
+    /// Returns a new command id that is unique across nodes and restarts.
     pub(super) fn next_command_id(&self) -> CommandId {
         CommandId {
             node: self.node,

@@ -1,7 +1,8 @@
-//! Requests that another node is to serve, and those that other nodes have this one serve.
+//! Forwards Kafka requests to other nodes, and serves the requests that other nodes forward to this one.
 //!
-//! What travels is the Kafka request itself, so the node asked treats it like a client's; only that it never passes it
-//! on once more, since two nodes that take each other for the leader would do so for ever.
+//! The Kafka request frame itself is sent, so the receiver handles it like a client's request. The receiver
+//! never forwards it again, because two nodes that each consider the other the leader would otherwise forward
+//! it endlessly.
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
@@ -23,23 +24,23 @@ use crate::internal_rpc::message::{ForwardedClient, NodeMessage};
 use crate::limits;
 use crate::runtime::{LocalFuture, Runtime, timeout_at};
 
-/// How much longer than the request's own time-out its answer is waited for.
+/// How long to wait for a response after the request's own deadline has passed.
 const GRACE_MS: u64 = 500;
 
-/// Has this node's own handlers serve a request frame; `None` where there is no answer.
+/// Serves a request frame with this node's own handlers. The future yields `None` if there is no response.
 pub(crate) type LocalRequestHandler =
     Box<dyn Fn(Option<ForwardedClient>, Bytes) -> LocalFuture<Option<Bytes>>>;
 
-/// For whom a request is sent; by default for this node itself.
+/// The client on whose behalf a request is sent. The default value stands for this node itself.
 #[derive(Default)]
 pub(crate) struct RequestOrigin {
-    /// The client's name for itself.
+    /// The `client.id` to put in the request header.
     pub(crate) client_id: Option<String>,
-    /// The client, if it may not do everything.
+    /// The client whose ACLs apply, or `None` if it has all permissions.
     pub(crate) client: Option<ForwardedClient>,
 }
 
-/// A request under way to another node.
+/// A request in flight to another node.
 pub(crate) struct PeerRequest<Q> {
     call_id: u64,
     version: i16,
@@ -47,7 +48,7 @@ pub(crate) struct PeerRequest<Q> {
     request: PhantomData<Q>,
 }
 
-/// The way of whole requests between nodes.
+/// Sends Kafka requests to other nodes, and serves those received from them.
 pub(crate) struct PeerRequests {
     node_id: NodeId,
     view: Arc<SharedView>,
@@ -68,12 +69,13 @@ impl PeerRequests {
         PeerRequests { node_id, view, rpc, runtime, local_handler, seen: RefCell::default() }
     }
 
-    /// Sends a request to another node, in order with those sent before. `None` when nothing was sent.
+    /// Sends a request on behalf of this node. Requests to one node stay in order. Returns `None` if the
+    /// request cannot be encoded or too many calls are in flight.
     pub(crate) fn send<Q: Request>(&self, to: NodeId, version: i16, request: &Q) -> Option<PeerRequest<Q>> {
         self.send_on_behalf_of(RequestOrigin::default(), to, version, request)
     }
 
-    /// The same for a client.
+    /// Sends a request like [`PeerRequests::send`], but on behalf of a client.
     pub(crate) fn send_on_behalf_of<Q: Request>(
         &self,
         RequestOrigin { client_id, client }: RequestOrigin,
@@ -87,7 +89,8 @@ impl PeerRequests {
         Some(PeerRequest { call_id, version, response, request: PhantomData })
     }
 
-    /// The response of the other node. `None` when it refused or did not answer soon after `deadline_ms`.
+    /// Waits for the response and decodes it. Returns `None` if the other node rejected the request, or has
+    /// not responded `GRACE_MS` after `deadline_ms`.
     pub(crate) async fn await_response<Q: Request>(
         &self,
         sent: PeerRequest<Q>,
@@ -97,7 +100,8 @@ impl PeerRequests {
         decode_call_response::<Q>(self.await_call_response(sent, deadline_ms).await?, version)
     }
 
-    /// What came of a request, be it a response or a refusal. `None` if there was nothing soon after `deadline_ms`.
+    /// Waits for the undecoded response or the rejection. Returns `None` if neither has arrived `GRACE_MS`
+    /// after `deadline_ms`.
     pub(crate) async fn await_call_response<Q>(
         &self,
         sent: PeerRequest<Q>,
@@ -106,7 +110,8 @@ impl PeerRequests {
         self.await_call(sent.call_id, sent.response, deadline_ms).await
     }
 
-    /// Apart from the type of the request, so that there is one copy.
+    /// Waits for the response to a call. It is not generic over the request type, so that it is compiled only
+    /// once.
     async fn await_call(
         &self,
         call_id: u64,
@@ -118,7 +123,8 @@ impl PeerRequests {
         response?.ok()
     }
 
-    /// The response of a node that is waited for as long as the cluster's view says that it is the one to ask.
+    /// Waits for the response without a deadline, as long as `is_still_target` returns true. That condition
+    /// is checked whenever the cluster view changes.
     pub(crate) async fn await_response_while<Q: Request>(
         &self,
         sent: PeerRequest<Q>,
@@ -142,7 +148,8 @@ impl PeerRequests {
         decode_call_response::<Q>(response?, version)
     }
 
-    /// Has a node, which may be this one, serve a request. `None` when it refused or did not answer in time.
+    /// Sends a request to `node`, which may be this node, and returns the response. Returns `None` if the
+    /// node rejected the request or did not respond in time.
     pub(crate) async fn call_node<Q: Request>(
         &self,
         node: NodeId,
@@ -156,7 +163,8 @@ impl PeerRequests {
         decode_call_response::<Q>(CallResponse::Bytes(response), version)
     }
 
-    /// The same for a request that is encoded already, and for a client if it may not do everything.
+    /// Works like [`PeerRequests::call_node`] for a request that is already encoded. The ACLs of `client`
+    /// apply if it is given.
     pub(crate) async fn call_node_with_frame(
         &self,
         node: NodeId,
@@ -175,8 +183,8 @@ impl PeerRequests {
         Some(frame)
     }
 
-    /// Serves a request that another node has sent, for itself or for one of its clients. One that comes twice is
-    /// served once: the batch in it may carry no sequence number that would show that it is known.
+    /// Serves a request that another node has forwarded. A duplicate is ignored, because a batch from a
+    /// non-idempotent producer has no sequence number and would be appended twice.
     pub(crate) fn on_request(
         &self,
         from: NodeId,
@@ -195,7 +203,7 @@ impl PeerRequests {
     }
 }
 
-/// The newest requests of other nodes, by sender and call.
+/// The most recent forwarded requests, identified by sender and call id.
 #[derive(Default)]
 struct SeenRequests {
     known: BTreeSet<(NodeId, u64)>,
@@ -203,7 +211,7 @@ struct SeenRequests {
 }
 
 impl SeenRequests {
-    /// True the first time.
+    /// Records a request. Returns false if it is a duplicate.
     fn insert(&mut self, from: NodeId, call_id: u64) -> bool {
         if !self.known.insert((from, call_id)) {
             return false;
@@ -218,7 +226,7 @@ impl SeenRequests {
     }
 }
 
-/// The frame in which a request travels between nodes.
+/// Encodes a request with its header, without a length prefix.
 fn encode_request_frame<Q: Request>(version: i16, client_id: Option<String>, request: &Q) -> Option<Bytes> {
     let header = RequestHeader { api: Q::KEY, version, correlation_id: 0, client_id };
     let mut writer = Writer::new();
@@ -227,7 +235,7 @@ fn encode_request_frame<Q: Request>(version: i16, client_id: Option<String>, req
     Some(Bytes::from(writer.finish().concat()))
 }
 
-/// The response in an answer, if it is one.
+/// Decodes the Kafka response in `response`. Returns `None` for a rejection or a malformed frame.
 pub(crate) fn decode_call_response<Q: Request>(response: CallResponse, version: i16) -> Option<Q::Response> {
     let CallResponse::Bytes(frame) = response else { return None };
     decode_response::<Q>(frame, version).ok().map(|(_, response)| response)

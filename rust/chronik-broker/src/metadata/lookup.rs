@@ -1,5 +1,7 @@
-//! From a name or an id in a request to a partition. "There is no such topic" is a claim about the metadata log and
-//! passes its gate first.
+//! Resolves the topic names and ids in requests to partitions.
+//!
+//! The local image may be stale, so a partition is reported as unknown only after passing the read gate of
+//! the metadata group.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -13,16 +15,14 @@ use super::state::MetadataState;
 use crate::internal_rpc::controller::ControllerClient;
 use crate::metadata::topics::find_topic;
 
-/// A partition that exists.
+/// A partition that was found in the metadata.
 #[derive(Debug, Clone)]
 pub(crate) struct ResolvedPartition {
-    /// Its key.
     pub(crate) key: PartitionKey,
-    /// Its topic.
     pub(crate) topic: Arc<Topic>,
 }
 
-/// Looks a partition up in an image.
+/// Looks up a partition in `image`, without passing the read gate.
 pub(crate) fn find_partition(
     image: &MetaImage,
     topic: &TopicNameOrId,
@@ -40,13 +40,15 @@ pub(crate) fn find_partition(
 /// Why a partition was not found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PartitionLookupError {
-    /// It does not exist; the code says whether a name or an id is unknown.
+    /// The partition does not exist. The error code depends on whether the request used a topic name or a
+    /// topic id.
     Unknown(ErrorCode),
-    /// This node does not know it, and could not find out whether it exists.
+    /// The partition is not in the local image, and the read gate could not be passed to confirm that it does
+    /// not exist.
     Unconfirmed,
 }
 
-/// Finds the partitions that requests name.
+/// Resolves the partitions that a request refers to.
 pub(crate) struct TopicLookup {
     metadata: Arc<MetadataState>,
     controller: Rc<ControllerClient>,
@@ -57,9 +59,12 @@ impl TopicLookup {
         TopicLookup { metadata, controller }
     }
 
-    /// Finds each partition and hands it to `on_found` with its place in `requested`. Those that are known already are
-    /// handed over before the first suspension, in order; the others after the metadata gate, if they turn out to
-    /// exist. So a name that nobody knows neither holds back nor spoils the partitions beside it.
+    /// Looks up each partition and calls `on_found` with its position in `requested`. Returns one result per
+    /// partition.
+    ///
+    /// Partitions in the current image are passed to `on_found` in order, before the first `await`. The
+    /// others are looked up again after the metadata read gate. An unknown topic therefore neither delays the
+    /// start of the other partitions of the request nor makes them fail.
     pub(crate) async fn find<T>(
         &self,
         deadline_ms: u64,
@@ -78,7 +83,8 @@ impl TopicLookup {
                 }
             });
         }
-        // Boxed, as it is rare and every request's future would have room for it.
+        // The future is boxed because this path is rare, and it would otherwise enlarge the future of every
+        // request.
         if missing.is_empty() || Box::pin(self.controller.pass_metadata_gate(deadline_ms)).await.is_err() {
             return results;
         }

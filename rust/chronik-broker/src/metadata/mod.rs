@@ -1,4 +1,5 @@
-//! The cluster's metadata at this node: the replicated state, what a client may see of it, and settings of topics.
+//! This node's copy of the cluster metadata: the replicated state, the view of it that clients get, and topic
+//! lookup and configuration.
 
 pub(crate) mod lookup;
 pub(crate) mod replica;

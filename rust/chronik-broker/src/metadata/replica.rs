@@ -1,4 +1,4 @@
-//! The replica of the metadata group at this node.
+//! Opens this node's replica of the metadata group.
 
 use std::sync::Arc;
 
@@ -13,10 +13,10 @@ use crate::metadata::state::{MetadataState, MetadataStateMachine};
 use crate::partitions::reconcile::directory_name;
 use crate::undecodable::Undecodable;
 
-/// Opens it with what the disk holds.
+/// Opens the metadata replica from the log on the disk, and records whether that log had entries.
 ///
 /// # Errors
-/// Its log cannot be read.
+/// The log cannot be read.
 pub(crate) fn open(
     config: &BrokerConfig,
     membership: &NodeMembership,
@@ -31,8 +31,9 @@ pub(crate) fn open(
     let spec = ReplicaSpec {
         key: PartitionKey::META,
         voters: config.voters.clone(),
-        // A node that the cluster was not bootstrapped with is the member that its disk is. An initial member on
-        // another disk stands in for its former one, until the group takes the new one in.
+        // A node that joined after the bootstrap derives its generation from its disk id. An initial member
+        // starts at generation 0. If its disk was replaced, it follows as an unadmitted replica until the
+        // group admits the `successor` generation.
         generation: if is_initial_member { 0 } else { generation },
         successor: Some(generation),
         voter_status: if is_initial_member { None } else { Some(VoterStatus::Voter) },

@@ -1,6 +1,8 @@
-//! The controller's state on the metadata partition: applies committed commands, publishes the image.
+//! The state machine of the metadata partition, which applies committed commands and publishes the resulting
+//! image.
 //!
-//! One per node; the replica drives it, every shard of the node reads the image it publishes.
+//! Each node has one instance. The metadata replica drives it, and every shard reads the images that it
+//! publishes.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -16,7 +18,7 @@ use chronik_wire::types::Offset;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// The controller's state at this node and the image made from it.
+/// This node's copy of the controller state, and the latest image of it.
 #[derive(Debug)]
 pub struct MetadataState {
     controller: Mutex<Controller>,
@@ -32,33 +34,33 @@ impl Default for MetadataState {
 }
 
 impl MetadataState {
-    /// The newest applied image.
+    /// Returns the latest applied image.
     pub fn image(&self) -> Arc<MetaImage> {
         Arc::clone(&self.image.borrow())
     }
 
-    /// To be told of every new image.
+    /// Returns a receiver that is notified of every new image.
     pub fn subscribe(&self) -> watch::Receiver<Arc<MetaImage>> {
         self.image.subscribe()
     }
 
-    /// The reply of a command that has been applied here, while it is remembered.
+    /// Returns the reply to a command that this node has applied, if it is still in the reply cache.
     pub fn cached_reply(&self, id: CommandId) -> Option<CommandReply> {
         self.controller.lock().reply(id).cloned()
     }
 
-    /// What a command would answer if it were applied now; changes nothing.
+    /// Returns the reply that `command` would get if it were applied now, without changing anything.
     pub fn dry_run(&self, command: &Command) -> CommandReply {
         self.controller.lock().dry_run(&command.action)
     }
 
-    /// Checks that the metadata has room for what an action adds.
+    /// Checks that `action` would not make the metadata exceed its size limit.
     pub(crate) fn check_size_limit(&self, action: &Action) -> Result<(), ItemError> {
         self.controller.lock().check_size_limit(action, chronik_metadata::limits::SETTINGS_BYTES_MAX)
     }
 }
 
-/// What the replica of the metadata partition drives.
+/// Adapts [`MetadataState`] to the `StateMachine` trait of the metadata replica.
 #[derive(Debug)]
 pub(crate) struct MetadataStateMachine {
     pub(crate) state: Arc<MetadataState>,
@@ -66,11 +68,12 @@ pub(crate) struct MetadataStateMachine {
     pub(crate) max_level: Level,
 }
 
-/// A command and its offset. `None` stands for an oversized command of release 0.1.
+/// A command and its offset. `None` stands for an oversized command written by release 0.1, which is skipped.
 type DecodedCommand = (Option<Command>, Offset);
 
 impl MetadataStateMachine {
-    /// The commands of a batch, provided that this node can apply all of them.
+    /// Decodes the commands of a batch. Fails if any of them is malformed or needs a level that this node
+    /// does not support.
     fn decode(&self, batch: &Bytes) -> Result<Vec<DecodedCommand>, Box<dyn Error>> {
         let view = BatchView::parse(batch.clone())?;
         let mut commands = Vec::new();

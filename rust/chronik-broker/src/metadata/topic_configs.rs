@@ -1,4 +1,5 @@
-//! Configuration as the hot path needs it: resolved and parsed once per change of the metadata, not per batch.
+//! Caches topic and broker configurations for the hot path, so that they are resolved and parsed once per
+//! metadata image instead of once per batch.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -10,7 +11,7 @@ use chronik_wire::types::TopicId;
 
 use crate::config::BrokerConfig;
 
-/// The resolved configurations under one image. Bounded by the number of topics, which the controller bounds.
+/// The resolved configurations for one image. The controller's limit on the number of topics bounds its size.
 #[derive(Default)]
 pub(crate) struct TopicConfigs {
     cached: RefCell<ConfigCache>,
@@ -24,7 +25,7 @@ struct ConfigCache {
 }
 
 impl ConfigCache {
-    /// Forgets what another image said.
+    /// Clears the cache if it was built from a different image.
     fn reset_if_image_changed(&mut self, image: &Arc<MetaImage>) {
         if !self.image.as_ref().is_some_and(|known| Arc::ptr_eq(known, image)) {
             *self = ConfigCache { image: Some(Arc::clone(image)), ..ConfigCache::default() };
@@ -33,7 +34,7 @@ impl ConfigCache {
 }
 
 impl TopicConfigs {
-    /// The configuration of a topic in `image`.
+    /// Returns the effective configuration of `topic` in `image`.
     pub(crate) fn get(
         &self,
         image: &Arc<MetaImage>,
@@ -46,7 +47,7 @@ impl TopicConfigs {
         Rc::clone(cached.configs.entry(topic.id).or_insert_with(resolve))
     }
 
-    /// The configuration of this broker in `image`.
+    /// Returns the effective configuration of this broker in `image`.
     pub(crate) fn broker(&self, image: &Arc<MetaImage>, config: &BrokerConfig) -> Rc<BrokerSettings> {
         let mut cached = self.cached.borrow_mut();
         cached.reset_if_image_changed(image);

@@ -1,4 +1,4 @@
-//! Names of topics, and the topics that requests name.
+//! Helpers for the topic names and ids in requests.
 
 use std::sync::Arc;
 
@@ -6,19 +6,19 @@ use chronik_metadata::{MetaImage, Topic};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 
-/// Whether a topic belongs to the system itself.
+/// Whether `name` is an internal topic, such as `__consumer_offsets`.
 pub(crate) fn is_internal(name: &str) -> bool {
     chronik_metadata::INTERNAL_TOPICS.contains(&name)
 }
 
-/// The code for asking about a topic that is not there: INVALID_TOPIC_EXCEPTION for a name that no topic can have, else
-/// UNKNOWN_TOPIC_OR_PARTITION.
+/// Returns the error code for a topic that does not exist: INVALID_TOPIC_EXCEPTION if the name is illegal,
+/// and UNKNOWN_TOPIC_OR_PARTITION otherwise.
 pub(crate) fn missing_topic_error(name: &str) -> ErrorCode {
     chronik_metadata::check_legal_topic_name(name)
         .map_or_else(|error| error.code, |()| ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
 }
 
-/// The topic that a request names.
+/// Looks up a topic by name or id.
 pub(crate) fn find_topic<'a>(image: &'a MetaImage, topic: &TopicNameOrId) -> Option<&'a Arc<Topic>> {
     match topic {
         TopicNameOrId::Name(name) => image.topic(name),

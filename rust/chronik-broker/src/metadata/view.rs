@@ -1,8 +1,9 @@
-//! The cluster as one client may see it: who is live, who leads, under which address.
+//! The cluster as it is reported to one client: the live brokers, their addresses, and the partition leaders.
 //!
-//! Every answer about the cluster is made from one view, taken after the gate of the metadata group. On a pinned
-//! connection the view shows this node alone, as leader of everything it holds. When the gate could not be passed
-//! this node may be the one that is cut off, so it does not name itself.
+//! Each response that describes the cluster is built from one view, which is taken after the read gate of the
+//! metadata group. On a connection to the pinned address, the view lists only this node, as the leader of
+//! every partition that it hosts. If the gate could not be passed, this node may be partitioned from the
+//! others, so it omits itself from the brokers and lists all the others.
 
 use std::sync::Arc;
 
@@ -14,11 +15,11 @@ use crate::cluster::shared_view::SharedView;
 use crate::internal_rpc::controller::ControllerClient;
 use crate::request::Context;
 
-/// What one request is told about the cluster.
+/// The cluster metadata from which one response is built.
 pub(crate) struct MetadataView {
-    /// The metadata it is made from.
     pub(crate) image: Arc<MetaImage>,
-    /// Whether the gate was passed: only then is absence, or this node being live, known to be true.
+    /// Whether the read gate was passed. Only then can the response state that a topic does not exist, or
+    /// that this node is live.
     pub(crate) confirmed: bool,
     /// The node that serves the request.
     node: NodeId,
@@ -26,7 +27,7 @@ pub(crate) struct MetadataView {
     listener: Option<Arc<str>>,
 }
 
-/// A broker to name to the client.
+/// A broker as it is listed in a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ListedBroker {
     pub(crate) id: NodeId,
@@ -35,7 +36,7 @@ pub(crate) struct ListedBroker {
     pub(crate) is_live: bool,
 }
 
-/// A partition to name to the client.
+/// A partition as it is listed in a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ListedPartition {
     pub(crate) error_code: ErrorCode,
@@ -47,10 +48,11 @@ pub(crate) struct ListedPartition {
     pub(crate) offline: Vec<i32>,
 }
 
+/// The value that the Kafka protocol uses for an unknown node id or leader epoch.
 const UNKNOWN: i32 = -1;
 
 impl MetadataView {
-    /// The view for a request, taken after the gate.
+    /// Tries to pass the metadata read gate, and returns the view for the request.
     pub(crate) async fn for_request(context: &Context) -> MetadataView {
         let gate_result = context.broker.controller.pass_metadata_gate(context.metadata_deadline_ms()).await;
         if let Err(error) = &gate_result {
@@ -65,7 +67,8 @@ impl MetadataView {
         }
     }
 
-    /// The live brokers, by id. With `include_down` the others as well.
+    /// Returns the live brokers, sorted by id. With `include_down`, it also returns the brokers that are
+    /// down.
     pub(crate) fn brokers(&self, view: &SharedView, include_down: bool) -> Vec<ListedBroker> {
         let own = self.node;
         if self.pinned {
@@ -104,7 +107,7 @@ impl MetadataView {
             .collect()
     }
 
-    /// The controller's id, or -1.
+    /// Returns the node id of the controller, or -1 if it is unknown.
     pub(crate) async fn controller_id(&self, controller: &ControllerClient, view: &SharedView) -> i32 {
         if self.pinned {
             return self.node.0;
@@ -115,7 +118,7 @@ impl MetadataView {
         }
     }
 
-    /// The partitions of a topic from index `from` on, at most `count`.
+    /// Returns up to `count` partitions of `topic`, starting at index `from`.
     pub(crate) fn partitions(
         &self,
         view: &SharedView,
@@ -178,7 +181,8 @@ impl MetadataView {
     }
 }
 
-/// This node under the address at which a client sees it alone.
+/// Lists this node for a pinned connection. It prefers the endpoint of the connection's named listener, then
+/// the pinned address, then the default address.
 fn pinned_broker(own: &Registration, listener_endpoint: Option<&Endpoint>) -> ListedBroker {
     ListedBroker {
         id: own.id,

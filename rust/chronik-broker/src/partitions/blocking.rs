@@ -1,4 +1,4 @@
-//! Work on the directories of partitions, which another thread does for the shard.
+//! Runs blocking file system work on another thread, so that it does not stall the shard.
 
 use std::sync::Arc;
 
@@ -6,8 +6,11 @@ use parking_lot::Mutex;
 
 use crate::runtime::{LocalFuture, Runtime};
 
-/// Runs `work` away from the shard; `None` if no thread has run it. Dropped, it is called off or waited for: it may
-/// write, and a node that has ended must leave its files to the next one.
+/// Runs `work` on another thread. The future yields `None` if no thread ran it.
+///
+/// Dropping the future cancels the work if it has not started, and otherwise blocks until it has finished.
+/// The work may write to the disk, and a stopped node must not touch files that its next incarnation has
+/// opened.
 pub(crate) fn run<T: Send + 'static>(
     runtime: &dyn Runtime,
     work: impl FnOnce() -> T + Send + 'static,
@@ -24,7 +27,7 @@ pub(crate) fn run<T: Send + 'static>(
     })
 }
 
-/// Locked for as long as the work takes.
+/// The state shared with the worker thread, which holds the lock while the work runs.
 struct BlockingTaskState<T> {
     should_run: bool,
     result: Option<T>,

@@ -1,10 +1,19 @@
-//! Replicas whose data is damaged or missing, whether that is found when they are opened or later: each is replaced by a new
-//! member of its group, on the same disk, that takes everything from its peers.
+//! Replaces replicas whose data is corrupt or missing, whether that is detected when they are opened or
+//! later.
 //!
-//! A damaged replica has forgotten promises like one whose disk is lost, so it never comes back as the member that it
-//! was. The controller is asked to name another in its place only when the partition has kept a leader elsewhere for so
-//! long that it must have a majority: that holds all that was acknowledged. Of fewer than three replicas none is
-//! replaced, since they have no majority without it. The damaged files stay until the node's next start.
+//! Like a replica on a lost disk, a corrupt replica may have forgotten votes and acknowledgements, so it
+//! never rejoins as the same Raft member. Instead:
+//!
+//! 1. The replica stops, or fails to open.
+//! 2. This node waits until another node has led the partition in one epoch for much longer than a leader
+//!    lasts without a quorum. That shows that the other replicas form a majority, which has all acknowledged
+//!    records.
+//! 3. This node sends `ReplaceReplicas` to the controller, which assigns it a new generation of the replica.
+//! 4. The new replica starts empty on the same disk and catches up from the leader. The corrupt files are
+//!    kept until the node's next start.
+//!
+//! A partition with fewer than three replicas has no majority without the corrupt one, so its replica is not
+//! replaced.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -27,19 +36,20 @@ use crate::runtime::{Runtime, timeout_at};
 use crate::shard_context::ShardContext;
 use crate::single_task::SingleTask;
 
-/// Fewest replicas of a partition that can do without one.
+/// The smallest replication factor at which a majority remains without one replica.
 pub(crate) const REPLICAS_MIN: usize = 3;
 
-/// A replica that could not be opened.
+/// A corrupt replica that is waiting to be replaced.
 #[derive(Debug, Clone, Copy)]
 struct PendingReplacement {
-    /// Which member it was.
+    /// The generation of the corrupt replica.
     generation: u32,
-    /// The leadership that was seen last, and since when.
+    /// The epoch of the current leader on another node, and the time in milliseconds at which it was first
+    /// seen.
     leader_since: Option<(LeaderEpoch, u64)>,
 }
 
-/// Damaged replicas of one shard, and whether somebody sees to them.
+/// The corrupt replicas of one shard, and the task that replaces them.
 pub(crate) struct CorruptReplicas {
     config: Arc<BrokerConfig>,
     counters: Arc<BrokerCounters>,
@@ -71,7 +81,7 @@ impl CorruptReplicas {
         })
     }
 
-    /// A replica could not be opened because its data is damaged.
+    /// Records that a replica is corrupt and must be replaced.
     pub(crate) fn record(&self, key: PartitionKey, generation: u32) {
         let known =
             self.pending.borrow_mut().insert(key, PendingReplacement { generation, leader_since: None });
@@ -80,7 +90,7 @@ impl CorruptReplicas {
         }
     }
 
-    /// Tells the operator how to continue where the cluster cannot replace a replica.
+    /// Logs instructions for the operator if the cluster cannot replace the replica.
     fn report_if_irreplaceable(&self, key: PartitionKey) {
         let (node, image) = (self.config.node.0, self.metadata.image());
         if key == PartitionKey::META {
@@ -99,13 +109,14 @@ impl CorruptReplicas {
         }
     }
 
-    /// A task on a log of this shard ended. If it found damage, the replica has stopped and is to be replaced.
+    /// Handles the completion of a log task on this shard. If the task found corruption, the replica has
+    /// stopped and is scheduled for replacement.
     pub(crate) fn on_log_task_done(self: &Rc<Self>, report: LogTaskReport) {
         self.hosts.own().borrow_mut().on_log_task_done(report);
         self.replace_newly_corrupt();
     }
 
-    /// Has the replicas replaced that have stopped because of corruption since the last call.
+    /// Schedules the replacement of the replicas that have stopped because of corruption since the last call.
     pub(crate) fn replace_newly_corrupt(self: &Rc<Self>) {
         let mut host = self.hosts.own().borrow_mut();
         for key in host.take_corrupt_replicas() {
@@ -117,7 +128,8 @@ impl CorruptReplicas {
         self.start_replacement_task();
     }
 
-    /// Has damaged replicas replaced, beside everything else.
+    /// Starts the background task that replaces the recorded replicas, unless there are none or it is already
+    /// running.
     pub(crate) fn start_replacement_task(self: &Rc<Self>) {
         if !self.pending.borrow().is_empty() {
             self.task.spawn_if_idle(&*self.runtime, Rc::clone(self).replace_until_done());
@@ -156,7 +168,7 @@ impl CorruptReplicas {
         }
     }
 
-    /// Whether the partition still counts on this very member, on this disk.
+    /// Whether `image` still assigns this generation of the replica to this node's disk.
     fn is_still_assigned(&self, image: &MetaImage, key: PartitionKey, generation: u32) -> bool {
         let member = image.assignment(key).and_then(|assignment| assignment.member(self.config.node));
         let own_directory = self.membership.directory();
@@ -164,7 +176,8 @@ impl CorruptReplicas {
             .is_some_and(|member| member.generation == generation && Some(member.directory) == own_directory)
     }
 
-    /// The damaged replicas whose peers do without them, within the bound of a command.
+    /// Returns the corrupt replicas whose partitions have had a stable leader on another node for long
+    /// enough, up to the limit for one command.
     fn find_replaceable(&self, image: &MetaImage) -> Vec<DamagedReplica> {
         let own_id = self.config.node;
         if !self.membership.startup.is_registered_by(image.offset) {

@@ -1,4 +1,4 @@
-//! What the shards of a node share about its replicas: the registry on disk, and the progress of reconciliation.
+//! Replica state that the shards of a node share: the registry on disk, and the progress of reconciliation.
 
 use std::sync::{Arc, OnceLock};
 
@@ -8,10 +8,10 @@ use parking_lot::Mutex;
 
 use crate::cluster::shared_view::SharedView;
 
-/// The replicas of one node, over all its shards.
+/// The replica registry of a node, and the reconciliation progress of each of its shards.
 pub(crate) struct LocalReplicas {
     registry: OnceLock<Arc<ReplicaRegistry>>,
-    /// Per shard: the metadata offset that its replicas have been reconciled with.
+    /// For each shard, the metadata offset that its replicas have been reconciled with.
     reconciled_offsets: Mutex<Vec<Offset>>,
     view: Arc<SharedView>,
     wake: Arc<dyn Fn() + Send + Sync>,
@@ -32,7 +32,8 @@ impl LocalReplicas {
         assert!(self.registry.set(Arc::new(registry)).is_ok(), "a node opens its data directory once");
     }
 
-    /// The replicas that this node has created on its disk. Available as soon as there is any metadata.
+    /// Returns the registry of the replicas that this node has created on its disk. It is set before any
+    /// metadata is applied.
     pub(super) fn registry(&self) -> &Arc<ReplicaRegistry> {
         self.registry.get().expect("the registry is opened before the metadata replica")
     }

@@ -1,4 +1,5 @@
-//! The partitions of this node, brought in line with the metadata: replicas that come, move, go and are damaged.
+//! Manages the replicas of this node: creates, reconfigures and removes them according to the metadata, and
+//! replaces corrupt ones.
 
 pub(crate) mod blocking;
 pub(crate) mod corrupt_replicas;
@@ -27,7 +28,7 @@ use crate::shard_context::ShardContext;
 use crate::undecodable::Undecodable;
 use corrupt_replicas::CorruptReplicas;
 
-/// What one shard does about its partitions.
+/// Manages the replicas of one shard.
 pub(crate) struct Partitions {
     config: Arc<BrokerConfig>,
     background_tasks: Arc<BackgroundTasks>,
@@ -41,7 +42,7 @@ pub(crate) struct Partitions {
     shard: usize,
     coordinators: Rc<Coordinators>,
     corrupt_replicas: Rc<CorruptReplicas>,
-    /// Directories of replicas that are gone, until the same pass over the image removes them.
+    /// The directories of closed replicas, which are deleted later in the same reconciliation pass.
     directories_to_remove: RefCell<Vec<String>>,
 }
 

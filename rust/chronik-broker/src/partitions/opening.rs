@@ -1,5 +1,7 @@
-//! Creates the replicas that the metadata places here. Logs that were on the disk at the start are opened several at a
-//! time and away from the shard, which serves each partition as soon as it is there.
+//! Creates the replicas that the metadata assigns to this shard.
+//!
+//! Logs that were on the disk at startup are recovered on other threads, several at a time. The shard serves
+//! each partition as soon as its log is ready.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,25 +19,29 @@ use crate::runtime::{LocalFuture, Runtime};
 /// A replica that is to be created.
 pub(super) struct NewReplica {
     pub(super) topic: Arc<Topic>,
-    /// Without its state machine, which tells the coordinators of the replica and so comes with it.
+    /// The specification without its state machine. Creating the state machine registers the replica with the
+    /// coordinators, so it is added only when the replica is created.
     pub(super) spec: ReplicaSpec,
-    /// Who shall belong to its group, if the metadata is certain to be of this start.
+    /// The target members of the group, or `None` if the image predates this node's registration and may be
+    /// stale.
     pub(super) target: Option<Vec<TargetMember>>,
 }
 
 impl NewReplica {
-    /// Whether the metadata still has it, after the time that its log took.
+    /// Whether `image` assigns this generation of the replica to `node`. The assignment may have changed
+    /// while the log was being recovered.
     pub(super) fn is_assigned_in(&self, image: &MetaImage, node: NodeId) -> bool {
         let member = image.assignment(self.spec.key).and_then(|assignment| assignment.member(node));
         member.is_some_and(|member| member.generation == self.spec.generation)
     }
 }
 
-/// Replicas that wait for their logs, by directory.
+/// The replicas that are waiting for their logs to be recovered, keyed by directory.
 #[derive(Default)]
 pub(super) struct LogOpenQueue {
     replicas: BTreeMap<String, NewReplica>,
-    /// By partition index first, so that no topic waits for all partitions of a larger one.
+    /// Recoveries that have not started, ordered by partition index so that a small topic does not wait for
+    /// all partitions of a large one.
     waiting: BTreeMap<(PartitionIndex, String), LogRecovery>,
     running: FuturesUnordered<LocalFuture<(String, Option<RecoveredLog>)>>,
 }
@@ -45,12 +51,12 @@ impl LogOpenQueue {
         self.replicas.is_empty()
     }
 
-    /// Whether another thread may be in this directory.
+    /// Whether a recovery of `dir` is queued or running, in which case another thread may be accessing it.
     pub(super) fn contains_directory(&self, dir: &str) -> bool {
         self.replicas.contains_key(dir)
     }
 
-    /// Takes a replica in, or newer settings for one that waits.
+    /// Queues a replica for log recovery, or updates its settings if it is already queued.
     pub(super) fn add(&mut self, replica: NewReplica, host: &Host) {
         let ReplicaSpec { key, dir, log, .. } = &replica.spec;
         if !self.contains_directory(dir) {
@@ -59,7 +65,8 @@ impl LogOpenQueue {
         self.replicas.insert(dir.clone(), replica);
     }
 
-    /// The next replica whose log has been read; `None` if none waits. Nothing is lost if the call is given up.
+    /// Returns the next replica whose log has been recovered, or `None` if the queue is empty. This method is
+    /// cancel safe.
     pub(super) async fn next(&mut self, runtime: &dyn Runtime) -> Option<(NewReplica, Option<RecoveredLog>)> {
         while self.running.len() < limits::LOGS_OPENING_MAX
             && let Some(((_, dir), recovery)) = self.waiting.pop_first()
@@ -73,7 +80,8 @@ impl LogOpenQueue {
 }
 
 impl Partitions {
-    /// Creates a registered replica; without `log` it is opened here and now.
+    /// Creates a replica that is already in the registry. If `log` is `None`, the log is opened synchronously
+    /// on the shard.
     pub(super) fn create_replica(
         &self,
         replica: NewReplica,

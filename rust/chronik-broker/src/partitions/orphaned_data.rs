@@ -1,9 +1,10 @@
-//! Removes the data of topics that are deleted and of replicas that move away. Where that happened while this node was
-//! down, it does so once it is certain that nobody misses the data.
+//! Deletes the data of deleted topics and of replicas that have moved to other nodes.
 //!
-//! Certain means: this start of the node is registered and the metadata is applied up to there, so the image holds
-//! every topic that existed then, and where its replicas are. A directory it has no replica for belongs to nobody. What
-//! has no partition's name, and what a topic of the image could own, is never touched.
+//! If the deletion or move happened while this node was down, the directory is deleted only after the node
+//! has applied the metadata up to its own registration. That image contains every topic and assignment that
+//! existed at startup, so a directory without an assigned replica is orphaned. Directories of assigned
+//! replicas, directories of diverged replicas, and directories that are not named like a partition are never
+//! deleted.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use super::{Partitions, blocking};
 use crate::hosts::Hosts;
 
 impl Partitions {
-    /// Removes the directories of the replicas that have just gone.
+    /// Deletes the directories of the replicas that have just been closed, and unregisters those replicas.
     pub(super) async fn remove_queued_directories(&self) {
         let directories = self.directories_to_remove.take();
         let Some(first) = directories.first().cloned() else { return };
@@ -29,7 +30,8 @@ impl Partitions {
         self.unregister(replicas).await;
     }
 
-    /// All in one go and away from the shard: hundreds take a disk a while.
+    /// Deletes the directories, except those of diverged replicas. It does so in one batch on another thread,
+    /// because deleting hundreds of directories is slow.
     async fn remove_directories(&self, directories: Vec<String>) -> Option<Result<(), DiskError>> {
         let disk = Arc::clone(self.hosts.own().borrow().disk());
         let node = self.config.node.0;
@@ -51,8 +53,9 @@ impl Partitions {
         blocking::run(&*self.runtime, remove).await
     }
 
-    /// Removes what this shard is responsible for. The image must be of this start. A log that is being read is judged
-    /// when that is done.
+    /// Deletes the orphaned directories that belong to this shard. `image` must contain this node's
+    /// registration. A directory whose log is being recovered is skipped, and is checked when the recovery
+    /// has finished.
     pub(super) async fn remove_orphaned_data(&self, image: &MetaImage, open_queue: &LogOpenQueue) {
         let node = self.config.node;
         let unused = self.hosts.own().borrow().unused_directories();
@@ -64,8 +67,8 @@ impl Partitions {
             }
         };
         let is_orphaned = |(key, generation): &(PartitionKey, u32)| {
-            // A partition that has moved away leaves its data behind on a node that was down, and one that came back
-            // since is another member.
+            // The partition may have moved away while this node was down. If it has moved back since, the new
+            // replica has a different generation, and the old directory is still orphaned.
             let local_member = image.assignment(*key).and_then(|assignment| assignment.member(node));
             *key != PartitionKey::META
                 && Hosts::shard_of(*key, self.config.shards) == self.shard
@@ -76,7 +79,8 @@ impl Partitions {
         });
         let (Some(first), count) = (directories.first().cloned(), directories.len()) else { return };
         if !self.membership.startup.had_metadata() {
-            // Its metadata was lost or never there: then a missing topic is no proof that it was deleted.
+            // The metadata log was empty at startup and may have been lost, so a missing topic does not prove
+            // that it was deleted.
             tracing::warn!(
                 node = node.0,
                 count,

@@ -1,7 +1,8 @@
-//! Telling the controller that a partition's Raft group consists of the members wanted of it.
+//! Reports to the controller that a partition's Raft group has reached the target members of a reassignment.
 //!
-//! The group's leader knows; the controller then ends the reassignment, and the replicas that left are removed. A
-//! report that gets lost is made again, by the same leader or by its successor, and one that is out of date is ignored.
+//! The group's leader sends the report. The controller then completes the reassignment, and the replicas that
+//! left the group are deleted. A lost report is sent again by the same leader or its successor, and the
+//! controller ignores an outdated one.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -19,13 +20,12 @@ use crate::runtime::Runtime;
 use crate::shard_context::ShardContext;
 use crate::single_task::SingleTask;
 
-/// What one shard has to report.
+/// The completed reassignments of one shard that have yet to be reported, and the task that reports them.
 pub(crate) struct ReassignmentReports {
     metadata: Arc<MetadataState>,
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     controller: Rc<ControllerClient>,
-    /// Partitions to report.
     pending: RefCell<BTreeSet<PartitionKey>>,
     task: SingleTask,
 }
@@ -44,7 +44,8 @@ impl ReassignmentReports {
         })
     }
 
-    /// After a turn: takes in which groups have arrived, and reports them beside everything else.
+    /// Collects the groups that have reached their target members, and reports them in a background task.
+    /// Runs after a turn.
     pub(crate) fn report_completed(self: &Rc<Self>) {
         let completed = self.hosts.own().borrow_mut().take_completed_reassignments();
         if completed.is_empty() {
@@ -78,9 +79,11 @@ impl ReassignmentReports {
         }
     }
 
-    /// Takes what can be reported now, within the bound of a command. What is not true any more is forgotten. A group
-    /// that arrives while it is reported is due again: it may have been sent elsewhere meanwhile, and the report be out
-    /// of date.
+    /// Removes and returns the reassignments to report now, up to the limit for one command, and discards
+    /// those that no longer apply.
+    ///
+    /// A group that reaches its target again while its report is in flight is queued again. Its target may
+    /// have changed in the meantime, which makes the first report outdated.
     fn take_next_report(&self) -> Vec<ArrivedPartition> {
         let image = self.metadata.image();
         let host = self.hosts.own().borrow();

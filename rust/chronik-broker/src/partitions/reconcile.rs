@@ -1,13 +1,14 @@
-//! Keeps this shard's replicas as the metadata says: creates, removes, passes on settings.
+//! Reconciles this shard's replicas with the metadata: creates and removes replicas, and updates their
+//! settings and target members.
 //!
-//! Runs after every new image, on the shard that holds the replicas concerned. A replica exists before anybody can
-//! learn from this node that its topic exists, except by asking faster than one turn; such early messages are
-//! buffered by the host. A replica that could not be opened for want of descriptors or space is tried again; one
-//! whose data is damaged is not.
+//! A pass runs on each shard after every new image. The host buffers Raft messages that arrive before the
+//! local replica has been created. A replica that could not be opened for lack of file descriptors or disk
+//! space is retried; a corrupt one is handed to `corrupt_replicas`.
 //!
-//! A node that starts sees the past first: its image may still hold topics that were deleted long ago. Until it is
-//! certain that the image is of this start, only replicas whose data is on the disk are opened, and none is created: an
-//! empty replica of a deleted topic would elect a leader with others of its kind.
+//! A node that starts replays its metadata log, so its first images are stale and may contain topics that
+//! were deleted long ago. An image is *current* once it contains the registration of this incarnation. Until
+//! then, only replicas that have a directory on the disk are opened and no new replica is created, because
+//! empty replicas of a deleted topic on several nodes could elect a leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -23,7 +24,7 @@ use super::settings::{log_config, topic_settings};
 use crate::hosts::Hosts;
 use crate::limits;
 
-/// What was done for each topic last time, to notice what has changed.
+/// The state that is kept between reconciliation passes to detect changes.
 #[derive(Default)]
 pub(crate) struct ReconcileState {
     topics: BTreeMap<TopicId, Arc<Topic>>,
@@ -31,21 +32,22 @@ pub(crate) struct ReconcileState {
     image: Arc<MetaImage>,
     /// Topics that the next pass visits even if they have not changed.
     retries: BTreeSet<TopicId>,
-    /// What brokers were told at run time, for all and for this one: topics take their defaults from it.
+    /// The dynamic broker configuration, cluster-wide and for this broker, from which topics take their
+    /// defaults.
     overrides: [BTreeMap<String, String>; 2],
-    /// Topics with a replica here whose opening is worth another try.
+    /// Topics with a local replica that failed to open with a transient error and will be retried.
     failed_to_open: BTreeSet<TopicId>,
-    /// The directories that the disk had at the start.
+    /// The directories that existed on the disk at startup.
     startup_directories: BTreeSet<String>,
-    /// Whether the image is known to be of this start.
+    /// Whether the image contains the registration of this incarnation.
     is_current: bool,
-    /// Topics with a replica here that is not created before that.
+    /// Topics with a local replica whose creation is deferred until the image is current.
     deferred: BTreeSet<TopicId>,
     open_queue: LogOpenQueue,
 }
 
 impl Partitions {
-    /// Follows the image until the node stops.
+    /// Reconciles the replicas with each new image until the node stops.
     pub(crate) async fn reconcile_forever(self: Rc<Self>) {
         let mut images = self.metadata.subscribe();
         let startup_directories = self.list_directories();
@@ -61,7 +63,8 @@ impl Partitions {
         loop {
             let image = Arc::clone(&images.borrow_and_update());
             if !state.is_current && self.membership.startup.is_registered_by(image.offset) {
-                // From now on the image decides, also about what was opened by an older one.
+                // This is the first current image. Visit all topics again, and remove any replica that was
+                // opened because of a stale image.
                 state.is_current = true;
                 state.topics.clear();
                 state.image = Arc::default();
@@ -82,7 +85,8 @@ impl Partitions {
                 let (new_replica, log) = tokio::select! {
                     biased;
                     changed = images.changed() => if changed.is_ok() { break } else { return },
-                    // Another thread may have registered the node since it was asked above.
+                    // The registration may be recorded on another thread after the check above, without a new
+                    // image.
                     registered = self.membership.startup.await_registered_by(image.offset), if !state.is_current => {
                         if registered { break } else { return }
                     }
@@ -119,11 +123,13 @@ impl Partitions {
         }
     }
 
-    /// To whoever waits for the start, and to the repair of what was found damaged.
+    /// Reports progress to the tasks that wait for startup, and starts the replacement of replicas that were
+    /// found corrupt.
     fn report_progress(&self, state: &ReconcileState) {
         self.background_tasks.set_reading(self.shard, !state.open_queue.is_empty());
         if state.is_current && state.open_queue.is_empty() {
-            // What is not open by now belongs to no topic any more.
+            // Any directory that has not been opened by now belongs to no assigned replica, so count it as
+            // done.
             self.background_tasks.note_opened(self.shard, u64::MAX);
         }
         self.corrupt_replicas.start_replacement_task();
@@ -155,7 +161,7 @@ impl Partitions {
         }
     }
 
-    /// Removes and reconfigures replicas as `image` says, and returns those that are to be started.
+    /// Removes and reconfigures replicas to match `image`, and returns the replicas that must be started.
     fn reconcile(&self, image: &Arc<MetaImage>, state: &mut ReconcileState) -> Vec<NewReplica> {
         let mut changed = std::mem::take(&mut state.retries);
         changed.extend(image.topics_changed_since(&state.image));
@@ -187,7 +193,8 @@ impl Partitions {
         missing
     }
 
-    /// Removes the replicas that were opened by an image of the past and are not here any more.
+    /// Removes the replicas that were opened because of a stale image and that `image` does not assign to
+    /// this node.
     fn remove_unassigned_replicas(&self, image: &MetaImage) {
         let own_id = self.config.node;
         let mut host = self.hosts.own().borrow_mut();
@@ -204,7 +211,7 @@ impl Partitions {
         }
     }
 
-    /// Says who shall belong to the metadata group.
+    /// Sets the target members of the metadata group from `image`.
     fn set_metadata_group_target(&self, image: &MetaImage) {
         let target = image.target_quorum(&self.config.voters);
         let to_target_member = |(member, is_voter): (chronik_metadata::Member, bool)| TargetMember {
@@ -215,7 +222,8 @@ impl Partitions {
         self.hosts.own().borrow_mut().set_target(PartitionKey::META, target);
     }
 
-    /// Removes the replicas that have moved away from this node, or that are members no more.
+    /// Removes the replicas of a topic that have moved off this node or have been replaced by a new
+    /// generation.
     fn remove_departed_replicas(&self, before: &Topic, now: &Topic) {
         let own_id = self.config.node;
         let has_departed = |(key, assignment): &(PartitionKey, &Assignment)| {
@@ -226,7 +234,7 @@ impl Partitions {
         self.remove_replicas(&mut self.hosts.own().borrow_mut(), departed, &now.name);
     }
 
-    /// Removes replicas of one topic; their directories are unwanted from now on.
+    /// Closes replicas of one topic and queues their directories for deletion.
     fn remove_replicas(&self, host: &mut Host, keys: impl IntoIterator<Item = PartitionKey>, topic: &str) {
         let node = self.config.node;
         for key in keys {
@@ -238,13 +246,14 @@ impl Partitions {
                     LeaderChange { key, leader: None, epoch: replica.leader_epoch(), isr: Vec::new() };
                 timeline.note_removed_leader(self.runtime.now_us(), node, topic, change);
             }
-            // One that was never created leaves nothing behind.
+            // `close_replica` returns no directory for a replica that was never created.
             self.directories_to_remove.borrow_mut().extend(host.close_replica(key));
         }
     }
 
-    /// Tells the topic's replicas of this shard their settings and members, and returns those that are missing. By an
-    /// image of the past none is missing whose directory was not found, and none is removed.
+    /// Updates the settings and target members of the topic's replicas on this shard, and returns the
+    /// replicas that are missing. While the image is stale, it returns only replicas whose directory existed
+    /// at startup, and removes none.
     fn reconcile_topic(
         &self,
         image: &MetaImage,
@@ -287,7 +296,8 @@ impl Partitions {
                 voters: assignment.initial_members.clone(),
                 generation: member.generation,
                 successor: None,
-                // On another disk than the one it was placed on it has forgotten what it promised there.
+                // A replica that was assigned to a different disk has lost its votes and acknowledgements, so
+                // it must not vote.
                 voter_status: Some(if directory == Some(member.directory) {
                     VoterStatus::Voter
                 } else {
@@ -315,7 +325,7 @@ impl Partitions {
         });
     }
 
-    /// The partitions of a topic that this shard of this node holds.
+    /// Returns the partitions of `topic` that are assigned to this node and belong to this shard.
     fn local_partitions<'a>(
         &'a self,
         topic: &'a Topic,
@@ -331,7 +341,7 @@ fn to_member_id(member: &chronik_metadata::Member) -> MemberId {
     MemberId { node: member.node, generation: member.generation }
 }
 
-/// The members that a partition's group shall have. All of them vote.
+/// Returns the target members of a partition's Raft group, all of which are voters.
 fn target_members(assignment: &Assignment) -> Vec<TargetMember> {
     assignment
         .target_members()
@@ -339,8 +349,11 @@ fn target_members(assignment: &Assignment) -> Vec<TargetMember> {
         .collect()
 }
 
-/// Directories are named by topic id: a recreated topic never meets its predecessor's files. A replica that was added
-/// later is named by its generation as well: it never meets the files of the one that was here before.
+/// Returns the name of a replica's directory.
+///
+/// The name contains the topic id, so a recreated topic never sees the files of its predecessor. It also
+/// contains any nonzero generation, so a replica that was added later never sees the files of an earlier
+/// replica on this node.
 pub(crate) fn directory_name(key: PartitionKey, generation: u32) -> String {
     match generation {
         0 => format!("{}-{}", key.topic, key.partition),
@@ -348,7 +361,8 @@ pub(crate) fn directory_name(key: PartitionKey, generation: u32) -> String {
     }
 }
 
-/// The partition and the generation whose directory has this name; `None` for any other name.
+/// Parses a name produced by [`directory_name`] into its partition and generation. Returns `None` for any
+/// other name.
 pub(crate) fn parse_directory_name(directory: &str) -> Option<(PartitionKey, u32)> {
     let (topic, rest) = directory.split_once('-')?;
     let (partition, generation) = rest.split_once('-').unwrap_or((rest, "0"));

@@ -1,8 +1,8 @@
-//! Keeps the node's replica registry in step with the replicas of a shard.
+//! Keeps the node's replica registry consistent with the replicas of a shard.
 //!
-//! A replica is registered before it starts, so that the loss of its files is detected. It is unregistered only when
-//! the metadata no longer assigns it to this node. The registry is consulted only for assigned replicas, so an entry
-//! that outlives its replica is harmless, and the next start removes it.
+//! A replica is registered before it starts, so that the loss of its files is detected. It is unregistered
+//! only when the metadata no longer assigns it to this node. The registry is consulted only for assigned
+//! replicas, so an entry that outlives its replica is harmless, and the next start removes it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ use super::{Partitions, blocking};
 use crate::hosts::Hosts;
 
 impl Partitions {
-    /// Creates the directories of those replicas that are new, and registers them in one batch. `startup_directories` are the
-    /// directories that existed at startup. Returns the replicas that may start, and those that must be retried.
+    /// Creates the directories of the replicas that are new, and registers them in one batch. Returns the
+    /// replicas that may start, and those that must be retried.
     pub(super) async fn register(
         &self,
         replicas: Vec<NewReplica>,
@@ -63,7 +63,8 @@ impl Partitions {
         }
     }
 
-    /// Unregisters this shard's replicas that `image`, which must be of this start, does not assign to this node.
+    /// Unregisters this shard's replicas that `image` does not assign to this node. `image` must contain the
+    /// registration of this incarnation.
     pub(super) async fn unregister_unassigned(&self, image: &MetaImage) {
         let config = &self.config;
         let is_unassigned = |(key, generation): &ReplicaId| {
@@ -76,7 +77,8 @@ impl Partitions {
             .await;
     }
 
-    /// Runs `change` on another thread, unless the disk syncs instantly. `None` if no thread has run it.
+    /// Runs `change` on another thread, or directly if the host syncs inline. Returns `None` if no thread ran
+    /// it.
     async fn change_registry(
         &self,
         change: impl FnOnce(&ReplicaRegistry) -> Result<(), LogError> + Send + 'static,
@@ -89,8 +91,8 @@ impl Partitions {
     }
 }
 
-/// Registers replicas. On a full disk it uses the reserved space, as the first writes of those replicas will, but leaves
-/// the quarter that belongs to the metadata.
+/// Registers replicas. If the disk is full, it releases reserved space, as the first writes of those replicas
+/// will, but keeps the quarter of the reserve that is set aside for the metadata.
 fn add_using_reserve(
     registry: &ReplicaRegistry,
     replicas: &[(ReplicaId, String)],

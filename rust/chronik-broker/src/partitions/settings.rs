@@ -1,11 +1,12 @@
-//! What a topic's configuration means for its replicas and their logs.
+//! Converts a topic's configuration into the settings of its replicas and their logs.
 
 use chronik_log::LogConfig;
 use chronik_metadata::TopicConfig;
 use chronik_replica::{CompactionRules, TopicSettings};
 
 pub(super) fn topic_settings(config: &TopicConfig, replica_lag_max_ms: u64) -> TopicSettings {
-    // Without the delete policy nothing is dropped for its age or size.
+    // The retention limits apply only if `cleanup.policy` includes `delete`. A negative limit means
+    // unlimited.
     let retention_limit = |limit: Option<i64>| {
         limit.filter(|_| config.cleanup.delete).and_then(|limit| u64::try_from(limit).ok())
     };
@@ -24,13 +25,13 @@ pub(super) fn topic_settings(config: &TopicConfig, replica_lag_max_ms: u64) -> T
     }
 }
 
-/// Kafka's largest number stands for "no such bound".
+/// Returns `max.compaction.lag.ms`, or `None` for `i64::MAX`, which means unlimited in Kafka.
 fn max_compaction_lag_ms(config: &TopicConfig) -> Option<u64> {
     Some(config.max_compaction_lag_ms).filter(|lag_ms| *lag_ms < i64::MAX as u64)
 }
 
 pub(super) fn log_config(config: &TopicConfig, ages_from_ms: Option<i64>) -> LogConfig {
-    // Only closed segments are compacted: they close as early as the largest lag demands.
+    // Only closed segments are compacted, so a segment must roll within `max.compaction.lag.ms`.
     let lag_ms = max_compaction_lag_ms(config).filter(|_| config.cleanup.compact);
     let segment_ms = u64::try_from(config.segment_ms).ok();
     LogConfig {

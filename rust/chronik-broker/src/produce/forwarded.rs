@@ -1,5 +1,7 @@
-//! Batches that arrive on a pinned address and are another node's to append are carried there: the client was told that
-//! this node does everything, and only its reads have to be served here.
+//! Forwards batches that arrive on the pinned address to the partition's leader.
+//!
+//! A client of the pinned address knows only this node. Its reads are served locally, but only the leader can
+//! append its writes.
 
 use std::sync::Arc;
 
@@ -15,26 +17,24 @@ use crate::internal_rpc::calls::CallResponse;
 use crate::internal_rpc::peer_requests::{self, PeerRequest, PeerRequests};
 use crate::produce::verification::ProduceTransaction;
 
-/// The version in which batches travel between nodes: it names topics by id.
+/// The Produce version that is used for forwarding. It identifies topics by id.
 const FORWARD_VERSION: i16 = 13;
-/// The version for batches of transactions whose client adds their partitions itself: it names topics by name.
+/// The Produce version that is used to forward a transactional batch whose client adds partitions with
+/// AddPartitionsToTxn. It is the last version in which the leader only verifies the partition, and it
+/// identifies topics by name.
 const VERIFY_ONLY_FORWARD_VERSION: i16 = 11;
 
-/// A batch to be carried to its leader.
+/// A batch that must be forwarded to its partition's leader.
 pub(crate) struct BatchToForward {
-    /// Where it belongs.
     pub(crate) key: PartitionKey,
-    /// The topic's name.
     pub(crate) topic: Arc<str>,
-    /// Its transaction, if it is part of one.
+    /// `None` if the client's request has no transactional id.
     pub(crate) transaction: Option<ProduceTransaction>,
-    /// Its bytes.
     pub(crate) batch: Bytes,
-    /// What its client waits for.
     pub(crate) acks: Acks,
 }
 
-/// A batch under way to the leader.
+/// A forwarded Produce request that is in flight to the leader.
 pub(crate) struct ForwardedProduce {
     version: i16,
     sent: PeerRequest<ProduceRequest>,
@@ -43,7 +43,8 @@ pub(crate) struct ForwardedProduce {
 }
 
 impl BatchToForward {
-    /// Sends the batch to the leader, in order with those sent before. `None` when nothing was sent.
+    /// Sends the batch to the leader, preserving the order of earlier batches. Returns `None` if nothing was
+    /// sent.
     pub(crate) fn send(
         self,
         peers: &PeerRequests,
@@ -74,7 +75,8 @@ impl BatchToForward {
 }
 
 impl ForwardedProduce {
-    /// What became of the batch. Without an answer its fate is open.
+    /// Waits for the leader's result. Without a response, the error is REQUEST_TIMED_OUT, because the batch
+    /// may or may not have been appended.
     pub(crate) async fn wait_for_result(
         self,
         peers: &PeerRequests,

@@ -1,7 +1,7 @@
-//! The way from a decided transaction to the markers in its partitions.
+//! Writes the commit or abort marker of a transaction to a partition.
 //!
-//! Requests of other brokers and of administrators come in as WriteTxnMarkers; a coordinator on this node uses the same
-//! call. Who repeats a marker that failed is up to them: markers that come twice end a transaction once.
+//! Both the WriteTxnMarkers handler and the transaction coordinators on this node use this module. The caller
+//! is responsible for retrying a failed write. Retries are safe, because a duplicate marker is a no-op.
 
 use std::sync::Arc;
 
@@ -13,16 +13,19 @@ use crate::counters::{BrokerCounters, count};
 use crate::errors;
 use crate::hosts::Hosts;
 
-/// Kafka's transaction version from which on the end of a transaction raises the producer's epoch (KIP-890).
+/// The first transaction version in which ending a transaction bumps the producer epoch (KIP-890).
 const EPOCH_BUMP_FROM: i8 = 2;
 
-/// Whether the markers of a transaction version have an epoch above that of the records before them.
+/// Whether markers of this transaction version have a higher producer epoch than the transaction's records.
 pub(crate) fn bumps_epoch(transaction_version: i8) -> bool {
     transaction_version >= EPOCH_BUMP_FROM
 }
 
-/// Writes a marker into a partition that this node leads. No error: it is committed, so every later read at any
-/// replica knows how the transaction ended. It is under way when this returns.
+/// Writes a marker to a partition that this node leads. The write starts before this function returns, not
+/// when the future is first polled.
+///
+/// The future yields `ErrorCode::NONE` once the marker is committed. Every later linearizable read, at any
+/// replica, then sees the outcome of the transaction.
 pub(crate) fn write_marker(
     hosts: &Hosts,
     counters: &Arc<BrokerCounters>,

@@ -1,4 +1,7 @@
-//! Writes of clients: the rules for records, and what transactions and idempotent producers need beside them.
+//! The parts of the produce path: record validation, forwarding to the leader, producer ids, and the
+//! verification and markers of transactions.
+//!
+//! The header of `handlers::produce` explains the steps of a request.
 
 pub(crate) mod forwarded;
 pub(crate) mod markers;

@@ -1,4 +1,4 @@
-//! Where the batches of one Produce stand on their way into their partitions.
+//! The states of a Produce request's batches between validation and the response.
 
 use bytes::BytesMut;
 use chronik_replica::{Acks, AppendReceiver, Host, VerificationGuard};
@@ -10,39 +10,42 @@ use crate::metadata::lookup::ResolvedPartition;
 use crate::produce::forwarded::ForwardedProduce;
 use crate::produce::record_rules::BatchRejection;
 
-/// Where one batch stands.
+/// The state of one partition's batch after the handler has validated and submitted it.
 pub(crate) enum PendingBatch {
-    /// Carried to the leader for a client of the pinned address.
+    /// Forwarded to the leader for a client of the pinned address.
     Forwarded(ResolvedPartition, ForwardedProduce),
-    /// Waiting for the replica. The broker's timestamp is part of it where the topic wants one.
+    /// Submitted to the local replica. `append_time_ms` is the broker's timestamp if the topic uses
+    /// `LogAppendTime`, and -1 otherwise.
     Appending {
         target: ResolvedPartition,
         reply: HostReply<AppendStart>,
         records_and_bytes: (usize, usize),
         append_time_ms: i64,
     },
-    /// Decided without a replica.
+    /// Rejected without being appended.
     Rejected(BatchRejection),
 }
 
-/// How a replica took a batch.
+/// A replica's immediate reply to a submitted batch.
 pub(crate) enum AppendStart {
-    /// It is on its way.
+    /// The append has been submitted, and the receiver delivers its outcome.
     Appending(AppendReceiver),
-    /// It would open a transaction, so the coordinator has to be asked; the batch comes back.
+    /// The batch would open a transaction in the partition, so it must first be verified with the transaction
+    /// coordinator. The replica returns the batch without appending it.
     Unverified(BytesMut, PendingVerification),
 }
 
-/// A batch that would open a transaction.
+/// The producer of a batch that needs verification, and the guard with which the batch is appended
+/// afterwards.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PendingVerification {
-    /// The producer id.
     pub(crate) producer: i64,
     pub(super) epoch: i16,
     pub(super) guard: VerificationGuard,
 }
 
-/// Appends a batch whose transaction is open, or tells under which guard it is to be verified.
+/// Appends a transactional batch if its transaction is already open in the partition. Otherwise returns the
+/// batch with a verification guard.
 pub(crate) fn start_transactional_append(
     host: &mut Host,
     key: PartitionKey,

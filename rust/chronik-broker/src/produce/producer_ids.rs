@@ -1,6 +1,6 @@
-//! Producer ids for idempotent producers, handed out at this node from blocks that the controller reserves for it.
+//! Allocates producer ids from blocks that the controller reserves for this node.
 //!
-//! What is left of a block is lost at a restart; ids are never handed out twice.
+//! The unused part of a block is discarded on restart, so an id is never allocated twice.
 
 use std::cell::RefCell;
 use std::ops::Range;
@@ -13,13 +13,14 @@ use tokio::sync::Mutex;
 use crate::config::BrokerConfig;
 use crate::internal_rpc::controller::{ControllerClient, ControllerError};
 
-/// This shard's producer ids.
+/// The producer id allocator of one shard.
 pub(crate) struct ProducerIdAllocator {
     config: Arc<BrokerConfig>,
     controller: Rc<ControllerClient>,
-    /// What is left of the current block.
+    /// The unused ids of the current block.
     block: RefCell<Range<i64>>,
-    /// The queue of those who wait for the next block: one of them fetches it for all.
+    /// Is held while a new block is requested, so that concurrent callers share one request to the
+    /// controller.
     refill: Mutex<()>,
 }
 
@@ -28,7 +29,7 @@ impl ProducerIdAllocator {
         ProducerIdAllocator { config, controller, block: RefCell::default(), refill: Mutex::default() }
     }
 
-    /// A producer id that nobody has.
+    /// Returns an unused producer id. Reserves a new block at the controller if the current one is exhausted.
     pub(crate) async fn allocate(&self, deadline_ms: u64) -> Result<i64, ControllerError> {
         loop {
             let next = self.block.borrow_mut().next();

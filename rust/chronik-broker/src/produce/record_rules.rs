@@ -1,5 +1,5 @@
-//! What a topic asks of the records in a produced batch: keys where the log is compacted, timestamps within bounds, and
-//! a codec of its own.
+//! Applies a topic's settings to a produced batch: compacted topics require keys, timestamps must be within
+//! the configured bounds, and the batch is recompressed if the topic specifies another codec.
 
 use bytes::BytesMut;
 use chronik_metadata::{TimestampType, TopicConfig};
@@ -12,12 +12,13 @@ use chronik_wire::messages::produce::BatchIndexAndErrorMessage;
 
 use crate::limits::RECORD_ERROR_MESSAGES_MAX;
 
-/// Why a batch was refused, in code and words.
+/// The error code and details with which a batch is rejected.
 #[derive(Debug)]
 pub(crate) struct BatchRejection {
     pub(crate) code: ErrorCode,
     pub(crate) message: Option<String>,
-    /// The records that are to blame. The client tells the others that they were in bad company.
+    /// The records that caused the rejection (KIP-467). The client fails the batch's other records with a
+    /// generic error.
     pub(crate) record_errors: Vec<BatchIndexAndErrorMessage>,
 }
 
@@ -33,8 +34,10 @@ impl From<BatchError> for BatchRejection {
     }
 }
 
-/// The batch as the topic stores it, in a buffer that nobody else refers to: the bytes that came, or the same records
-/// under the topic's codec, with a true largest timestamp or the broker's own.
+/// Validates the records of a batch and returns the batch as it will be stored, in an unshared buffer.
+///
+/// The batch is recompressed if the topic specifies another codec. Its maximum timestamp is set to `wall_ms`
+/// for `LogAppendTime`, and is otherwise corrected to match the records.
 pub(crate) fn prepare_for_storage(
     batch: BatchView,
     settings: &TopicConfig,
@@ -59,7 +62,8 @@ pub(crate) fn prepare_for_storage(
         }
         None => batch.into_bytes(),
     };
-    // A large batch has its frame's buffer to itself by now; a small one shares it and is cheap to copy.
+    // A large batch is by now the only user of its frame's buffer and is not copied. A small batch that still
+    // shares its buffer is cheap to copy.
     let mut stored = into_unique(stored);
     if uses_append_time {
         stamp_append_time(&mut stored, wall_ms);

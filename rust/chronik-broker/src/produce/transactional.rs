@@ -1,7 +1,8 @@
-//! Batches of transactions on their way into partitions: appended where their transaction is open, else verified first.
+//! Verifies and appends the batches of a Produce request that would open a transaction in their partition.
+//! See `verification` for the protocol.
 //!
-//! Works on the batches of one Produce while its connection's turn lasts, so that nothing of the same producer
-//! overtakes a batch that waits for its coordinator's word.
+//! This runs while the request holds its connection's produce lock, so a later batch of the same producer
+//! cannot overtake a batch that is waiting for the transaction coordinator.
 
 use std::sync::Arc;
 
@@ -18,8 +19,9 @@ use crate::produce::record_rules::BatchRejection;
 use crate::produce::verification::{ProduceTransaction, TransactionCheck};
 use crate::request::Context;
 
-/// A batch that waits for the coordinator's word.
+/// A batch that is waiting for verification by the transaction coordinator.
 struct UnverifiedBatch {
+    /// The batch's position in the request's list of pending batches.
     index: usize,
     key: PartitionKey,
     topic: Arc<str>,
@@ -27,8 +29,8 @@ struct UnverifiedBatch {
     unverified: PendingVerification,
 }
 
-/// Has the coordinator asked about every batch that would open a transaction, with one question, and appends those
-/// that it does not object to.
+/// Verifies all batches that would open a transaction with one request to the transaction coordinator.
+/// Appends the batches that pass, and rejects the others.
 pub(crate) async fn verify_and_append(
     transaction: &ProduceTransaction,
     context: &Context,
@@ -43,7 +45,7 @@ pub(crate) async fn verify_and_append(
     };
     let (to_verify, other_producers): (Vec<_>, Vec<_>) = waiting.into_iter().partition(has_same_producer);
     for mismatched in other_producers {
-        // A transaction has one producer.
+        // All batches of a transaction must have the same producer id and epoch.
         reject_batch(pending, mismatched.index, ErrorCode::INVALID_PRODUCER_ID_MAPPING, None);
     }
     let check = TransactionCheck {
@@ -58,7 +60,8 @@ pub(crate) async fn verify_and_append(
     for UnverifiedBatch { index, key, batch, unverified, .. } in to_verify {
         match codes.next().unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
             ErrorCode::NONE => {
-                // Only transactions of version 2 add their partitions by writing to them.
+                // A request that adds its own partitions uses transaction version 2, in which the first
+                // sequence number must be 0.
                 let (guard, from_zero) = (Some(unverified.guard), transaction.adds_partitions);
                 let started = context.broker.hosts.with(key, move |host| {
                     AppendStart::Appending(host.append_verified(
@@ -84,7 +87,8 @@ pub(crate) async fn verify_and_append(
     }
 }
 
-/// The batches that came back from their replicas; the answers of the others stay where they are.
+/// Awaits the replicas' immediate replies and returns the batches that need verification. The other replies
+/// are put back into `pending`.
 async fn take_unverified(pending: &mut [PendingBatch]) -> Vec<UnverifiedBatch> {
     let mut waiting = Vec::new();
     for (index, batch_state) in pending.iter_mut().enumerate() {

@@ -1,7 +1,18 @@
-//! Whether a partition belongs to a producer's open transaction: only the transaction's coordinator knows (KIP-890).
+//! Verifies with the transaction coordinator that a partition belongs to a producer's open transaction
+//! (KIP-890).
 //!
-//! Asked by the leader of a partition before it appends the first batch of a transaction. A batch that comes after its
-//! transaction has ended would otherwise open one that nobody ends.
+//! Without verification, a delayed batch that arrives after its transaction has ended would open a new
+//! transaction in the partition. No coordinator would ever end it, so the last stable offset would stop
+//! advancing.
+//!
+//! Before a leader appends the first batch of a transaction:
+//!
+//! 1. The replica returns the batch with a verification guard instead of appending it.
+//! 2. The leader sends AddPartitionsToTxn to the transaction coordinator. For Produce version 12 and later,
+//!    this adds the partition to the transaction. For earlier versions, it only verifies that the client has
+//!    added it.
+//! 3. The leader appends the batch with the guard. If a marker has ended the transaction in the meantime, the
+//!    guard is no longer valid and the append fails.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -21,43 +32,42 @@ use crate::limits;
 use crate::metadata::state::MetadataState;
 use crate::runtime::Runtime;
 
-/// The version in which leaders of partitions ask: the first that can only ask, with all errors.
+/// The AddPartitionsToTxn version that partition leaders send. It is the first that has both `verify_only`
+/// and TRANSACTION_ABORTABLE.
 const VERIFY_VERSION: i16 = 5;
 const VERIFICATION_ENABLE_KEY: &str = "transaction.partition.verification.enable";
 
-/// The transaction that a Produce names.
+/// The transaction to which a Produce request belongs.
 #[derive(Debug, Clone)]
 pub(crate) struct ProduceTransaction {
     /// The transactional id.
     pub(crate) id: String,
-    /// The request itself adds its partitions to the transaction; else the client has done so before.
+    /// Whether the request itself adds its partitions to the transaction. Otherwise the client must have
+    /// added them with AddPartitionsToTxn.
     pub(crate) adds_partitions: bool,
 }
 
 impl ProduceTransaction {
-    /// The transaction of a request, if it names one.
+    /// Returns the request's transaction, or `None` if it has no transactional id.
     pub(crate) fn from_request(request: &ProduceRequest, version: i16) -> Option<ProduceTransaction> {
         let id = request.transactional_id.clone()?;
         Some(ProduceTransaction { id, adds_partitions: version >= PRODUCE_ADDS_PARTITIONS })
     }
 }
 
-/// One question to one coordinator.
+/// A request to verify or add some partitions of one transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TransactionCheck {
-    /// Whose coordinator is asked.
     pub(crate) transactional_id: String,
-    /// The producer id in the batches.
     pub(crate) producer_id: i64,
-    /// The producer epoch in the batches.
     pub(crate) producer_epoch: i16,
     /// The partitions, with the names of their topics.
     pub(crate) partitions: Vec<(PartitionKey, Arc<str>)>,
-    /// Partitions that do not belong to the transaction yet are added to it; else they are refused.
+    /// Whether partitions that are not yet in the transaction are added to it. Otherwise they are rejected.
     pub(crate) adds_partitions: bool,
 }
 
-/// Asks the coordinators of transactions on behalf of the partitions that this node leads.
+/// Sends verification requests to transaction coordinators for the partitions that this node leads.
 pub(crate) struct TransactionVerifier {
     config: Arc<BrokerConfig>,
     metadata: Arc<MetadataState>,
@@ -77,7 +87,8 @@ impl TransactionVerifier {
         TransactionVerifier { config, metadata, runtime, coordinators, peers }
     }
 
-    /// What the coordinator says of each partition, in order; the codes are those of AddPartitionsToTxn.
+    /// Returns the coordinator's AddPartitionsToTxn error code for each partition of `check`, in order. The
+    /// code is COORDINATOR_NOT_AVAILABLE if the coordinator does not respond.
     pub(crate) async fn verify(&self, check: &TransactionCheck, deadline_ms: u64) -> Vec<ErrorCode> {
         let fail_all = |code| vec![code; check.partitions.len()];
         let until_ms = deadline_ms.min(self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS);
@@ -107,7 +118,8 @@ impl TransactionVerifier {
         codes.map(|code| code.unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)).collect()
     }
 
-    /// Whether transactions are verified where clients add the partitions themselves.
+    /// Whether `transaction.partition.verification.enable` is on. The setting only affects clients that add
+    /// partitions with AddPartitionsToTxn.
     pub(crate) fn is_enabled(&self) -> bool {
         let config = &self.config;
         let resolved =
@@ -118,7 +130,7 @@ impl TransactionVerifier {
     }
 }
 
-/// The question as AddPartitionsToTxn asks it: each topic once, in the order of the check.
+/// Converts a check to the AddPartitionsToTxn format, with its partitions grouped by topic.
 fn to_wire_transaction(check: &TransactionCheck) -> AddPartitionsToTxnTransaction {
     let mut topics: Vec<AddPartitionsToTxnTopic> = Vec::new();
     for (key, name) in &check.partitions {

@@ -12,7 +12,7 @@ use std::ops::RangeInclusive;
 
 use chronik_wire::api::ApiKey;
 
-/// A minor release of Apache Kafka: its major and its minor number.
+/// A release of Apache Kafka, as its major and minor version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Release(pub(crate) u8, pub(crate) u8);
 
@@ -20,7 +20,7 @@ impl Release {
     /// The release whose API versions chronik implements.
     pub(crate) const LATEST: Release = Release(4, 3);
 
-    /// The release that a broker's configuration selects. The catalogue has validated the value.
+    /// Returns the release that a broker's configuration selects. The catalogue has validated the value.
     pub(crate) fn configured(config: &BTreeMap<String, String>) -> Release {
         config.get("chronik.kafka.version").and_then(|text| Release::parse(text)).unwrap_or(Release::LATEST)
     }
@@ -30,7 +30,8 @@ impl Release {
         Some(Release(major.parse().ok()?, minor.parse().ok()?))
     }
 
-    /// The versions of an API that both this release and chronik support, or `None` if there are none.
+    /// Returns the versions of an API that both this release and chronik support, or `None` if there are
+    /// none.
     pub(crate) fn versions(self, api: ApiKey) -> Option<RangeInclusive<i16>> {
         let changes = table::CHANGES.get(api as usize)?;
         let (.., highest) = changes.iter().rfind(|(major, minor, _)| Release(*major, *minor) <= self)?;

@@ -1,4 +1,5 @@
-//! What a member says of records, as ShareFetch and ShareAcknowledge carry it.
+//! Validates the acknowledgements in ShareFetch and ShareAcknowledge requests, and passes them to the
+//! share-partition leaders.
 
 use std::sync::Arc;
 
@@ -13,12 +14,13 @@ use super::leader_requests::ShareLeaderRequest;
 use super::sessions::{SessionPartition, ShareMember};
 use crate::counters::count;
 
-/// What is said of the records of one partition.
+/// The acknowledgement batches that a request carries for one partition.
 pub(crate) type PartitionAcknowledgements = (SessionPartition, Vec<AcknowledgementBatch>);
 
 impl ShareLeaders {
-    /// Has the leaders take what a member says, and waits until it is written down. The codes are in the order of the
-    /// partitions; everything is under way before anything is waited for.
+    /// Passes a member's acknowledgements to the share-partition leaders and waits until they are persisted.
+    /// Returns one error code per partition, in the order of the input. All acknowledgements are sent before
+    /// any reply is awaited.
     pub(crate) async fn acknowledge(
         &self,
         member: ShareMember,
@@ -35,7 +37,7 @@ impl ShareLeaders {
         let mut codes = Vec::with_capacity(pending_replies.len());
         for pending_reply in pending_replies {
             let code = match pending_reply {
-                // A leader that goes says nothing to those who wait.
+                // A leader that stops drops its pending replies.
                 Ok(reply) => reply.await.unwrap_or(ErrorCode::NOT_LEADER_OR_FOLLOWER),
                 Err(code) => code,
             };
@@ -65,8 +67,9 @@ impl ShareLeaders {
         Ok(pending_reply)
     }
 
-    /// Why there is no leader of a share-partition here: the partition is led elsewhere or nowhere, or nothing of it
-    /// has been handed out since it came here.
+    /// Returns the error code for a share-partition without a leader task on this node. Either the partition
+    /// does not exist or is not led here, or the group has no acquired records in it under the current
+    /// leadership.
     fn missing_leader_error(&self, key: PartitionKey) -> ErrorCode {
         let image = self.metadata.image();
         let Some(topic) = image.topic_by_id(key.topic) else { return ErrorCode::UNKNOWN_TOPIC_ID };
@@ -80,11 +83,11 @@ impl ShareLeaders {
     }
 }
 
-/// What the member means.
+/// Validates acknowledgement batches and converts them from their wire format.
 ///
 /// # Errors
-/// INVALID_REQUEST: ranges that are empty or out of order, unknown types, another number of types than of records, or a
-/// renewal in a request that does not say that it has any.
+/// INVALID_REQUEST for an empty or out-of-order range, an unknown acknowledge type, a number of types that is
+/// neither 1 nor the number of records, or a renewal although `may_renew` is false.
 fn parse_acknowledgements(
     batches: &[AcknowledgementBatch],
     may_renew: bool,

@@ -1,4 +1,4 @@
-//! The bond between a connection and the share sessions that were opened over it.
+//! Closes share sessions when the connection that opened them closes.
 
 use std::sync::{Arc, Weak};
 
@@ -8,7 +8,7 @@ use super::sessions::ShareMember;
 use super::table::ShareTable;
 use crate::limits;
 
-/// The sessions that a connection has opened; they end with it.
+/// The share sessions that a connection has opened. Dropping this closes them.
 #[derive(Default)]
 pub(crate) struct ConnectionShareSessions(Mutex<Vec<OwnedSession>>);
 
@@ -19,7 +19,8 @@ struct OwnedSession {
 }
 
 impl ConnectionShareSessions {
-    /// Ties a session to the connection. A member has one session at a time.
+    /// Records that the connection has opened a session, replacing the member's previous one. Closes the
+    /// oldest session if the connection is at its limit.
     pub(crate) fn register(&self, table: &Arc<ShareTable>, share_member: &ShareMember, number: u64) {
         let mut sessions = self.0.lock();
         sessions.retain(|session| session.share_member != *share_member);

@@ -1,7 +1,7 @@
-//! The way to the share coordinator: here if this node has it, else by a request to the node that has.
+//! Calls the share coordinator: directly if it runs on this node, otherwise by a request to its node.
 //!
-//! A question is asked again until there is an answer or the time is over. That is harmless: what is written twice
-//! counts once.
+//! A call is retried until it gets a reply or its deadline passes. This is safe because the calls are
+//! idempotent.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ const SUMMARY_VERSION: i16 = 1;
 const WRITE_VERSION: i16 = 1;
 const ONLY_VERSION: i16 = 0;
 
-/// Asks the share coordinators, wherever they are.
+/// Calls the share coordinators on this and other nodes.
 pub(crate) struct ShareCoordinatorClient {
     view: Arc<SharedView>,
     runtime: Rc<dyn Runtime>,
@@ -50,10 +50,10 @@ impl ShareCoordinatorClient {
         ShareCoordinatorClient { view, runtime, coordinators, peers }
     }
 
-    /// Asks the share coordinator of a share-partition.
+    /// Calls the share coordinator of a share-partition, and retries while it is unavailable.
     ///
     /// # Errors
-    /// What it says, or 15 if nobody has said anything by `deadline_ms`.
+    /// The coordinator's error, or COORDINATOR_NOT_AVAILABLE if there is no reply by `deadline_ms`.
     pub(crate) async fn call(&self, key: &ShareKey, call: &ShareCall, deadline_ms: u64) -> ShareReply {
         let name = key.name();
         let mut view_changes = self.view.subscribe();
@@ -71,7 +71,7 @@ impl ShareCoordinatorClient {
         }
     }
 
-    /// `None` if there is no coordinator now, or it did not get to an answer.
+    /// Makes one attempt. Returns `None` if the coordinator is currently unavailable or did not reply.
     async fn try_call(
         &self,
         name: &str,

@@ -1,5 +1,7 @@
-//! What the handlers of share groups have the share coordinators do: the coordinator of a group orders, and is told
-//! what became of it.
+//! Initializes and deletes share-partition state on behalf of the group coordinator.
+//!
+//! The group coordinator's reply lists the partitions. The request's handler then calls their share
+//! coordinators, and reports the results back to the group coordinator.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,13 +17,14 @@ use futures_util::stream::{self, StreamExt};
 use crate::limits;
 use crate::request::Context;
 
-/// Where nobody has decided yet.
+/// The start offset of a share-partition whose leader has not chosen one yet.
 pub(crate) const UNSET_START_OFFSET: i64 = -1;
 
-/// What a share coordinator said of each partition.
+/// The share coordinator's reply for each partition.
 pub(crate) type ShareReplies = BTreeMap<(TopicId, i32), ShareReply>;
 
-/// Asks the share coordinators about partitions of a group.
+/// Calls the share coordinator of each of a group's partitions concurrently, with the call that `call` builds
+/// for the partition.
 pub(crate) async fn call_share_coordinators(
     context: &Context,
     group: &str,
@@ -43,8 +46,9 @@ pub(crate) async fn call_share_coordinators(
     stream::iter(calls).buffered(limits::SHARE_CALLS_IN_FLIGHT_MAX).collect().await
 }
 
-/// Has states initialized that a heartbeat ordered, and gives the member what it then has. Where a state could not
-/// be begun the member is told so and comes again.
+/// Initializes the share-partition states that the group coordinator requested during a heartbeat, and
+/// returns the heartbeat response with the resulting assignment. If an initialization fails, the response
+/// carries its error and the member retries.
 pub(crate) async fn initialize_share_states(
     context: &Context,
     group: &str,
@@ -70,7 +74,7 @@ pub(crate) async fn initialize_share_states(
     }
 }
 
-/// Tells the group's coordinator which states are initialized.
+/// Reports to the group coordinator which states were initialized and which failed.
 pub(crate) async fn report_initialized_states(
     context: &Context,
     group: &str,
@@ -88,10 +92,11 @@ pub(crate) async fn report_initialized_states(
     context.call_group_coordinator(group, GroupCall::ShareInitDone(report)).await
 }
 
-/// Has states of a group deleted: of some topics, or all. Says of each topic what became of it.
+/// Deletes a group's share-partition states for `topics`, or for all topics if that is `None`. Returns an
+/// error code for each topic.
 ///
 /// # Errors
-/// What the group's coordinator says.
+/// The group coordinator's error.
 pub(crate) async fn delete_share_states(
     context: &Context,
     group: &str,
@@ -122,7 +127,7 @@ pub(crate) async fn delete_share_states(
     Ok(codes)
 }
 
-/// The partitions that satisfy a condition; topics without any are left out.
+/// Returns the partitions that satisfy `predicate`, omitting topics that have none.
 fn filter_partitions(
     topics: &[ShareTopicPartitions],
     predicate: impl Fn(TopicId, i32) -> bool,

@@ -1,8 +1,10 @@
-//! The leader of one share-partition at work: one task that does everything in the order in which it comes.
+//! The leader of one share-partition: a task that handles fetches, acknowledgements and lock expiry
+//! sequentially.
 //!
-//! It begins with what the share coordinator has written down, and writes down there, one write at a time, what members
-//! say. Its readers may live on another shard; the log is read where the partition is. It ends when nobody can come in
-//! any more, or when the coordinator says that another leader or another state has taken its place.
+//! The task starts from the state that the share coordinator has persisted, and writes changes back with at
+//! most one write in flight. The task, the requests and the partition may all be on different shards; the log
+//! is read on the partition's shard. The task stops when its inbox closes, or when the share coordinator
+//! reports that a newer leader or state epoch has fenced it.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -33,10 +35,10 @@ use crate::metadata::state::MetadataState;
 use crate::runtime::{LocalFuture, Runtime, sleep_until_clock};
 use crate::shard_context::ShardContext;
 
-/// The epoch of a state for whoever does not know one.
+/// The state epoch that a caller passes if it does not know the current one.
 const ANY_STATE_EPOCH: i32 = -1;
 
-/// The leaders of share-partitions that run on one shard.
+/// Starts and runs the share-partition leaders of one shard.
 pub(crate) struct ShareLeaders {
     pub(super) config: Arc<BrokerConfig>,
     pub(super) counters: Arc<BrokerCounters>,
@@ -70,7 +72,8 @@ impl ShareLeaders {
         }
     }
 
-    /// The leader of a share-partition in an epoch in which this node leads the partition.
+    /// Returns the handle of a share-partition's leader, and starts the leader if none is running for `epoch`
+    /// or a later epoch. This node must lead the partition in `epoch`.
     pub(crate) fn get_or_start_leader(
         self: &Rc<Self>,
         group: &Arc<str>,
@@ -94,7 +97,7 @@ impl ShareLeaders {
     }
 }
 
-/// Leads a share-partition until nobody comes in any more.
+/// Loads the state of a share-partition and serves it until the inbox closes or the leader is fenced.
 async fn run_leader(
     leaders: &Rc<ShareLeaders>,
     id: &ShareKey,
@@ -128,7 +131,8 @@ async fn run_leader(
     leader.serve().await;
 }
 
-/// The state to go on with, begun if there is none, and with a place to begin at.
+/// Reads the persisted state of a share-partition, which fences earlier leaders. Initializes the state if it
+/// does not exist, and chooses a start offset if it has none.
 async fn load_state(
     leaders: &Rc<ShareLeaders>,
     id: &ShareKey,
@@ -146,7 +150,8 @@ async fn load_state(
     let ShareResponse::State(mut persisted) = reply? else { return Err(ErrorCode::UNKNOWN_SERVER_ERROR) };
     if persisted.start.0 < 0 {
         persisted.start = initial_start_offset(leaders, &id.group, key, epoch).await?;
-        // Written down before anything is handed out: the next leader must not begin elsewhere.
+        // Persist the start offset before delivering any record, so that the next leader does not choose a
+        // different one.
         let write = ShareCall::Write {
             state_epoch: persisted.state_epoch,
             leader_epoch: epoch,
@@ -158,8 +163,9 @@ async fn load_state(
     Ok(persisted)
 }
 
-/// Where a group begins that has never read the partition. This node has passed the read gate of the partition, so that
-/// "latest" is behind everything that was acknowledged before the group came.
+/// Returns the start offset of a group that has never read the partition, according to
+/// `share.auto.offset.reset`. This node has passed the partition's read gate, so `latest` is after every
+/// record that was acknowledged to a producer before the group's fetch.
 async fn initial_start_offset(
     leaders: &Rc<ShareLeaders>,
     group: &str,
@@ -189,10 +195,10 @@ async fn initial_start_offset(
     found.await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?
 }
 
-/// A write under way.
+/// A write to the share coordinator that is in flight.
 type StateWrite = LocalFuture<ShareReply>;
 
-/// A member gets records once, in order, and only such as were read for it.
+/// Asserts that the acquired ranges are ordered, do not overlap, and lie within the batches that were read.
 fn assert_acquired(acquired: &[AcquiredRange], read: &[LogBatchRange]) {
     let in_order = acquired.windows(2).all(|pair| pair[0].last < pair[1].first);
     let is_within_read = read.first().zip(read.last()).is_some_and(|(first, last)| {
@@ -213,9 +219,9 @@ struct ShareLeader {
     inbox: mpsc::Receiver<ShareLeaderRequest>,
     changes: watch::Sender<u64>,
     write: Option<StateWrite>,
-    /// Who waits for which write.
+    /// The replies to acknowledgements, by the number of the state write that they wait for.
     waiting: BTreeMap<u64, Vec<oneshot::Sender<ErrorCode>>>,
-    /// Nobody comes in any more; what was said before is still written down.
+    /// Whether the inbox has closed. Acknowledgements that were already received are still persisted.
     is_closing: bool,
 }
 
@@ -247,7 +253,7 @@ impl ShareLeader {
     }
 
     async fn handle_request(&mut self, leader_request: ShareLeaderRequest) {
-        // What is late by now is late for whoever asks.
+        // Expire locks first, so that the request sees the current state.
         self.expire_locks();
         match leader_request {
             ShareLeaderRequest::Fetch { request, bytes_max, reply } => {
@@ -256,7 +262,7 @@ impl ShareLeader {
                 }
                 let acquired = self.fetch(&request, bytes_max).await;
                 if let Err(Ok(undelivered)) = reply.send(acquired) {
-                    // Whoever asked has gone and never got them.
+                    // The fetch stopped waiting, so the member never received the records.
                     self.share.undo_acquire(&request.member, &undelivered.ranges);
                     self.wake_fetches();
                 }
@@ -298,7 +304,8 @@ impl ShareLeader {
                 let batches = acquired_batches(found, &ranges);
                 return Ok(AcquiredBatches { batches, ranges });
             }
-            // What was there was nobody's; there may be something behind it.
+            // Nothing could be acquired from these batches. Read again only if the fetch offset has moved
+            // past them.
             if self.share.next_fetch_offset(&rules.delivery) == Some(from) {
                 break;
             }
@@ -324,7 +331,7 @@ impl ShareLeader {
         if renews && accepted.is_ok() {
             count(&self.leaders.counters.share_locks_renewed);
         }
-        // Whoever asked may have gone; what it said counts all the same.
+        // The requester may have stopped waiting; its acknowledgements apply regardless.
         match accepted {
             Ok(AcknowledgeOutcome::AwaitingWrite(number)) => {
                 self.waiting.entry(number).or_default().push(reply)
@@ -334,7 +341,7 @@ impl ShareLeader {
         }
     }
 
-    /// Takes back what members have held for too long.
+    /// Releases the records whose acquisition locks have expired.
     fn expire_locks(&mut self) {
         let now_ms = self.leaders.runtime.clock_ms();
         if self.share.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= now_ms)
@@ -345,7 +352,8 @@ impl ShareLeader {
         }
     }
 
-    /// Begins to write what the coordinator does not know, unless a write is under way.
+    /// Starts writing the unpersisted changes to the share coordinator, unless there are none or a write is
+    /// in flight.
     fn start_state_write(&mut self) {
         let Some(write) = self.share.take_write() else { return };
         count(&self.leaders.counters.share_state_writes);
@@ -360,15 +368,16 @@ impl ShareLeader {
         self.write = Some(Box::pin(async move { leaders.states.call(&id, &call, deadline_ms).await }));
     }
 
-    /// Says whether to go on.
+    /// Handles the result of a state write. Returns whether the leader keeps running.
     fn on_write_complete(&mut self, reply: ShareReply) -> bool {
         self.write = None;
         let code = reply.err().unwrap_or(ErrorCode::NONE);
         let (should_continue, reply_code) = match code {
             ErrorCode::NONE => (true, code),
-            // Nobody could write it down. Whoever still comes in tries again.
+            // The write timed out. Keep running while the inbox is open, so that members can retry.
             ErrorCode::COORDINATOR_NOT_AVAILABLE => (!self.is_closing, code),
-            // Another leader, another state, or none any more.
+            // The coordinator rejected the write, typically because a newer leader or state epoch has fenced
+            // this one, or the state was deleted.
             _ => (false, ErrorCode::NOT_LEADER_OR_FOLLOWER),
         };
         let number = self.share.in_flight_write();
@@ -377,7 +386,7 @@ impl ShareLeader {
         }
         let waiters = number.and_then(|number| self.waiting.remove(&number)).unwrap_or_default();
         for reply in waiters {
-            // Whoever asked may have gone.
+            // The requester may have stopped waiting.
             let _ = reply.send(reply_code);
         }
         if reply_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
@@ -392,7 +401,7 @@ impl ShareLeader {
     }
 }
 
-/// How the write under way came out; never without one.
+/// Waits for the result of the write in flight. Never completes if there is none.
 async fn await_write(write: &mut Option<StateWrite>) -> ShareReply {
     match write {
         Some(writing) => writing.await,

@@ -1,4 +1,4 @@
-//! What the leader of a share-partition is asked, and what it gives.
+//! The requests that a share-partition leader accepts, and the result of a fetch.
 
 use std::sync::Arc;
 
@@ -7,29 +7,29 @@ use chronik_coordinator::share::{Acknowledgement, AcquireRequest, AcquiredRange}
 use chronik_wire::error_code::ErrorCode;
 use tokio::sync::oneshot;
 
-/// What a leader is asked.
+/// A request in the inbox of a share-partition leader.
 pub(crate) enum ShareLeaderRequest {
-    /// Records for a member; none if there are none.
+    /// Acquires records for a member. The result is empty if no records are available.
     Fetch {
         request: AcquireRequest,
         bytes_max: usize,
         reply: oneshot::Sender<Result<AcquiredBatches, ErrorCode>>,
     },
-    /// A member says what became of records.
+    /// Applies a member's acknowledgements.
     Acknowledge {
         member: Arc<str>,
         acknowledgements: Vec<Acknowledgement>,
         reply: oneshot::Sender<ErrorCode>,
     },
-    /// A member has gone.
+    /// Releases all records of a member whose session has ended.
     Release { member: Arc<str> },
 }
 
-/// Records that a member has from now on.
+/// The records that a member has just acquired.
 #[derive(Debug, Default)]
 pub(crate) struct AcquiredBatches {
-    /// The batches that hold them.
+    /// The record batches that contain the acquired records.
     pub(crate) batches: Vec<Bytes>,
-    /// Which they are.
+    /// The offset ranges of the acquired records.
     pub(crate) ranges: Vec<AcquiredRange>,
 }

@@ -1,4 +1,5 @@
-//! What the log has for a share-partition from an offset on: whole batches, and what is in them for consumers.
+//! Reads whole record batches for a share-partition, and determines which of them can be delivered to
+//! consumers.
 
 use std::collections::BTreeSet;
 
@@ -11,35 +12,36 @@ use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
 
 use crate::errors;
 
-/// What is to be read.
+/// The parameters of one log read.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ShareLogRead {
     pub(super) key: PartitionKey,
-    /// The epoch in which the asker leads.
+    /// The leader epoch of the share-partition leader that reads.
     pub(super) epoch: LeaderEpoch,
     pub(super) from: Offset,
-    /// Only what no transaction can take back, and nothing that one has.
+    /// Whether to read only up to the last stable offset and skip aborted records (`read_committed`).
     pub(super) committed_only: bool,
     pub(super) bytes_max: usize,
-    /// Whether a batch above that is read if it is the first.
+    /// Whether the first batch is returned even if it exceeds `bytes_max`.
     pub(super) at_least_one: bool,
 }
 
-/// What was found.
+/// The result of one log read.
 #[derive(Debug, Default)]
 pub(super) struct ShareLogBatches {
-    /// Where the log begins.
+    /// The partition's log start offset.
     pub(super) log_start: Offset,
-    /// The batches, in order.
+    /// The batches, in offset order.
     pub(super) batches: Vec<Bytes>,
-    /// What each of them is.
+    /// For each batch, its offset range and whether it can be delivered.
     pub(super) ranges: Vec<LogBatchRange>,
 }
 
-/// Reads, on the shard of the partition.
+/// Reads batches from the log. Runs on the partition's shard.
 ///
 /// # Errors
-/// NOT_LEADER_OR_FOLLOWER: it is not led here in that epoch. Otherwise what a fetch would say.
+/// NOT_LEADER_OR_FOLLOWER if this node does not lead the partition in `read.epoch`. Otherwise the same errors
+/// as a Fetch.
 pub(super) fn read_log(host: &mut Host, read: ShareLogRead) -> Result<ShareLogBatches, ErrorCode> {
     let view = host.view(read.key).map_err(|error| errors::from_replica_error(&error))?;
     if view.stopped {
@@ -77,16 +79,17 @@ pub(super) fn read_log(host: &mut Host, read: ShareLogRead) -> Result<ShareLogBa
     Ok(found)
 }
 
-/// The aborted transactions along the log.
+/// Tracks aborted transactions while the batches of a log are scanned in order.
 #[derive(Default)]
 struct AbortedTransactionFilter {
-    /// By first offset.
+    /// The first offset and producer id of each aborted transaction that the scan has not reached yet.
     upcoming: BTreeSet<(Offset, i64)>,
+    /// The producers whose aborted transaction is open at the position of the scan.
     open: BTreeSet<i64>,
 }
 
 impl AbortedTransactionFilter {
-    /// Whether the next batch of the log is part of one.
+    /// Whether a batch belongs to an aborted transaction. Must be called for every batch in offset order.
     fn is_aborted(&mut self, batch: &Bytes, header: &BatchHeader) -> bool {
         while let Some(next) =
             self.upcoming.first().copied().filter(|(first, _)| *first < header.next_offset())
@@ -107,7 +110,7 @@ impl AbortedTransactionFilter {
     }
 }
 
-/// Those of the batches that have something of what was acquired.
+/// Returns the batches from the first to the last acquired offset.
 pub(super) fn acquired_batches(found: ShareLogBatches, acquired: &[AcquiredRange]) -> Vec<Bytes> {
     let (Some(first), Some(last)) = (acquired.first(), acquired.last()) else { return Vec::new() };
     let overlaps = |range: &LogBatchRange| range.last >= first.first && range.first <= last.last;

@@ -1,14 +1,20 @@
-//! Share groups (KIP-932) at work: several consumers read one partition, and every record goes to one of them at a
-//! time.
+//! The data path of share groups (KIP-932), in which several consumers read one partition and each record is
+//! acquired by one of them at a time. A share-partition is one group's delivery state for one partition.
 //!
-//! The path of a ShareFetch: [`sessions`] says which partitions the member shares; each is confirmed to be led here by
-//! the read gate; its [`leader`], one task per group and partition, hands out records that [`log_read`] finds; there
-//! are none, and the request waits for the log or for somebody to give records back. What members say of records goes
-//! to the same task, which answers once [`coordinator_client`] has it written down by the share coordinator, wherever that is. The
-//! rules of delivery are in `chronik-coordinator`.
+//! A record is delivered and acknowledged in these steps:
 //!
-//! A leader's task ends with its leadership, with its state, or with the last session of its group. What it had handed
-//! out is then nobody's, and the next one begins with what is written down.
+//! 1. A ShareFetch arrives. [`sessions`] determines the partitions in the member's share session.
+//! 2. [`partitions`] confirms at the read gate that this node leads each of them.
+//! 3. The [`leader`] of each share-partition, a task of its own, reads the log ([`log_read`]) and acquires
+//!    available records for the member. If there are none, the request waits for new or released records.
+//! 4. The member's acknowledgements go to the same task. It replies once [`coordinator_client`] has persisted
+//!    them at the share coordinator, which may be on another node.
+//!
+//! The delivery rules themselves are in `chronik-coordinator`.
+//!
+//! A leader's task stops when it loses leadership, when its state is deleted or reinitialized, or when the
+//! group's last session on this node closes. Acquisitions are not persisted, so the next leader delivers
+//! unacknowledged records again.
 
 mod acknowledgements;
 mod connection_sessions;

@@ -1,4 +1,5 @@
-//! Whether this node may speak for partitions: it leads them, and has just proved it.
+//! Confirms at the read gate that this node leads the partitions of a share request, and builds leader hints
+//! for those that it does not lead.
 
 use chronik_replica::{GateError, GatePass, Role};
 use chronik_wire::error_code::ErrorCode;
@@ -14,13 +15,14 @@ use crate::hosts::{HostReply, Hosts};
 use crate::metadata::lookup::PartitionLookupError;
 use crate::request::Context;
 
-/// The version of the codes of a gate that could not be passed: those that every client of share groups knows.
+/// The Fetch version whose read gate error codes are used for share requests. Every share group client
+/// handles them.
 const FETCH_VERSION_FOR_GATE_ERRORS: i16 = 18;
 
 type EnteredGate = HostReply<Result<oneshot::Receiver<Result<GatePass, GateError>>, ErrorCode>>;
 
-/// The epoch in which this node leads each of the partitions, proved by its read gate after the call. All gates are
-/// entered before any is waited for.
+/// Returns the epoch in which this node leads each partition, confirmed by a read gate pass that starts after
+/// this call. All gates are entered before any is awaited.
 pub(crate) async fn confirm_leadership(
     context: &Context,
     partitions: &[SessionPartition],
@@ -44,8 +46,9 @@ pub(crate) async fn confirm_leadership(
     led
 }
 
-/// Whom to turn to for partitions that are led elsewhere, and where that is. On the pinned address there is nobody
-/// else.
+/// Returns a leader hint for each partition and the addresses of the hinted leaders. Only partitions that are
+/// led by another node get a real hint, and none does on the pinned address, where clients must stay on this
+/// node.
 pub(crate) fn leader_hints(
     context: &Context,
     partitions: impl Iterator<Item = (SessionPartition, ErrorCode)>,
@@ -54,7 +57,7 @@ pub(crate) fn leader_hints(
         .map(|((topic, partition), code)| {
             let leader_moved_codes = [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::FENCED_LEADER_EPOCH];
             if context.connection.pinned || !leader_moved_codes.contains(&code) {
-                // Unlike Produce and Fetch, these answers have no value for "unknown".
+                // Unlike Produce and Fetch, these responses have no default value for "unknown".
                 return LeaderIdAndEpoch { leader_id: 0, leader_epoch: 0 };
             }
             current_leader_hint(

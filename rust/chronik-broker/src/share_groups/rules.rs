@@ -1,4 +1,4 @@
-//! The rules of a share group, as they are configured now.
+//! Resolves the current configuration of a share group.
 
 use chronik_coordinator::share::DeliveryRules;
 use chronik_metadata::MetaImage;
@@ -8,21 +8,21 @@ use chronik_metadata::group_settings::{ShareIsolationLevel, ShareSettings};
 use crate::config::BrokerConfig;
 use crate::limits;
 
-/// What a group's configuration says.
+/// The settings that determine how records are delivered to a share group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ShareRules {
-    /// How records are handed out.
+    /// The lock duration and the limits on delivery attempts and records in flight.
     pub(crate) delivery: DeliveryRules,
-    /// Whether only committed records are.
+    /// Whether the isolation level is `read_committed`.
     pub(crate) committed_only: bool,
-    /// Where the group begins in a partition that it has never read.
+    /// Where the group starts in a partition that it has never read.
     pub(crate) auto_offset_reset: AutoOffsetReset,
-    /// Whether members may renew their locks.
+    /// Whether members may renew their acquisition locks.
     pub(crate) may_renew: bool,
 }
 
 impl ShareRules {
-    /// The rules of a group.
+    /// Resolves the settings of `group` from its own and the broker's configuration.
     pub(crate) fn resolve(config: &BrokerConfig, image: &MetaImage, group: &str) -> ShareRules {
         let settings = ShareSettings::resolve(image, config.node, &config.broker_config, group);
         ShareRules {
@@ -38,7 +38,7 @@ impl ShareRules {
     }
 }
 
-/// How many share sessions this node keeps.
+/// Returns the maximum number of share sessions on this node.
 pub(crate) fn sessions_max(config: &BrokerConfig, image: &MetaImage) -> usize {
     let resolved = image.broker_config("group.share.max.share.sessions", config.node, &config.broker_config);
     let configured = resolved.and_then(|resolved| resolved.value?.trim().parse().ok());

@@ -1,7 +1,9 @@
-//! Share sessions: which partitions a member shares at this node, so that it need not name them each time.
+//! Share sessions, which remember the partitions that a member fetches from this node, so that its requests
+//! need not repeat them.
 //!
-//! A session belongs to the connection that opened it and ends with it, since a member that is gone must not keep what
-//! it has until its time is over. A member that opens another one goes on there with what it has.
+//! A session closes with the connection that opened it, so that the records of a member that has disconnected
+//! are released without waiting for their locks to expire. A member that replaces its session by opening a
+//! new one keeps its acquired records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,37 +17,37 @@ use crate::limits;
 const EPOCH_OPEN: i32 = 0;
 const EPOCH_CLOSE: i32 = -1;
 
-/// A partition as a session names it.
+/// A topic id and a partition index, as share requests identify a partition.
 pub(crate) type SessionPartition = (TopicId, i32);
 
-/// What one request is to do.
+/// The effect of one request on its session, and the partitions that it fetches.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SessionPlan {
-    /// The partitions to fetch from, another one first each time.
+    /// The partitions to fetch from. The order rotates with each request, for fairness.
     pub(crate) partitions: Vec<SessionPartition>,
-    /// The session ends with this request.
+    /// Whether the session closes with this request.
     pub(crate) closes_session: bool,
-    /// The number of a session that begins with it.
+    /// The number of the session that this request opens, if it opens one.
     pub(crate) opened_session: Option<u64>,
 }
 
 #[derive(Debug)]
 struct Session {
-    /// Never used twice on this node.
+    /// Identifies the session; never reused on this node.
     number: u64,
-    /// The epoch of the next request.
+    /// The session epoch that the next request must carry.
     epoch: i32,
     partitions: BTreeSet<SessionPartition>,
 }
 
-/// The sessions of one node.
+/// The share sessions of one node, by group id and member id.
 #[derive(Debug, Default)]
 pub(super) struct ShareSessions {
     sessions: BTreeMap<(Arc<str>, Arc<str>), Session>,
     last_number: u64,
 }
 
-/// Who asks.
+/// The group id and member id of a share group member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ShareMember {
     pub(crate) group: Arc<str>,
@@ -53,10 +55,10 @@ pub(crate) struct ShareMember {
 }
 
 impl ShareMember {
-    /// The member that a request names.
+    /// Validates the group id and member id of a request.
     ///
     /// # Errors
-    /// INVALID_REQUEST: it names none, or by an impossible name.
+    /// INVALID_REQUEST if either is missing, empty or too long.
     pub(crate) fn from_ids(
         group: Option<&String>,
         member: Option<&String>,
@@ -74,12 +76,14 @@ impl ShareMember {
 }
 
 impl ShareSessions {
-    /// What a ShareFetch is to do in its session.
+    /// Opens or updates the session of a ShareFetch request, and returns the request's plan.
     ///
     /// # Errors
-    /// SHARE_SESSION_NOT_FOUND: there is no such session. INVALID_SHARE_SESSION_EPOCH: another request was expected
-    /// next. INVALID_REQUEST: a request that opens a session speaks of records. SHARE_SESSION_LIMIT_REACHED: there are
-    /// as many sessions as there may be.
+    /// - SHARE_SESSION_NOT_FOUND: the member has no session.
+    /// - INVALID_SHARE_SESSION_EPOCH: the request's epoch is not the expected one.
+    /// - INVALID_REQUEST: a request that opens a session carries acknowledgements, or the session has too
+    ///   many partitions.
+    /// - SHARE_SESSION_LIMIT_REACHED: the node already has `sessions_max` sessions.
     pub(super) fn fetch(
         &mut self,
         share_member: &ShareMember,
@@ -121,16 +125,17 @@ impl ShareSessions {
         session.plan(request.share_session_epoch)
     }
 
-    /// The partitions in the session of a member; none if it has no session.
+    /// Returns the partitions in a member's session; empty if it has no session.
     pub(super) fn partitions(&self, share_member: &ShareMember) -> Vec<SessionPartition> {
         let session = self.sessions.get(&(share_member.group.clone(), share_member.member.clone()));
         session.map_or_else(Vec::new, |session| session.partitions.iter().copied().collect())
     }
 
-    /// What a ShareAcknowledge is to do in its session.
+    /// Advances the session of a ShareAcknowledge request, and returns the request's plan.
     ///
     /// # Errors
-    /// SHARE_SESSION_NOT_FOUND, 123: as for a fetch; also when it wants to open a session.
+    /// SHARE_SESSION_NOT_FOUND or INVALID_SHARE_SESSION_EPOCH, as for a fetch. The latter also if the request
+    /// tries to open a session.
     pub(super) fn acknowledge(
         &mut self,
         share_member: &ShareMember,
@@ -143,7 +148,8 @@ impl ShareSessions {
         Ok(SessionPlan { partitions: Vec::new(), closes_session: epoch == EPOCH_CLOSE, opened_session: None })
     }
 
-    /// The session whose next request has that epoch, or which it closes.
+    /// Checks that `epoch` is the session's expected epoch, increments that epoch and returns the session.
+    /// The closing epoch is always accepted.
     fn advance_epoch(&mut self, key: &(Arc<str>, Arc<str>), epoch: i32) -> Result<&mut Session, ErrorCode> {
         let session = self.sessions.get_mut(key).ok_or(ErrorCode::SHARE_SESSION_NOT_FOUND)?;
         if epoch == EPOCH_CLOSE {
@@ -156,7 +162,8 @@ impl ShareSessions {
         Ok(session)
     }
 
-    /// Ends a session, or only that of a number. Says whether it was the last of its group; `None` if there is none.
+    /// Closes a member's session; with `number`, only if the session has that number. Returns whether it was
+    /// the last session of its group, or `None` if no session was closed.
     pub(super) fn close(&mut self, share_member: &ShareMember, number: Option<u64>) -> Option<bool> {
         let key = (share_member.group.clone(), share_member.member.clone());
         let session = self.sessions.get(&key)?;
@@ -254,7 +261,7 @@ mod tests {
         assert_eq!(sessions.fetch(&share_member("c"), &request(0, &[0]), 2), full);
         let again =
             sessions.fetch(&share_member("b"), &request(0, &[0]), 2).expect("replaces the member's session");
-        // The connection of the first one ends: the member's new session stays.
+        // When the connection of the replaced session closes, the member's new session stays open.
         assert_eq!(sessions.close(&share_member("b"), plan.opened_session), None);
         assert_eq!(sessions.close(&share_member("b"), again.opened_session), Some(false));
         assert_eq!(sessions.close(&share_member("a"), None), Some(true));

@@ -1,4 +1,5 @@
-//! The messages between brokers about the state of share partitions, as questions to the share coordinator and back.
+//! Converts between the inter-broker requests for share-partition state and the share coordinator's calls and
+//! replies.
 
 use chronik_coordinator::share::{
     ShareCall, SharePartitionState, ShareReply, ShareResponse, ShareSummary, from_wire_batches,
@@ -17,22 +18,22 @@ use chronik_wire::messages::{
 };
 use chronik_wire::types::{LeaderEpoch, Offset};
 
-/// No offset: the coordinator refuses it.
+/// A start offset that the share coordinator rejects with INVALID_REQUEST.
 const INVALID_START_OFFSET: Offset = Offset(i64::MIN);
 
-/// A request about states, and what it means to the coordinator.
+/// An inter-broker request for share-partition state that maps to calls of the share coordinator.
 pub(crate) trait StateRequest: ShareStateRequest {
-    /// The partition, and what is asked of it.
+    /// Converts one partition of the request to its partition index and the coordinator call.
     fn call(partition_data: Self::PartitionRequest) -> (i32, ShareCall);
 
-    /// What the other broker is told of a partition.
+    /// Converts the coordinator's reply to the partition's result in the response.
     fn result(partition: i32, reply: ShareReply) -> Self::Result;
 
-    /// What the other broker has told.
+    /// Converts a partition's result in a response back to the coordinator's reply.
     fn reply(result: Self::Result) -> ShareReply;
 }
 
-/// Messages whose results have nothing but an error.
+/// Implements `result` and `reply` for requests whose partition results carry only an error code.
 macro_rules! error_only_result {
     ($module:ident) => {
         fn result(partition: i32, reply: ShareReply) -> $module::PartitionResult {
@@ -60,7 +61,8 @@ impl StateRequest for InitializeShareGroupStateRequest {
 }
 
 impl StateRequest for WriteShareGroupStateRequest {
-    /// What cannot be read is told as nothing that can be taken.
+    /// Converts invalid state batches to a call with an invalid start offset, so that the coordinator rejects
+    /// it.
     fn call(partition_data: write::PartitionData) -> (i32, ShareCall) {
         let start = from_wire_batches(&partition_data.state_batches)
             .map(|batches| (Offset(partition_data.start_offset), batches));

@@ -1,5 +1,4 @@
-//! Where the leaders of share-partitions can be reached, and the sessions of their members: one node's, over all
-//! shards.
+//! The node-wide table of share-partition leaders and share sessions, which all shards use.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,22 +13,22 @@ use tokio::sync::{mpsc, watch};
 use super::leader_requests::ShareLeaderRequest;
 use super::sessions::{SessionPartition, SessionPlan, ShareMember, ShareSessions};
 
-/// The way to the leader of one share-partition.
+/// A handle for sending requests to the leader of one share-partition.
 #[derive(Clone)]
 pub(crate) struct ShareHandle {
-    /// The epoch in which it leads.
+    /// The leader epoch for which the leader was started.
     pub(crate) epoch: LeaderEpoch,
-    /// Tells it from those that were there before it.
+    /// Distinguishes this leader from earlier leaders of the same share-partition.
     pub(super) number: u64,
     pub(crate) inbox: mpsc::Sender<ShareLeaderRequest>,
-    /// Changes when there may be more to be had than before.
+    /// Changes whenever more records may have become available, which wakes waiting fetches.
     pub(crate) changes: watch::Receiver<u64>,
 }
 
-/// A group and a partition.
+/// A group id and a partition.
 type SharePartitionKey = (Arc<str>, PartitionKey);
 
-/// What one node has of share groups.
+/// The share sessions and the handles of the share-partition leaders of one node.
 #[derive(Default)]
 pub(crate) struct ShareTable {
     sessions: Mutex<ShareSessions>,
@@ -38,10 +37,10 @@ pub(crate) struct ShareTable {
 }
 
 impl ShareTable {
-    /// What a ShareFetch is to do in its session.
+    /// Opens or updates the session of a ShareFetch request, and returns the request's plan.
     ///
     /// # Errors
-    /// What is wrong with the session, for the whole request.
+    /// A session error, which fails the whole request.
     pub(crate) fn begin_fetch(
         &self,
         share_member: &ShareMember,
@@ -51,10 +50,10 @@ impl ShareTable {
         self.sessions.lock().fetch(share_member, request, sessions_max)
     }
 
-    /// What a ShareAcknowledge is to do in its session.
+    /// Advances the session of a ShareAcknowledge request, and returns the request's plan.
     ///
     /// # Errors
-    /// What is wrong with the session, for the whole request.
+    /// A session error, which fails the whole request.
     pub(crate) fn begin_acknowledge(
         &self,
         share_member: &ShareMember,
@@ -63,12 +62,13 @@ impl ShareTable {
         self.sessions.lock().acknowledge(share_member, epoch)
     }
 
-    /// The partitions in the session of a member; none if it has no session.
+    /// Returns the partitions in a member's session; empty if it has no session.
     pub(crate) fn session_partitions(&self, share_member: &ShareMember) -> Vec<SessionPartition> {
         self.sessions.lock().partitions(share_member)
     }
 
-    /// Ends a member's session: what it has may be had by others.
+    /// Closes a member's session and releases its acquired records. With `number`, does so only if the
+    /// session has that number.
     pub(crate) fn close_session(&self, share_member: &ShareMember, number: Option<u64>) {
         let closed = self.sessions.lock().close(share_member, number);
         if let Some(was_last) = closed {
@@ -76,18 +76,18 @@ impl ShareTable {
         }
     }
 
-    /// The leader of a share-partition, if it has one here.
+    /// Returns the handle of a share-partition's leader, if one runs on this node.
     pub(crate) fn handle(&self, group: &Arc<str>, key: PartitionKey) -> Option<ShareHandle> {
         self.handles.lock().get(&(group.clone(), key)).cloned()
     }
 
-    /// The number for a leader that may come.
+    /// Returns a unique number for a new leader.
     pub(super) fn next_number(&self) -> u64 {
         self.last_number.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// The leader in an epoch: the one there is, or `new`, in place of one of another epoch. The second says that it is
-    /// the new one.
+    /// Returns the handle of the running leader if its epoch is at least `epoch`. Otherwise replaces it with
+    /// the result of `create_handle`. The flag is true if the handle is new.
     pub(super) fn get_or_insert_handle(
         &self,
         group: &Arc<str>,
@@ -107,7 +107,7 @@ impl ShareTable {
         }
     }
 
-    /// The leader has gone, unless another has come in its place.
+    /// Removes the handle of a leader that has stopped, unless a newer leader has replaced it.
     pub(super) fn remove_handle(&self, group: &Arc<str>, key: PartitionKey, number: u64) {
         let mut handles = self.handles.lock();
         let share_key = (group.clone(), key);
@@ -116,7 +116,8 @@ impl ShareTable {
         }
     }
 
-    /// A session has ended: the member leaves what it has. With the last session of a group its leaders go.
+    /// Releases a member's records in all share-partitions of its group. After the group's last session, also
+    /// drops the leaders' handles, which stops the leaders.
     fn release_records(&self, group: &Arc<str>, member: &Arc<str>, was_last: bool) {
         let mut handles = self.handles.lock();
         let first = (group.clone(), PartitionKey::new(TopicId::ZERO, FIRST_PARTITION));
@@ -128,7 +129,7 @@ impl ShareTable {
             .collect();
         for share_key in group_keys {
             if let Some(handle) = handles.get(&share_key) {
-                // One that is overrun takes the records back when their time is over.
+                // If the leader's inbox is full, the records are released when their locks expire.
                 let _ = handle.inbox.try_send(ShareLeaderRequest::Release { member: member.clone() });
             }
             if was_last {
@@ -138,5 +139,5 @@ impl ShareTable {
     }
 }
 
-/// Below every partition there is.
+/// A lower bound for range scans, below every real partition index.
 const FIRST_PARTITION: PartitionIndex = PartitionIndex(i32::MIN);

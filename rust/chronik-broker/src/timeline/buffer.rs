@@ -1,4 +1,4 @@
-//! The newest events of a cluster.
+//! The bounded buffer that holds the newest events of a cluster.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::limits;
 /// Kafka's name of the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
-/// Changes that push each other out.
+/// A class of changes with its own capacity. A change evicts only older changes of the same class.
 #[derive(Debug, Clone, Copy)]
 enum ChangeClass {
     Coordinators,
@@ -26,7 +26,8 @@ enum ChangeClass {
 
 const CLASSES: usize = ChangeClass::NodesAndLeaders as usize + 1;
 
-/// What happened in a cluster; one for all its nodes. Times are those of [`Runtime::now_us`](crate::Runtime::now_us).
+/// The event history of a cluster, shared by all its nodes. Times are those of
+/// [`Runtime::now_us`](crate::Runtime::now_us).
 #[derive(Debug, Default)]
 pub struct Timeline(Mutex<Events>);
 
@@ -35,13 +36,14 @@ struct Events {
     began_us: u64,
     newest: [VecDeque<Event>; CLASSES],
     requests: Requests,
-    /// Of the events that have gone, those that still held then: each node's status, and what it led.
+    /// The evicted events that were still in effect before the oldest retained one: each node's status
+    /// (without a partition in the key), and its leadership of each partition.
     baseline: BTreeMap<(NodeId, Option<PartitionKey>), Event>,
     changes_left_out: u64,
 }
 
 impl Timeline {
-    /// Begins anew: of the past only stays who runs and who leads.
+    /// Restarts the timeline at `now_us`. Only the current node statuses and leaderships are kept.
     pub fn reset(&self, now_us: u64) {
         let mut events = self.0.lock();
         for event in std::mem::take(&mut events.newest).into_iter().flatten() {
@@ -51,14 +53,14 @@ impl Timeline {
         (events.began_us, events.changes_left_out) = (now_us, 0);
     }
 
-    /// A node has started, stands still or has ended.
+    /// Records that a node has started, was frozen or has stopped.
     pub fn note_node(&self, at_us: u64, node: NodeId, status: NodeStatus, text: &'static str) {
         self.0
             .lock()
             .add(ChangeClass::NodesAndLeaders, Event { at_us, node, kind: EventKind::Node(status, text) });
     }
 
-    /// A node has come to lead partitions, leads them with other replicas in sync, or leads them no longer.
+    /// Records that a node has gained or lost the leadership of partitions, or that their ISR has changed.
     pub(crate) fn note_leaders(&self, at_us: u64, node: NodeId, image: &MetaImage, changes: &[LeaderChange]) {
         let mut events = self.0.lock();
         for change in changes {
@@ -72,13 +74,13 @@ impl Timeline {
         }
     }
 
-    /// A node has removed its replica of a partition that it led.
+    /// Records that a node has removed its replica of a partition that it led.
     pub(crate) fn note_removed_leader(&self, at_us: u64, node: NodeId, topic: &str, change: LeaderChange) {
         let kind = EventKind::Leader(topic.into(), Box::new(change));
         self.0.lock().add(ChangeClass::NodesAndLeaders, Event { at_us, node, kind });
     }
 
-    /// A coordinator has decided something.
+    /// Records a change of a group or transaction by a coordinator.
     pub(crate) fn note_coordinator(&self, at_us: u64, node: NodeId, mut change: CoordinatorChange) {
         if let CoordinatorChange::Generation(_, _, members) = &mut change {
             let first = members.iter().take(limits::TIMELINE_MEMBERS_MAX);
@@ -95,7 +97,7 @@ impl Timeline {
         change(&mut self.0.lock().requests)
     }
 
-    /// All events as lines of JSON, with times that count from the timeline's beginning.
+    /// Returns all events as JSON lines, with times relative to the start of the timeline.
     pub fn to_json_lines(&self, now_us: u64) -> String {
         let events = self.0.lock();
         let Events {
@@ -104,7 +106,7 @@ impl Timeline {
         let changes: Vec<_> =
             events.baseline.values().chain(events.newest.iter().flatten()).cloned().collect();
         let requests: Vec<_> = events.requests.all().cloned().collect();
-        // The nodes go on while the text is made.
+        // Release the lock, so that formatting does not block the nodes.
         drop(events);
         let mut lines =
             json::header_line(now_us.saturating_sub(began_us), requests_left_out, changes_left_out);

@@ -1,5 +1,5 @@
-//! The events of a timeline. A usual request takes nothing from the heap: allocations that live long would slow down
-//! all others.
+//! The event types of a timeline. Recording a typical request allocates nothing on the heap, because
+//! long-lived allocations would slow down all other allocations.
 
 use std::sync::Arc;
 
@@ -12,23 +12,23 @@ use smallvec::SmallVec;
 
 use crate::limits;
 
-/// The partition index of an entry that stands for a topic as a whole.
+/// The partition index of an entry that represents a whole topic.
 pub(super) const WHOLE_TOPIC: i32 = -1;
 
-/// Whether a node runs.
+/// The state of a node, as shown on the timeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeStatus {
-    /// It does.
+    /// The node is running.
     Running,
-    /// It stands still.
+    /// The node is frozen and processes nothing until it is thawed.
     Frozen,
-    /// It does not, and may start again.
+    /// The node has stopped or crashed, and may start again.
     Down,
-    /// It has left the cluster.
+    /// The node has left the cluster.
     Removed,
 }
 
-/// A change at a node.
+/// A change of a node's status, of its leaderships, or in one of its coordinators.
 #[derive(Debug, Clone)]
 pub(super) struct Event {
     pub(super) at_us: u64,
@@ -38,13 +38,13 @@ pub(super) struct Event {
 
 #[derive(Debug, Clone)]
 pub(super) enum EventKind {
-    /// The topic's name, and what the node says of a partition of it.
+    /// The topic's name, and the leadership change that the node reported for one of its partitions.
     Leader(Arc<str>, Box<LeaderChange>),
     Node(NodeStatus, &'static str),
     Coordinator(Box<CoordinatorChange>),
 }
 
-/// A client's request, as far as it has come.
+/// The record of a client request, which may still be in flight.
 #[derive(Debug, Clone)]
 pub(super) struct Request {
     pub(super) at_us: u64,
@@ -56,12 +56,12 @@ pub(super) struct Request {
     pub(super) details: RequestDetails,
     pub(super) end_us: Option<u64>,
     pub(super) error: ErrorCode,
-    /// Why it has no answer.
+    /// The reason why the connection closed without a response, if it did.
     pub(super) closed: Option<String>,
     pub(super) steps: SmallVec<[(u64, &'static str); 2]>,
 }
 
-/// What a request and its response say.
+/// The fields that are kept of a request and its response.
 #[derive(Debug, Clone, Default)]
 pub(super) struct RequestDetails {
     pub(super) group: Option<Box<str>>,
@@ -72,7 +72,7 @@ pub(super) struct RequestDetails {
     pub(super) partitions_left_out: usize,
 }
 
-/// One partition of a request. Numbers are negative where they are not known, as in Kafka's messages.
+/// One partition of a request. As in Kafka's messages, a negative number means unknown.
 #[derive(Debug, Clone)]
 pub(super) struct Partition {
     pub(super) topic: InlineName,
@@ -88,7 +88,8 @@ impl RequestDetails {
         self.partitions.iter().position(|known| known.index == index && *known.topic.0 == *topic.as_bytes())
     }
 
-    /// A partition has failed: if it was left out, one that has not is left out instead.
+    /// Frees a slot for a failed partition that was omitted, by dropping the last partition that has no
+    /// error.
     pub(super) fn free_slot_for(&mut self, topic: &str, index: i32) {
         if self.partitions_left_out > 0
             && self.position_of(topic, index).is_none()
@@ -98,7 +99,8 @@ impl RequestDetails {
         }
     }
 
-    /// The entry of a partition; `None` if it has none and there is no room for more.
+    /// Returns the entry of a partition, and creates it if needed. Returns `None` if it has none and the list
+    /// is full.
     pub(super) fn partition_entry(&mut self, topic: &str, index: i32) -> Option<&mut Partition> {
         if let Some(position) = self.position_of(topic, index) {
             return self.partitions.get_mut(position);
@@ -111,7 +113,8 @@ impl RequestDetails {
         self.partitions.last_mut()
     }
 
-    /// The same where a message first names the partition: one without room is counted.
+    /// Adds the entry for a partition that a message names for the first time. If the list is full, counts
+    /// the partition as omitted and returns `None`.
     pub(super) fn add_partition(&mut self, topic: &str, index: i32) -> Option<&mut Partition> {
         if self.partitions.len() >= limits::TIMELINE_PARTITIONS_MAX {
             self.partitions_left_out += 1;
@@ -121,7 +124,7 @@ impl RequestDetails {
     }
 }
 
-/// A name that every request has.
+/// A client id or topic name. Names of up to 32 bytes are stored without a heap allocation.
 #[derive(Debug, Clone)]
 pub(super) struct InlineName(SmallVec<[u8; 32]>);
 
@@ -135,7 +138,7 @@ impl InlineName {
     }
 }
 
-/// A name that a client has chosen, within the bound.
+/// Truncates a client-supplied string to [`limits::TIMELINE_NAME_BYTES_MAX`] bytes, at a character boundary.
 pub(super) fn truncate_name(name: &str) -> &str {
     let mut ends = (0..=name.len().min(limits::TIMELINE_NAME_BYTES_MAX)).rev();
     ends.find_map(|end| name.get(..end)).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! Events as lines of JSON, which is what the page of a timeline is made from.
+//! Serializes events as JSON lines, from which the timeline page is rendered.
 
 use chronik_coordinator::CoordinatorChange;
 use chronik_wire::error_code::ErrorCode;
@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use super::event::{Event, EventKind, NodeStatus, Partition, Request};
 
-/// An object that leaves out what is null.
+/// A builder for a JSON object that omits null values.
 #[derive(Default)]
 struct Object(Map<String, Value>);
 

@@ -1,4 +1,5 @@
-//! Which fields of requests and responses a timeline keeps. Of a message that is not named here it keeps the topics.
+//! Selects the fields of requests and responses that a timeline keeps. For a request that is not listed here,
+//! it keeps only the topics.
 
 use std::any::Any;
 
@@ -183,14 +184,14 @@ pub(super) fn note_fetched_partition(
     let Some(partition) = details.add_partition(name_of(image, topic), index) else { return };
     (partition.offset, partition.high_watermark, partition.error) =
         (offset, data.high_watermark, data.error_code);
-    // Counted by offsets, so that not every batch is looked at.
+    // Derive the record count from the offsets, to avoid parsing every batch.
     partition.records = data.records.chunks().last().and_then(end_offset).map_or(0, |end| end - offset);
     if data.preferred_read_replica >= 0 {
         details.numbers.push(("preferred_read_replica", data.preferred_read_replica.into()));
     }
 }
 
-/// The offset after the last of these batches.
+/// Returns the offset after the last of these batches.
 fn end_offset(batches: &Bytes) -> Option<i64> {
     let last = split_batches(batches.clone()).map_while(Result::ok).last()?;
     Some(last.header().last_offset().0 + 1)

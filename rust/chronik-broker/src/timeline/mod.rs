@@ -1,8 +1,8 @@
-//! What happened in a cluster, kept in a buffer of fixed size for whoever wants to look: requests of clients, leaders,
-//! nodes, groups and transactions.
+//! Records a cluster's recent history in a bounded buffer, for debugging: client requests, and changes of
+//! leaders, nodes, groups and transactions.
 //!
-//! Only clusters of tests and of the simulator have a timeline. Nothing here decides anything, and neither the content
-//! of a record nor a secret gets in: `messages` names the fields that do.
+//! Only test clusters and the simulator have a timeline. It never affects the broker's behaviour. It contains
+//! neither record contents nor secrets: `messages` lists the fields that are recorded.
 
 mod buffer;
 mod event;

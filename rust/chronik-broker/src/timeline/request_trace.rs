@@ -1,4 +1,4 @@
-//! One request on a timeline, from its arrival to its answer.
+//! Records one request on a timeline, from its arrival to its response.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -18,25 +18,25 @@ use super::requests::RequestKey;
 use crate::limits;
 use crate::runtime::Runtime;
 
-/// Where a handler tells what becomes of its request. Clones are the same story.
+/// A handle through which a handler records the progress of its request. Clones refer to the same request.
 #[derive(Clone)]
 pub(crate) struct RequestTrace {
     timeline: Arc<Timeline>,
     key: RequestKey,
 }
 
-/// Keeps a request among those without an answer, until it is dropped.
+/// A guard that keeps a request listed as in flight. Dropping it records the end of the request.
 pub(crate) struct InFlightRequest<'a> {
     timeline: &'a Arc<Timeline>,
     runtime: &'a dyn Runtime,
     key: RequestKey,
-    /// When it ended, with the first error of its answer or with why it has none.
+    /// The end time, with either the first error code of the response or the reason why there is no response.
     end: Option<(u64, Result<ErrorCode, String>)>,
     is_discarded_on_failure: bool,
 }
 
 impl<'a> InFlightRequest<'a> {
-    /// A request has arrived at a node, over the connection with this id.
+    /// Records that a request has arrived at `node` on the connection with the id `connection`.
     pub(crate) fn begin(
         timeline: &'a Arc<Timeline>,
         runtime: &'a dyn Runtime,
@@ -71,7 +71,8 @@ impl<'a> InFlightRequest<'a> {
         RequestTrace { timeline: Arc::clone(self.timeline), key: self.key }
     }
 
-    /// It was answered, with this as its first error, or its connection is closed for this reason.
+    /// Ends the request. `outcome` is the first error code of its response, or the reason why its connection
+    /// was closed.
     pub(crate) fn end(mut self, end_us: u64, outcome: Result<ErrorCode, String>) {
         self.end = Some((end_us, outcome));
     }
@@ -98,12 +99,12 @@ impl Drop for InFlightRequest<'_> {
 }
 
 impl RequestTrace {
-    /// Nothing is added once the request has ended.
+    /// Modifies the request's record. Does nothing once the request has ended.
     fn update(&self, update: impl FnOnce(&mut Request)) {
         self.timeline.with_requests(|requests| requests.get(self.key).map(update));
     }
 
-    /// From this time on the request does this, or waits for this.
+    /// Records what the request does or waits for from `at_us` on.
     pub(crate) fn step(&self, at_us: u64, text: &'static str) {
         self.update(|request| {
             if request.steps.len() < limits::TIMELINE_STEPS_MAX {
@@ -112,12 +113,12 @@ impl RequestTrace {
         });
     }
 
-    /// Something to know about it.
+    /// Attaches a named text, such as the user, to the request.
     pub(crate) fn note(&self, name: &'static str, text: &str) {
         self.update(|request| request.details.texts.push((name, truncate_name(text).into())));
     }
 
-    /// What the request says, and the topics that it names.
+    /// Records the relevant fields of the request and the topics that it names.
     pub(crate) fn note_request(
         &self,
         image: &MetaImage,
@@ -127,13 +128,13 @@ impl RequestTrace {
         self.update(|request| messages::note_request(&mut request.details, image, message, requested_topics));
     }
 
-    /// What its response says.
+    /// Records the relevant fields of the response.
     pub(crate) fn note_response(&self, image: &MetaImage, message: &dyn Any) {
         self.update(|request| messages::note_response(&mut request.details, image, message));
     }
 
-    /// What a fetch has for each partition so far, with the offset asked for. Its messages do not say it all: those of
-    /// a session leave out what has not changed.
+    /// Records the current result and the fetch offset of each partition of a Fetch. The messages are not
+    /// sufficient for this, because within a fetch session they omit unchanged partitions.
     pub(crate) fn note_fetch<'p>(
         &self,
         image: &MetaImage,
@@ -142,7 +143,8 @@ impl RequestTrace {
         self.update(|Request { details, .. }| {
             details.partitions.clear();
             details.partitions_left_out = 0;
-            // Where there is no room for all, those that have nothing to say are left out.
+            // Partitions with records or an error come first, so that the others are omitted if the list is
+            // full.
             let has_records_or_error =
                 |data: &PartitionData| data.error_code.is_error() || !data.records.is_empty();
             let others = partitions.clone().filter(|(.., data)| !has_records_or_error(data));

@@ -1,5 +1,5 @@
-//! The requests of a timeline: those under way, and the newest that have ended. Each class has room of its own: a flood
-//! of empty fetches must not push out the one error that somebody looks for.
+//! The requests of a timeline: those in flight, and the newest completed ones. Each category has its own
+//! capacity, so that a flood of empty fetches cannot evict the one error that a user is looking for.
 
 use std::collections::VecDeque;
 
@@ -8,17 +8,17 @@ use chronik_wire::api::ApiKey;
 use super::event::Request;
 use crate::limits;
 
-/// Requests that push each other out.
+/// A category of completed requests. A request evicts only older requests of the same category.
 enum RequestCategory {
-    /// What clients repeat while nothing happens.
+    /// Requests that clients repeat while they are idle.
     Polls,
-    /// What wrote or read records.
+    /// Requests that wrote or read records.
     Records,
     Errors,
     Others,
 }
 
-/// Names a request for as long as it is under way.
+/// Identifies a request while it is in flight. The number detects that its slot has been reused.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RequestKey {
     slot: usize,
@@ -27,7 +27,8 @@ pub(super) struct RequestKey {
 
 #[derive(Debug, Default)]
 pub(super) struct Requests {
-    /// With their numbers. Connections bound how many there are.
+    /// Slots with the number of a request and the request itself. The number of connections bounds their
+    /// count.
     in_flight: Vec<(u64, Option<Request>)>,
     free_slots: Vec<usize>,
     last_number: u64,
@@ -36,7 +37,7 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    /// Forgets all.
+    /// Discards all requests. Numbering continues, so that old keys stay invalid.
     pub(super) fn clear(&mut self) {
         *self = Requests { last_number: self.last_number, ..Requests::default() };
     }

@@ -11,7 +11,7 @@ pub(super) fn name_of<'a>(image: &'a MetaImage, topic: &'a TopicNameOrId) -> &'a
     }
 }
 
-/// The name of a topic of which a message has either the name or the id.
+/// Returns `name`, or if that is empty, the name of the topic with this id.
 pub(super) fn name_or_id<'a>(image: &'a MetaImage, name: &'a str, id: TopicId) -> &'a str {
     if name.is_empty() { image.topic_by_id(id).map_or("(unknown id)", |topic| &topic.name) } else { name }
 }

@@ -1,4 +1,4 @@
-//! DescribeAcls, CreateAcls and DeleteAcls.
+//! Tests of DescribeAcls, CreateAcls and DeleteAcls.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! AlterConfigs, IncrementalAlterConfigs and ListConfigResources.
+//! Tests of AlterConfigs, IncrementalAlterConfigs and ListConfigResources.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::alter_configs as legacy;
@@ -49,7 +49,7 @@ fn alter_configs(
     response.responses.into_iter().map(|response| response.error_code).collect()
 }
 
-/// The value of a key, and where it comes from, as one node shows it.
+/// Returns the value and the config source of a key, as DescribeConfigs reports them at `node`.
 fn describe_config(
     cluster: &mut TestCluster,
     node: i32,
@@ -84,7 +84,7 @@ fn incremental_changes_apply_at_every_node_and_replica_before_the_response() {
     );
     let key = cluster.key("t", 0);
     for node in 1..=3 {
-        // Before anything else happens: the answer came when every node acted on it.
+        // No time has passed since the response, which is sent only after every node has applied the change.
         let settings = cluster.node(NodeId(node)).host.borrow().view(key).expect("hosted").settings;
         assert_eq!(settings.min_insync_replicas, 2, "node {node}");
         let policy = describe_config(&mut cluster, node, TOPIC, "t", "cleanup.policy");

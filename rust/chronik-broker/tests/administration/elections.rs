@@ -1,4 +1,4 @@
-//! ElectLeaders.
+//! Tests of ElectLeaders.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::ElectLeadersRequest;
@@ -42,7 +42,8 @@ fn preferred_replica(cluster: &TestCluster, key: PartitionKey) -> NodeId {
     image.assignment(key).expect("the partition exists").replicas[0]
 }
 
-/// Takes the leadership away from the preferred replica; gives the partition's key and who should lead.
+/// Transfers the leadership of partition 0 away from its preferred replica. Returns the partition's key and
+/// the preferred replica.
 fn displace_preferred_leader(cluster: &mut TestCluster, topic: &str) -> (PartitionKey, NodeId) {
     let key = cluster.key(topic, 0);
     let preferred = preferred_replica(cluster, key);

@@ -1,4 +1,5 @@
-//! Features, and users with credentials, of which there are none.
+//! Tests of the features in ApiVersions and UpdateFeatures, and of DescribeUserScramCredentials in a cluster
+//! without credentials.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::describe_user_scram_credentials::UserName;

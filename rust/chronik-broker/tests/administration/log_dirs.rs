@@ -1,4 +1,4 @@
-//! DescribeLogDirs and AlterReplicaLogDirs.
+//! Tests of DescribeLogDirs and AlterReplicaLogDirs.
 
 use std::collections::BTreeMap;
 

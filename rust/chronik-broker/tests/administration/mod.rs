@@ -1,4 +1,5 @@
-//! Administration: what admin clients ask for, and whether it really happens, at whichever node they ask.
+//! Tests of the admin APIs. They check the response and that the change takes effect, whichever node receives
+//! the request.
 
 mod acls;
 mod configs;

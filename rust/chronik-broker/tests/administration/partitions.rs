@@ -1,4 +1,4 @@
-//! CreatePartitions.
+//! Tests of CreatePartitions.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::CreatePartitionsRequest;
@@ -7,7 +7,7 @@ use chronik_wire::types::NodeId;
 
 use crate::harness::{Options, TestCluster};
 
-/// A topic, the number of partitions it shall have, and the replicas of the new ones.
+/// A topic name, the new total number of partitions, and optionally the replicas of each new partition.
 type PartitionIncrease<'a> = (&'a str, i32, Option<&'a [&'a [i32]]>);
 
 fn create_partitions(

@@ -1,4 +1,4 @@
-//! DescribeQuorum and UnregisterBroker.
+//! Tests of DescribeQuorum and UnregisterBroker.
 
 use chronik_metadata::Action;
 use chronik_wire::error_code::ErrorCode;

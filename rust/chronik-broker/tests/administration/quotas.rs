@@ -1,4 +1,4 @@
-//! AlterClientQuotas and DescribeClientQuotas, and what comes of quotas.
+//! Tests of AlterClientQuotas and DescribeClientQuotas, and of the throttling that quotas cause.
 
 use bytes::Bytes;
 use chronik_wire::error_code::ErrorCode;
@@ -18,7 +18,7 @@ use crate::harness::{Options, TestCluster, connection};
 
 type EntityPart<'a> = (&'a str, Option<&'a str>);
 
-/// The client id under which the harness asks.
+/// The client id of the harness's requests.
 const CLIENT: &str = "test";
 
 fn entry(entity: &[EntityPart<'_>], ops: &[(&str, Option<f64>)]) -> EntryData {
@@ -45,7 +45,7 @@ fn alter_quotas(
     response.entries.into_iter().map(|entry| entry.error_code).collect()
 }
 
-/// The entities that match, as text, with the sum of their quotas.
+/// Returns each matching entity as text, with the sum of its quota values.
 fn describe_quotas(
     cluster: &mut TestCluster,
     node: i32,
@@ -123,7 +123,7 @@ fn quotas_set_at_one_node_are_described_at_every_node() {
     assert_eq!(describe_quotas(&mut cluster, 3, &[], false).expect("a valid filter").len(), 3);
 }
 
-/// The time to wait that a produce of some bytes is answered with.
+/// Produces a value of `bytes` bytes, and returns the response's throttle time in milliseconds.
 fn throttled_produce(cluster: &mut TestCluster, node: NodeId, bytes: usize) -> i32 {
     let request = produce_request("t", 0, single_record(&"x".repeat(bytes)), -1, 1_000);
     let response = cluster.call(node, 9, &request);
@@ -151,7 +151,7 @@ fn producer_over_quota_gets_a_throttle_time_and_its_connection_is_delayed() {
     assert_eq!(throttled_produce(&mut cluster, leader, 9_000), 0, "a burst of ten seconds' quota is allowed");
     let wait_ms = throttled_produce(&mut cluster, leader, 5_000);
     assert!((4_000..5_000).contains(&wait_ms), "{wait_ms}");
-    // A connection of its own, to see that it is the connection that waits.
+    // Send two requests on one connection, because the delay is enforced per connection.
     let connection = connection(false);
     let produce = produce_request("t", 0, single_record(&"x".repeat(1_000)), -1, 1_000);
     let first = cluster.start_request_on(&connection, leader, 9, &produce);
@@ -190,7 +190,8 @@ fn consumer_over_quota_is_throttled_and_a_fetch_is_capped_at_one_quota_window() 
     assert!(wait_ms > 0);
 }
 
-/// Asks for a topic of this many partitions; the error and the time to wait.
+/// Creates a topic with `partitions` partitions, and returns the error code and the throttle time in
+/// milliseconds.
 fn create_topic(cluster: &mut TestCluster, version: i16, name: &str, partitions: i32) -> (ErrorCode, i32) {
     let topic = CreatableTopic {
         name: name.to_owned(),
@@ -238,7 +239,7 @@ fn partition_mutations_over_quota_are_rejected_or_throttled() {
     assert!(rejected.iter().all(|(code, wait_ms)| *code == exceeded && *wait_ms > 0), "{rejected:?}");
     cluster.advance_ms(2_000);
     assert_eq!(create_topic(&mut cluster, 7, "c", 1), (ErrorCode::NONE, 0), "time has passed");
-    // Older versions do not know the error: they get what they want, and have to wait.
+    // Older versions lack THROTTLING_QUOTA_EXCEEDED, so their requests succeed and are throttled (KIP-599).
     let (code, wait_ms) = create_topic(&mut cluster, 5, "d", 5);
     assert!(code == ErrorCode::NONE && wait_ms > 0, "{code} {wait_ms}");
     let (code, longer_ms) = grow(2, &mut cluster);

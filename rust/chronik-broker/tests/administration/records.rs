@@ -1,4 +1,4 @@
-//! DeleteRecords.
+//! Tests of DeleteRecords.
 
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::error_code::ErrorCode;

@@ -1,4 +1,4 @@
-//! What tests say to brokers, in the words of the protocol.
+//! Client helpers for tests: creating topics, producing, fetching and listing offsets.
 
 use chronik_metadata::{Action, CreateTopics, NewTopic, ReplyBody, TopicDefaults};
 use chronik_wire::batch::BatchBuilder;
@@ -17,7 +17,8 @@ pub const PRODUCE_VERSION: i16 = 9;
 const LIST_OFFSETS_VERSION: i16 = 7;
 
 impl TestCluster {
-    /// Creates a topic with one replica on every node and waits until every node knows its leaders.
+    /// Creates a topic with as many replicas as there are running nodes, and waits until every live node
+    /// knows its leaders.
     pub fn create_topic(&mut self, name: &str, partitions: i32, configs: &[(&str, &str)]) {
         let id = TopicId(self.now_ms() as u128 * 1_000 + 1_000_000 + name.len() as u128);
         let topic = NewTopic {
@@ -44,14 +45,15 @@ impl TestCluster {
         assert!(ready, "every node knows every leader");
     }
 
-    /// Produces one batch at a node and returns what became of it.
+    /// Produces one batch to partition 0 at `node` with `acks=all`, and returns the partition's response.
     pub fn produce(&mut self, node: NodeId, topic: &str, batch: BatchBuilder) -> PartitionProduceResponse {
         let request = produce_request(topic, 0, batch, -1, 1_000);
         let response = self.call(node, PRODUCE_VERSION, &request);
         response.responses[0].partition_responses[0].clone()
     }
 
-    /// Produces one value with `acks=all` at the leader and returns its offset.
+    /// Produces one value to partition 0 at its leader with `acks=all`, and returns its offset. Panics on an
+    /// error.
     pub fn send(&mut self, topic: &str, value: &str) -> i64 {
         let leader = self.leader(self.key(topic, 0)).expect("there is a leader");
         let result = self.produce(leader, topic, single_record(value));
@@ -64,14 +66,15 @@ impl TestCluster {
         self.fetch_version(node, FETCH_VERSION, fetch_request(topic, offset, wait_ms))
     }
 
-    /// Sends a fetch of one partition in some version.
+    /// Sends a Fetch request for a single partition in the given version, and returns that partition's
+    /// response.
     pub fn fetch_version(&mut self, node: NodeId, version: i16, request: FetchRequest) -> PartitionData {
         let response = self.call(node, version, &request);
         assert_eq!(response.error_code, ErrorCode::NONE);
         response.responses[0].partitions[0].clone()
     }
 
-    /// ListOffsets of partition 0: error and offset.
+    /// Sends a ListOffsets request for partition 0, and returns the error code and the offset.
     pub fn list_offset(&mut self, node: NodeId, topic: &str, timestamp: i64) -> (ErrorCode, i64) {
         let partition = ListOffsetsPartition { timestamp, ..ListOffsetsPartition::default() };
         let topics = vec![ListOffsetsTopic { name: topic.to_owned(), partitions: vec![partition] }];
@@ -82,7 +85,7 @@ impl TestCluster {
     }
 }
 
-/// A batch of one record.
+/// Returns a batch with one record that has no key.
 pub fn single_record(value: &str) -> BatchBuilder {
     BatchBuilder::new().record(1_700_000_000_000, None, Some(value.as_bytes()))
 }
@@ -123,7 +126,7 @@ pub fn fetch_request(topic: &str, offset: i64, wait_ms: i32) -> FetchRequest {
     }
 }
 
-/// The values in an answer, from every batch.
+/// Returns the values of all records in a partition's fetch response.
 pub fn values(data: &PartitionData) -> Vec<String> {
     chronik_wire::batch::split_batches(data.records.to_bytes())
         .map(|batch| batch.expect("whole batches"))

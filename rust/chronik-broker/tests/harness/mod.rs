@@ -1,5 +1,8 @@
-//! A whole cluster of brokers without sockets, threads or clocks: requests go in as frames, messages move by hand,
-//! time passes when everybody waits. Deterministic: no test here can be slow or flaky because of the machine.
+//! A cluster of brokers that runs in one thread, without sockets or real clocks.
+//!
+//! Requests enter a broker as encoded frames, and the harness moves the messages between nodes, so a test can
+//! drop or delay them. Simulated time advances only when no node can make progress. Every run is therefore
+//! deterministic, and no result depends on the speed of the machine.
 
 #![allow(dead_code, unreachable_pub, reason = "each test file uses a part of the harness")]
 
@@ -34,10 +37,10 @@ use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 const TICK_MS: u64 = 10;
 const STEP_MS: u64 = 5;
 const HEARTBEAT_MS: u64 = 50;
-/// Simulated time after which a test has failed.
+/// The simulated time after which a wait fails the test.
 const WAIT_TIMEOUT_MS: u64 = 60_000;
 
-/// One node.
+/// A running node, with access to its broker, replicas, counters and disk.
 pub struct TestNode {
     pub id: NodeId,
     pub broker: Rc<Broker>,
@@ -48,22 +51,22 @@ pub struct TestNode {
     inbox: VecDeque<(NodeId, PeerMessage)>,
 }
 
-/// How a cluster differs from the ordinary one.
+/// The settings in which a test cluster differs from the default.
 #[derive(Default, Clone)]
 pub struct Options {
-    /// The read gate switched off: what tests of the gate must notice.
+    /// Disables the read gate, so that a test can show that it detects stale reads.
     pub gate_off: bool,
-    /// Kafka broker configuration.
+    /// The Kafka broker configuration of every node.
     pub config: BTreeMap<String, String>,
-    /// Followers refuse fetches.
+    /// Whether only leaders serve fetches.
     pub followers_reject_fetches: bool,
-    /// Requests to be intercepted, at all nodes.
+    /// The interception rules, which all nodes share.
     pub interceptions: Arc<Interceptions>,
-    /// Nodes that stand in for release 0.1.
+    /// The nodes that emulate release 0.1 by supporting only cluster level 1.
     pub old_nodes: BTreeSet<NodeId>,
 }
 
-/// The cluster: nodes 1 to n, racks `rack-1` to `rack-n`.
+/// A cluster of nodes 1 to n, in racks `rack-1` to `rack-n`.
 pub struct TestCluster {
     pub nodes: BTreeMap<NodeId, TestNode>,
     /// The nodes that the cluster is bootstrapped with.
@@ -72,7 +75,7 @@ pub struct TestCluster {
     tasks: Vec<(NodeId, LocalFuture<()>)>,
     cut_links: BTreeSet<(NodeId, NodeId)>,
     frozen: BTreeSet<NodeId>,
-    /// Links that deliver nothing for now, with what is under way on them.
+    /// The links on which delivery is paused, with their in-flight messages.
     held_links: BTreeMap<(NodeId, NodeId), VecDeque<PeerMessage>>,
     /// Nodes that are down, with their disks.
     down: BTreeMap<NodeId, MemDisk>,
@@ -83,7 +86,7 @@ pub struct TestCluster {
 }
 
 impl TestCluster {
-    /// Starts `count` nodes and waits until each knows all.
+    /// Starts `count` nodes and waits until the metadata image of each one lists them all.
     pub fn start(count: i32, options: &Options) -> TestCluster {
         let mut cluster = TestCluster::boot(count, options, &[]);
         let node_count = cluster.nodes.len();
@@ -93,7 +96,8 @@ impl TestCluster {
         cluster
     }
 
-    /// Starts `count` nodes but the absent ones, which are down with empty disks, and waits for nothing.
+    /// Starts a cluster of `count` nodes without waiting for the bootstrap. The `absent` nodes stay down,
+    /// with empty disks.
     pub fn boot(count: i32, options: &Options, absent: &[NodeId]) -> TestCluster {
         let time = Rc::new(SteppedTime::default());
         let ids: Vec<NodeId> = (1..=count).map(NodeId).collect();
@@ -119,12 +123,12 @@ impl TestCluster {
         cluster
     }
 
-    /// Simulated milliseconds since the start.
+    /// Returns the simulated time since the start, in milliseconds.
     pub fn now_ms(&self) -> u64 {
         self.time.now_ms.get()
     }
 
-    /// From now on work on other threads takes so long.
+    /// Makes each blocking task that starts from now on, such as opening a log, take `ms` of simulated time.
     pub fn slow_down_disks(&self, ms: u64) {
         self.time.blocking_ms.set(ms);
     }
@@ -133,7 +137,8 @@ impl TestCluster {
         &self.nodes[&id]
     }
 
-    /// Runs until `condition`; panics when it never comes.
+    /// Runs the cluster until `condition` holds. After [`WAIT_TIMEOUT_MS`], panics with a message that names
+    /// `what`.
     pub fn wait_for(&mut self, what: &str, mut condition: impl FnMut(&TestCluster) -> bool) {
         let deadline_ms = self.now_ms() + WAIT_TIMEOUT_MS;
         while !condition(self) {
@@ -142,7 +147,7 @@ impl TestCluster {
         }
     }
 
-    /// Runs everything until `future` is ready.
+    /// Runs the cluster until `future` is ready, and returns its output. Panics after [`WAIT_TIMEOUT_MS`].
     pub fn run<T>(&mut self, future: impl Future<Output = T>) -> T {
         let mut future = pin!(future);
         let deadline_ms = self.now_ms() + WAIT_TIMEOUT_MS;
@@ -155,7 +160,8 @@ impl TestCluster {
         }
     }
 
-    /// Runs everything until all of `futures` are ready; all are under way at once.
+    /// Runs the cluster until all `futures` are ready, polling them concurrently. Returns their outputs in
+    /// order.
     pub fn run_all<T>(&mut self, futures: Vec<impl Future<Output = T>>) -> Vec<T> {
         let mut waiting: Vec<_> = futures.into_iter().map(|future| (Box::pin(future), None)).collect();
         self.run(std::future::poll_fn(|context| {
@@ -169,7 +175,7 @@ impl TestCluster {
         waiting.into_iter().filter_map(|(_, value)| value).collect()
     }
 
-    /// Lets simulated time pass.
+    /// Runs the cluster for `ms` of simulated time.
     pub fn advance_ms(&mut self, ms: u64) {
         let until_ms = self.now_ms() + ms;
         while self.now_ms() < until_ms {
@@ -177,7 +183,11 @@ impl TestCluster {
         }
     }
 
-    /// A request that is under way on a connection of its own: poll it with [`TestCluster::apply`].
+    /// Returns a future that sends a request on a new connection, to the node's pinned address if `pinned` is
+    /// set.
+    ///
+    /// The broker receives the request when the future is first polled, for example by
+    /// [`TestCluster::apply`].
     pub fn start_request<R: Request>(
         &self,
         node: NodeId,
@@ -188,7 +198,7 @@ impl TestCluster {
         self.start_request_on(&connection(pinned), node, version, request)
     }
 
-    /// A request that is under way on a connection that others use as well.
+    /// Like [`TestCluster::start_request`], but on an existing connection.
     pub fn start_request_on<R: Request>(
         &self,
         connection: &Connection,
@@ -210,29 +220,29 @@ impl TestCluster {
         }
     }
 
-    /// Asks and waits for the answer.
+    /// Sends a request on a new connection and runs the cluster until the response arrives.
     pub fn call<R: Request>(&mut self, node: NodeId, version: i16, request: &R) -> R::Response {
         let pending = self.start_request(node, false, version, request);
         self.run(pending).expect("the connection stays open").expect("a response")
     }
 
-    /// The node that leads a partition, as node 1 knows it.
+    /// Returns the leader of a partition according to node 1.
     pub fn leader(&self, key: PartitionKey) -> Option<NodeId> {
         self.node(NodeId(1)).broker.node().view(|view| view.leader(key)).map(|(leader, _)| leader)
     }
 
-    /// The key of a topic's partition.
+    /// Returns the key of a partition, using the metadata image of node 1.
     pub fn key(&self, topic: &str, partition: i32) -> PartitionKey {
         let image = self.node(NodeId(1)).broker.node().image();
         PartitionKey::new(image.topic(topic).expect("topic exists").id, PartitionIndex(partition))
     }
 
-    /// Messages from `from` to `to` are lost from now on.
+    /// Drops all further messages from `from` to `to`. The opposite direction is not affected.
     pub fn cut_link(&mut self, from: NodeId, to: NodeId) {
         self.cut_links.insert((from, to));
     }
 
-    /// Cuts a node off from all others, both ways.
+    /// Cuts the links between a node and all other running nodes, in both directions.
     pub fn isolate(&mut self, node: NodeId) {
         for other in self.nodes.keys().copied().filter(|other| *other != node).collect::<Vec<_>>() {
             self.cut_link(node, other);
@@ -240,12 +250,12 @@ impl TestCluster {
         }
     }
 
-    /// Every link works again.
+    /// Restores all links that were cut.
     pub fn heal_links(&mut self) {
         self.cut_links.clear();
     }
 
-    /// The node does nothing until thawed; what is sent to it waits.
+    /// Pauses a node until [`TestCluster::thaw`] is called. Messages to it are queued.
     pub fn freeze(&mut self, node: NodeId) {
         self.frozen.insert(node);
     }
@@ -256,12 +266,14 @@ impl TestCluster {
         self.node(node).broker.node().view(|view| view.reset_contact_times(now_ms));
     }
 
-    /// What is sent from `from` to `to` stays under way until [`TestCluster::release_link`].
+    /// Keeps all further messages from `from` to `to` in flight until [`TestCluster::release_link`] is
+    /// called.
     pub fn hold_link(&mut self, from: NodeId, to: NodeId) {
         self.held_links.entry((from, to)).or_default();
     }
 
-    /// What was held arrives, at whoever is there now.
+    /// Delivers the held messages and stops holding the link. If `to` has restarted meanwhile, its new
+    /// incarnation receives them.
     pub fn release_link(&mut self, from: NodeId, to: NodeId) {
         let held = self.held_links.remove(&(from, to)).unwrap_or_default();
         if let Some(peer) = self.nodes.get_mut(&to) {
@@ -269,7 +281,8 @@ impl TestCluster {
         }
     }
 
-    /// Delivers messages held between `from` and `to` up to the first that `stop` names, or all.
+    /// Delivers the messages held from `from` to `to` that precede the first one that matches `stop`, or all
+    /// of them if none matches. The link stays held.
     pub fn release_before(&mut self, from: NodeId, to: NodeId, stop: impl FnMut(&PeerMessage) -> bool) {
         let held = self.held_links.get_mut(&(from, to)).expect("the link is held");
         let count = held.iter().position(stop).unwrap_or(held.len());
@@ -277,14 +290,15 @@ impl TestCluster {
         self.nodes.get_mut(&to).expect("the node runs").inbox.extend(released);
     }
 
-    /// How many messages are held between `from` and `to` that `predicate` names.
+    /// Returns the number of messages held from `from` to `to` that match `predicate`.
     pub fn count_held(&self, from: NodeId, to: NodeId, predicate: impl Fn(&PeerMessage) -> bool) -> usize {
         self.held_links
             .get(&(from, to))
             .map_or(0, |held| held.iter().filter(|message| predicate(message)).count())
     }
 
-    /// A node's process dies; the others are not told. Everything unsynced survives.
+    /// Kills a node's process without notifying the other nodes. Unsynced writes survive, as they would in
+    /// the OS page cache.
     pub fn kill(&mut self, node: NodeId) {
         let dead = self.nodes.remove(&node).expect("the node runs");
         self.tasks.extend(self.time.take_tasks());
@@ -293,36 +307,37 @@ impl TestCluster {
         self.down.insert(node, dead.disk);
     }
 
-    /// The disk of a node that is down.
+    /// Returns the disk of a node that is down.
     pub fn stopped_disk(&self, node: NodeId) -> &MemDisk {
         &self.down[&node]
     }
 
-    /// A node that is down gets an empty disk.
+    /// Replaces the disk of a node that is down with an empty one.
     pub fn wipe(&mut self, node: NodeId) {
         self.down.insert(node, MemDisk::new()).expect("the node was killed");
     }
 
-    /// A node that was killed starts again on its disk.
+    /// Restarts a node that is down, on its current disk.
     pub fn restart(&mut self, node: NodeId) {
         let disk = self.down.remove(&node).expect("the node was killed");
         let ids = self.initial_members.clone();
         self.restart_count += 1;
-        // Drawn at random outside: far from every other.
+        // Real incarnations are random, so keep these far apart from each other too.
         let incarnation = self.restart_count << 32;
         let started = start_node(node, &ids, &self.time, &self.options, incarnation, disk);
         started.broker.start();
         self.nodes.insert(node, started);
     }
 
-    /// The error with which a node that was killed fails to start.
+    /// Tries to start a node that is down, and returns the error. Panics if the node starts.
     pub fn start_error(&self, node: NodeId) -> ReplicaError {
         let disk = self.down[&node].clone();
         let started = try_start_node(node, &self.initial_members, &self.time, &self.options, 1, disk);
         started.err().expect("the node fails to start")
     }
 
-    /// Restarts a node, running or not, with this release or as a stand-in for release 0.1.
+    /// Restarts a node, running or not, so that it supports levels up to `max_level`. `Level::V1` emulates
+    /// release 0.1.
     pub fn restart_with(&mut self, node: NodeId, max_level: Level) {
         if self.nodes.contains_key(&node) {
             self.kill(node);
@@ -332,7 +347,8 @@ impl TestCluster {
         self.restart(node);
     }
 
-    /// Starts `count` nodes of this release in a cluster at level 1.
+    /// Starts a cluster that emulates release 0.1 and upgrades its `count` nodes one by one. The cluster
+    /// stays at level 1.
     pub fn start_at_level_1(count: i32, options: &Options) -> TestCluster {
         let old_nodes = (1..=count).map(NodeId).collect();
         let mut cluster = TestCluster::start(count, &Options { old_nodes, ..options.clone() });
@@ -345,14 +361,15 @@ impl TestCluster {
         cluster
     }
 
-    /// Asks node `at` to raise the cluster level to the latest one.
+    /// Raises the cluster level to the latest one, through node `at`.
     pub fn raise_level(&mut self, at: NodeId) -> Result<(), chronik_broker::RaiseError> {
         let broker = self.node(at).broker.clone();
         let deadline_ms = self.now_ms() + 5_000;
         self.run(async move { broker.raise_level(Level::LATEST, false, deadline_ms).await })
     }
 
-    /// A node that the cluster was bootstrapped without joins it.
+    /// Starts a node that is not an initial member, and waits until its own metadata image has its
+    /// registration.
     pub fn add_node(&mut self, node: NodeId) {
         self.down.insert(node, MemDisk::new());
         self.restart(node);
@@ -361,7 +378,7 @@ impl TestCluster {
         });
     }
 
-    /// Has the controller do something, by way of node `at`.
+    /// Sends an action to the controller through node `at`, and returns the reply.
     pub fn call_controller(
         &mut self,
         at: NodeId,
@@ -372,17 +389,17 @@ impl TestCluster {
         self.run(async move { broker.call_controller(action, deadline_ms).await.expect("a controller").body })
     }
 
-    /// Whether a node is frozen.
     pub fn is_frozen(&self, node: NodeId) -> bool {
         self.frozen.contains(&node)
     }
 
-    /// Runs until `future` is ready, as long as the node asked is not frozen.
+    /// Runs the cluster until `future` is ready, or returns `None` immediately if `node` is frozen.
     pub fn run_unless_frozen<T>(&mut self, node: NodeId, future: impl Future<Output = T>) -> Option<T> {
         if self.is_frozen(node) { None } else { Some(self.run(future)) }
     }
 
-    /// Everything that can happen now, then a step of time.
+    /// Runs all pending work, advances the clock by [`STEP_MS`], fires the ticks and heartbeats that are due,
+    /// and runs the resulting work.
     fn step(&mut self) {
         while self.run_pass() {}
         self.time.now_ms.set(self.now_ms() + STEP_MS);
@@ -402,7 +419,8 @@ impl TestCluster {
         while self.run_pass() {}
     }
 
-    /// Polls every task, turns every host, delivers every message. Returns whether anything moved.
+    /// Polls all tasks, then delivers each node's incoming messages, runs a turn of its host and routes its
+    /// outgoing messages. Frozen nodes are skipped. Returns whether anything made progress.
     fn run_pass(&mut self) -> bool {
         let mut progressed = self.poll_tasks();
         for id in self.active_nodes() {
@@ -432,7 +450,7 @@ impl TestCluster {
                 if self.cut_links.contains(&(id, to)) {
                     continue;
                 }
-                // Through the codec, as on a wire.
+                // Encode and decode each message, as a real link would.
                 let bytes = Bytes::from(message.encode().concat());
                 let message = PeerMessage::decode(bytes).expect("own messages decode");
                 if let Some(held) = self.held_links.get_mut(&(id, to)) {
@@ -466,35 +484,38 @@ impl TestCluster {
     }
 }
 
-/// A new connection of a client.
+/// Returns a new client connection, to the pinned address if `pinned` is set.
 pub fn connection(pinned: bool) -> Connection {
     Connection::new(1, SocketAddr::from(([127, 0, 0, 1], 1)), pinned)
 }
 
 impl TestNode {
-    /// Partition answers this node served as follower.
+    /// Returns the number of partition responses to Fetch that this node has served successfully as a
+    /// follower.
     pub fn served_as_follower(&self) -> u64 {
         self.counters.fetches_served_as_follower.load(Ordering::Relaxed)
     }
 
-    /// Partition answers this node served as leader.
+    /// Returns the number of partition responses to Fetch that this node has served successfully as the
+    /// leader.
     pub fn served_as_leader(&self) -> u64 {
         self.counters.fetches_served_as_leader.load(Ordering::Relaxed)
     }
 
-    /// Everything this node's broker has counted, by name.
+    /// Returns the values of all broker counters of this node, by name.
     pub fn counter_values(&self) -> BTreeMap<String, u64> {
         let mut values = BTreeMap::new();
         self.counters.snapshot(&mut values);
         values
     }
 
-    /// Votes this node refused because its disk is none of the cluster's.
+    /// Returns the number of requests to vote or campaign that this node has dropped because its disk is not
+    /// admitted.
     pub fn votes_rejected(&self) -> u64 {
         self.replica_counters.to_map()["votes_refused_unknown_directory"]
     }
 
-    /// Rounds of the read gate this node has started.
+    /// Returns the number of ReadIndex rounds that this node's read gates have started.
     pub fn gate_rounds(&self) -> u64 {
         self.replica_counters.to_map()["read_gate_rounds"]
     }
@@ -542,7 +563,7 @@ fn try_start_node(
     Ok(TestNode { id, broker, host, replica_counters, counters, disk, inbox: VecDeque::new() })
 }
 
-/// Runs a scenario as it is and then with a bug planted, when it must fail.
+/// Asserts that `scenario` passes normally and fails with `mutant` enabled.
 #[cfg(feature = "mutants")]
 pub fn assert_mutant_killed(mutant: chronik_mutants::Mutant, scenario: fn()) {
     scenario();

@@ -1,6 +1,7 @@
-//! A request of every API that asks for something, be it about the topic `orders`, the group `g` or the cluster.
+//! A sample request for every API, for tests that must cover all of them. Requests that need a resource
+//! mostly name the topic `orders` or the group `g`.
 
-/// Calls `$act!(request)` for each; `$topic_id` is that of `orders`.
+/// Invokes `$act!(request)` once for each API. `$topic_id` is the id of the topic `orders`.
 macro_rules! each_request {
     ($act:ident, $topic_id:expr) => {{
         use chronik_wire::messages::*;
@@ -11,7 +12,7 @@ macro_rules! each_request {
         const TOPIC: &str = "orders";
         let topic_id = $topic_id;
         let name = || TOPIC.to_owned();
-        // Those with one error for all.
+        // Mostly APIs whose response has one top-level error code.
         $act!(ApiVersionsRequest::default());
         $act!(JoinGroupRequest::default());
         $act!(SyncGroupRequest::default());
@@ -47,7 +48,7 @@ macro_rules! each_request {
             coordinator_keys: named("g".to_owned()),
             ..FindCoordinatorRequest::default()
         });
-        // Those with an error for everything that the request names.
+        // Mostly APIs whose response has an error code for each item of the request.
         $act!({
             let mut request = produce_request(TOPIC, 0, single_record("v"), -1, 1_000);
             request.topic_data[0].topic_id = topic_id;

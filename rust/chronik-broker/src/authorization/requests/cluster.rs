@@ -1,4 +1,5 @@
-//! Requests about the cluster as a whole, and those that anybody may send.
+//! Authorization of requests that require a permission on the cluster, and of requests that any client may
+//! send.
 
 use chronik_security::Operation;
 use chronik_wire::messages::*;
@@ -6,12 +7,12 @@ use chronik_wire::messages::*;
 use crate::authorization::enforcement::AuthorizableRequest;
 use crate::authorization::permissions::{AuthorizationResult, Permissions};
 
-/// Anybody may ask.
+/// Lets requests of these types reach their handlers without any check.
 macro_rules! allow_any_client {
     ($($request:ident)*) => { $(impl AuthorizableRequest for $request {})* };
 }
 
-/// Needs an operation on the cluster.
+/// Makes requests of these types require their API's operation on the cluster.
 macro_rules! authorize_on_cluster {
     ($($request:ident)*) => { $(
         impl AuthorizableRequest for $request {
@@ -24,9 +25,9 @@ macro_rules! authorize_on_cluster {
 
 allow_any_client! {
     ApiVersionsRequest SaslHandshakeRequest SaslAuthenticateRequest DescribeClusterRequest
-    // Partition by partition, in their handlers.
+    // Their handlers authorize each topic or partition.
     FetchRequest MetadataRequest
-    // Token by token, in their handlers.
+    // Their handlers authorize each token.
     CreateDelegationTokenRequest RenewDelegationTokenRequest ExpireDelegationTokenRequest DescribeDelegationTokenRequest
 }
 

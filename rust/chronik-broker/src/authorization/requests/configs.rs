@@ -1,4 +1,4 @@
-//! Requests about configuration.
+//! Authorization of requests that describe or alter configs.
 
 use chronik_wire::error_response::ErrorResponse;
 use chronik_wire::messages::*;
@@ -6,11 +6,12 @@ use chronik_wire::messages::*;
 use crate::authorization::enforcement::{AuthorizableRequest, DeniedItems, take_denied_items};
 use crate::authorization::permissions::{AuthorizationResult, Permissions};
 
-/// The kinds of resources with configuration, by Kafka's numbers.
+/// Kafka's config resource types for a topic and for a group.
 const TOPIC_CONFIG: i8 = 2;
 const GROUP_CONFIG: i8 = 32;
 
-/// What it takes to see or to change the configuration of a resource.
+/// Authorizes access to the configs of a resource. Resources other than topics and groups require the
+/// permission on the cluster.
 fn authorize_config_resource(permissions: &Permissions, kind: i8, name: &str) -> AuthorizationResult {
     match kind {
         TOPIC_CONFIG => permissions.authorize_topic(name),

@@ -1,4 +1,4 @@
-//! Requests about groups.
+//! Authorization of group requests and of FindCoordinator.
 
 use chronik_security::{Operation, ResourceType};
 use chronik_wire::error_code::ErrorCode;
@@ -8,10 +8,10 @@ use chronik_wire::messages::*;
 use crate::authorization::enforcement::{AuthorizableRequest, DeniedItems, take_denied_items};
 use crate::authorization::permissions::{AuthorizationResult, Permissions};
 
-/// The first version with several keys in one request.
+/// The first version of FindCoordinator with several keys in one request.
 const COORDINATOR_KEYS_FROM: i16 = 4;
 
-/// Needs to read, as a member, the group that it names.
+/// Makes requests of these types require Read on their group.
 macro_rules! authorize_on_group {
     ($($request:ident)*) => { $(
         impl AuthorizableRequest for $request {
@@ -81,7 +81,9 @@ impl AuthorizableRequest for DeleteGroupsRequest {
     authorize_each!(groups_names => results, |version, permissions, group| permissions.authorize_group(group));
 }
 
-/// Describes groups; one whose members read a topic that the client may not see is refused, as its name would tell.
+/// Implements authorization for requests that describe groups. If a member is subscribed or assigned to a
+/// topic that the client may not describe, the group gets TOPIC_AUTHORIZATION_FAILED and no members, which
+/// would reveal the topic's name.
 macro_rules! authorize_group_describe {
     ($($request:ident => $response:ident, |$member:ident| $topics:expr;)*) => { $(
         impl AuthorizableRequest for $request {
@@ -113,7 +115,8 @@ authorize_group_describe! {
     };
 }
 
-/// The names of all topics of a subtopology, which has different types in requests and responses.
+/// Iterates over the names of all topics of a subtopology. It is a macro because requests and responses use
+/// different subtopology types.
 macro_rules! subtopology_topics {
     ($part:ident) => {{
         let internal = $part.repartition_source_topics.iter().chain(&$part.state_changelog_topics);
@@ -145,7 +148,7 @@ impl AuthorizableRequest for StreamsGroupDescribeRequest {
     }
 }
 
-/// A member of a group that tells which topics it reads.
+/// Authorizes a heartbeat, which requires Read on the group and Describe on each subscribed topic.
 fn authorize_subscription(
     permissions: &Permissions,
     group: &str,

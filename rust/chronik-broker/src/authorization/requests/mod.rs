@@ -1,9 +1,10 @@
-//! Where the resources stand in each request, and what a client is answered that lacks a right to one.
+//! Implements authorization for each request type: which fields name resources, and how a denial is reported.
 //!
-//! Where an API is about one thing, a refusal is its answer. Where it is about a list, those that are refused say so
-//! and the others are served. Listings leave out what the client may not see.
+//! A request for a single resource fails as a whole. In a request for a list of resources, each denied item
+//! gets an error and the others are served. Listings omit the resources that the client may not see.
 
-/// Asks about a list, one by one: `items => answers, |version, rights, item| what it needs`.
+/// Implements `take_denied` and `merge_denied` for a request whose list items are authorized independently.
+/// The syntax is `request_field => response_field, |version, permissions, item| authorization_result`.
 macro_rules! authorize_each {
     ($items:ident => $results:ident, |$version:ident, $permissions:ident, $item:ident| $authorization:expr) => {
         #[allow(clippy::needless_update, reason = "the list is the only field of some requests")]

@@ -1,4 +1,4 @@
-//! Requests about committed offsets.
+//! Authorization of requests that commit, fetch or delete consumer offsets.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::{ErrorResponse, TopicNameOrId};
@@ -9,9 +9,9 @@ use crate::authorization::enforcement::{
 };
 use crate::authorization::permissions::{AuthorizationResult, Permissions};
 
-/// The first version that names topics by id.
+/// The first version of OffsetCommit and OffsetFetch that identifies topics by id.
 const COMMIT_BY_ID_FROM: i16 = 10;
-/// The first version with several groups in one request.
+/// The first version of OffsetFetch with several groups in one request.
 const FETCH_GROUPS_FROM: i16 = 8;
 
 impl AuthorizableRequest for OffsetCommitRequest {
@@ -80,7 +80,8 @@ impl AuthorizableRequest for OffsetFetchRequest {
             .unwrap_or_default()
         {
             let request = OffsetFetchRequest { topics: Some(topics), ..OffsetFetchRequest::default() };
-            // The version that says it of each partition.
+            // Build the error as for version 1, which reports it on each partition instead of at the top
+            // level.
             response.topics.extend(request.error_response(1, code).topics);
         }
         let is_nothing_denied = response.groups.is_empty() && response.topics.is_empty();
@@ -91,7 +92,7 @@ impl AuthorizableRequest for OffsetFetchRequest {
         })
     }
 
-    /// A group with some of its topics refused is one group in the answer.
+    /// Merges denied topics into their group's entry, so that each group appears only once in the response.
     fn merge_denied(response: &mut OffsetFetchResponse, denied: OffsetFetchResponse) {
         response.topics.extend(denied.topics);
         for group in denied.groups {
@@ -116,7 +117,7 @@ impl AuthorizableRequest for OffsetFetchRequest {
     }
 }
 
-/// The answer to a topic whose offsets are not shown.
+/// Returns the OffsetFetch result for a denied topic: `error_code` and offset -1 for each partition.
 fn denied_topic_response(
     topic: offset_fetch::OffsetFetchRequestTopics,
     error_code: ErrorCode,

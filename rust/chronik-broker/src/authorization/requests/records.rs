@@ -1,4 +1,5 @@
-//! Requests about records.
+//! Authorization of requests that write or delete records, or that look up a partition's offsets or
+//! producers.
 
 use chronik_security::Operation;
 use chronik_wire::batch::BatchHeader;
@@ -8,7 +9,7 @@ use chronik_wire::messages::*;
 use crate::authorization::enforcement::{AuthorizableRequest, DeniedItems, take_denied_items};
 use crate::authorization::permissions::{AuthorizationResult, Permissions};
 
-/// The first version that names topics by id.
+/// The first version of Produce that identifies topics by id.
 const PRODUCE_BY_ID_FROM: i16 = 13;
 
 impl AuthorizableRequest for ProduceRequest {

@@ -1,4 +1,4 @@
-//! Requests about share groups.
+//! Authorization of requests that consume through a share group or manage its offsets.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::ErrorResponse;
@@ -11,7 +11,8 @@ use chronik_wire::messages::*;
 use crate::authorization::enforcement::{AuthorizableRequest, DeniedItems, take_denied_items};
 use crate::authorization::permissions::{AuthorizationResult, Permissions};
 
-/// Reads records for a share group; the topics are checked in the handler, partition by partition.
+/// Makes requests of these types require Read on their share group. Their handlers authorize the topic of
+/// each partition.
 macro_rules! authorize_on_share_group {
     ($($request:ident)*) => { $(
         impl AuthorizableRequest for $request {
@@ -70,7 +71,7 @@ impl AuthorizableRequest for DescribeShareGroupOffsetsRequest {
         })
     }
 
-    /// A group with some of its topics refused is one group in the answer.
+    /// Merges denied topics into their group's entry, so that each group appears only once in the response.
     fn merge_denied(response: &mut Self::Response, denied: Self::Response) {
         for group in denied.groups {
             match response.groups.iter_mut().find(|existing| existing.group_id == group.group_id) {

@@ -1,4 +1,4 @@
-//! Requests about topics.
+//! Authorization of requests that create, extend, delete or describe topics.
 
 use chronik_security::{Operation, ResourceType};
 use chronik_wire::error_code::ErrorCode;
@@ -48,7 +48,7 @@ impl AuthorizableRequest for DeleteTopicsRequest {
             Some(name) => authorize_name(name),
             None => permissions.authorize_topic_name_or_id(&TopicNameOrId::Id(topic.topic_id)),
         };
-        // A version has one of the two lists.
+        // Each request version uses only one of the two lists.
         let names =
             take_denied_items(&mut self.topic_names, authorize_name, respond_to_names, Self::merge_denied);
         names.or_else(|| {

@@ -1,4 +1,4 @@
-//! Requests about transactions.
+//! Authorization of transaction requests and of InitProducerId.
 
 use chronik_security::{Operation, ResourceType};
 use chronik_wire::error_code::ErrorCode;
@@ -28,7 +28,8 @@ impl AuthorizableRequest for AddPartitionsToTxnRequest {
         permissions.authorize_transactional_id(&self.v3_and_below_transactional_id)
     }
 
-    /// One that is refused keeps the others out of the transaction as well.
+    /// If any topic is denied, no partition is added to the transaction, and the other topics get
+    /// OPERATION_NOT_ATTEMPTED.
     fn take_denied(
         &mut self,
         version: i16,
