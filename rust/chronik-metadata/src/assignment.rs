@@ -1,11 +1,20 @@
-//! Where one partition lives, and where it is on its way to.
+//! The replica assignment of one partition, and the rules by which it changes.
 //!
-//! Role: plain data with the rules by which it changes. A member of a partition's Raft group is not its node: it is one
-//! stay of the group on one disk. Every stay gets a generation of its own, so that a replica that was removed, deleted
-//! and added again is never taken for its predecessor, whose votes and acknowledgements it has forgotten.
+//! A member of a partition's Raft group is identified by its node, its disk and a generation. Each time a
+//! replica is added or replaced it gets a new generation. A replica that was removed, deleted and added again
+//! has lost the votes and acknowledgements of its predecessor, and the new generation ensures that the group
+//! never confuses the two.
 //!
-//! Must not: know what the group itself has agreed on. The group follows the target that stands here, step by step, and its
-//! leader reports when it has arrived.
+//! An assignment holds only the desired membership, called the target, and not the membership that the Raft
+//! group has committed. For example, a reassignment from brokers 1, 2, 3 to brokers 4, 2, 1 proceeds as
+//! follows:
+//!
+//! 1. `AlterReassignments` sets `replicas` to 4, 2, 1, 3, `adding` to 4 and `removing` to 3. The member on
+//!    broker 4 gets the next generation.
+//! 2. The partition's leader changes the Raft membership one step at a time: broker 4 joins as a learner, is
+//!    promoted to voter, and then broker 3 is removed.
+//! 3. The leader proposes `CompleteReassignments` with the resulting members. If they still match the target,
+//!    `replicas` becomes 4, 2, 1 and the other two lists are cleared.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,51 +28,56 @@ use crate::command::BrokerRegistration;
 /// One member of a Raft group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Member {
-    /// Its node.
     pub node: NodeId,
-    /// Tells this stay of the group on that node from earlier ones; 0 for those the group began with.
+    /// Distinguishes this member from earlier members of the group on the same node. The initial members have
+    /// generation 0.
     pub generation: u32,
-    /// The disk it lives on. On any other disk a replica of this member has forgotten its promises and has no vote.
+    /// The disk that holds the member's data. A replica on any other disk has lost the member's votes and
+    /// acknowledgements, so it may not vote.
     pub directory: DirectoryId,
 }
 coded_struct!(Member { node: NodeId, generation: u32, directory: DirectoryId });
 
-/// A replica that the removal of its broker took from a partition. The record lets a cancellation return the replica,
-/// and without a successor it is a vacancy, which keeps the partition's replication factor.
+/// Records that a partition lost a replica because its broker was drained.
+///
+/// The record allows the replica to be restored if the removal is cancelled. A record without a successor is
+/// a vacancy: the missing replica still counts toward the replication factor, and a broker that joins later
+/// receives it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DisplacedReplica {
-    /// The broker that is being removed, or was.
+    /// The broker that is being removed or has been removed.
     pub(crate) from: NodeId,
-    /// The target replica that takes its place.
+    /// The target replica that replaces it, or `None` for a vacancy.
     pub(crate) successor: Option<NodeId>,
 }
 coded_struct!(DisplacedReplica { from: NodeId, successor: Option<NodeId> });
 
-/// Where one partition lives.
+/// The replicas of one partition, including any reassignment in progress.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Assignment {
-    /// The nodes that hold a replica, in order of preference. During a reassignment first the target replicas, then
-    /// those that leave.
+    /// The nodes that hold a replica, in order of preference. During a reassignment the target replicas come
+    /// first, followed by the replicas being removed.
     pub replicas: Vec<NodeId>,
-    /// The replica that campaigns at once when the partition is first created.
+    /// The designated leader: the replica that campaigns immediately when the partition is created.
     pub designated: NodeId,
-    /// The voters that the partition's Raft group began with, all of generation 0. Never changes: a replica that is
-    /// added later replays the log from there.
+    /// The voters that the partition's Raft group started with, all of generation 0. The list never changes,
+    /// because a replica that is added later replays the log starting from this membership.
     pub initial_members: Vec<NodeId>,
-    /// Who the replicas are, in the order of `replicas`.
+    /// The Raft member of each replica, in the order of `replicas`.
     pub members: Vec<Member>,
-    /// The last generation given out.
+    /// The highest generation assigned so far.
     pub last_generation: u32,
-    /// Replicas that a reassignment adds. One that an earlier target added and the present one does not want is in both
-    /// lists: it may have its vote already, and must not go before the group has let it.
+    /// The replicas that a reassignment is adding. A replica that an earlier target added and the current
+    /// target omits is also in `removing`: it may already be a voter, so it must stay until the Raft group
+    /// has removed it.
     pub adding: Vec<NodeId>,
-    /// Replicas that a reassignment removes.
+    /// The replicas that a reassignment is removing.
     pub removing: Vec<NodeId>,
-    /// Replicas that removals of brokers took. Always empty at level 1.
+    /// The replicas that the partition lost to broker removals. Always empty at level 1.
     pub(crate) displaced: Vec<DisplacedReplica>,
 }
 
-/// The form of level 1. A snapshot stores the displaced replicas separately.
+/// Uses the level 1 encoding, which omits `displaced`. A snapshot stores the displaced replicas separately.
 impl Coded for Assignment {
     const BYTES_MIN: usize = 5 * Vec::<NodeId>::BYTES_MIN + NodeId::BYTES_MIN + u32::BYTES_MIN;
 
@@ -92,11 +106,12 @@ impl Coded for Assignment {
 }
 
 impl Assignment {
-    /// The assignment of a new partition, led by the first of `replicas`, each on the disk its broker is registered
-    /// with. A broker that is not registered counts as one without a disk: it gets no vote.
+    /// Creates the assignment of a new partition, with the first of `replicas` as its designated leader. Each
+    /// member is bound to the disk that its broker is registered with. The member of an unregistered broker
+    /// is bound to no disk, so it cannot vote.
     ///
     /// # Panics
-    /// `replicas` is empty.
+    /// Panics if `replicas` is empty.
     pub fn initial(replicas: Vec<NodeId>, brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>) -> Assignment {
         let designated = *replicas.first().expect("the caller has checked that there is a replica");
         let members = replicas.iter().map(|node| new_member(*node, 0, brokers)).collect();
@@ -112,38 +127,39 @@ impl Assignment {
         }
     }
 
-    /// The member on a node.
+    /// Returns the Raft member on `node`, if that node holds a replica.
     pub fn member(&self, node: NodeId) -> Option<&Member> {
         self.members.iter().find(|member| member.node == node)
     }
 
-    /// The members the Raft group shall consist of, in order of preference.
+    /// Returns the members that the Raft group should consist of, in order of preference.
     pub fn target_members(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|member| !self.removing.contains(&member.node))
     }
 
-    /// Whether a reassignment is under way.
+    /// Whether a reassignment is in progress.
     pub fn is_reassigning(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
-    /// The replicas before the reassignment under way, or as they are.
+    /// Returns the replicas from before the reassignment in progress, or the current replicas if there is
+    /// none.
     pub fn original_replicas(&self) -> Vec<NodeId> {
         self.replicas.iter().copied().filter(|node| !self.adding.contains(node)).collect()
     }
 
-    /// The nodes of [`Assignment::target_members`].
+    /// Returns the nodes of [`Assignment::target_members`].
     pub(crate) fn target_nodes(&self) -> Vec<NodeId> {
         self.target_members().map(|member| member.node).collect()
     }
 
-    /// The removed brokers whose replicas no other broker could take.
+    /// Returns the removed or draining brokers whose replicas no other broker could take over.
     pub fn vacancies(&self) -> impl Iterator<Item = NodeId> {
         self.displaced.iter().filter(|replica| replica.successor.is_none()).map(|replica| replica.from)
     }
 
-    /// The number of replicas that the partition should have, vacancies included. As in Kafka, an explicit
-    /// reassignment changes it when it completes.
+    /// Returns the number of replicas that the partition should have, including vacancies. As in Kafka, an
+    /// explicit reassignment changes this number only when it completes.
     pub fn replication_factor(&self) -> usize {
         if self.displaced.is_empty() {
             self.replicas.len().saturating_sub(self.adding.len())
@@ -154,7 +170,8 @@ impl Assignment {
 
     /// Records that the replica on `from` moves to `successor`, or leaves a vacancy.
     pub(crate) fn displace(&mut self, from: NodeId, successor: Option<NodeId>) {
-        // If `from` succeeded an earlier broker, the new record replaces the old one: a replica has at most one.
+        // If `from` was itself the successor of a removed broker, the new record replaces the old one, so
+        // that each replica has at most one record.
         self.displaced.retain(|replica| replica.successor != Some(from));
         self.displaced.push(DisplacedReplica { from, successor });
     }
@@ -173,7 +190,8 @@ impl Assignment {
         self.set_target(&target, brokers);
     }
 
-    /// Returns the replica that the removal of `node` took. False if it took none.
+    /// Adds `node` back to the target in place of its successor, after its removal was cancelled. Returns
+    /// false if `node` is already in the target or has no displacement record.
     pub(crate) fn restore_displaced(
         &mut self,
         node: NodeId,
@@ -196,16 +214,16 @@ impl Assignment {
         true
     }
 
-    /// Drops the records of displaced replicas that have a successor, once the partition has stopped moving and the
-    /// removal can no longer be cancelled.
+    /// Drops the displacement records that are no longer needed: those that have a successor and whose broker
+    /// is no longer draining. Does nothing while a reassignment is in progress.
     pub(crate) fn prune_displaced(&mut self, is_draining: impl Fn(NodeId) -> bool) {
         if !self.is_reassigning() {
             self.displaced.retain(|replica| replica.successor.is_none() || is_draining(replica.from));
         }
     }
 
-    /// Begins to move to `target`, which replaces the target of a reassignment under way. Replicas that were there
-    /// before and are still there stay the members they are.
+    /// Starts a reassignment to `target`, replacing the target of any reassignment in progress. Existing
+    /// replicas keep their generation, and each new replica gets a new one.
     pub(crate) fn set_target(
         &mut self,
         target: &[NodeId],
@@ -230,7 +248,8 @@ impl Assignment {
         self.designated = self.replicas.first().copied().unwrap_or(self.designated);
     }
 
-    /// Goes back to the replicas before the reassignment under way. Over when those that it added have left again.
+    /// Sets the target back to the original replicas. The cancellation completes when the replicas that the
+    /// reassignment added have left the Raft group.
     pub(crate) fn cancel(&mut self, brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>) {
         let original = self.original_replicas();
         self.set_target(&original, brokers);
@@ -239,7 +258,8 @@ impl Assignment {
         }
     }
 
-    /// The Raft group has arrived: the leaving replicas are gone.
+    /// Completes the reassignment by dropping the replicas in `removing`. Called when the Raft group has
+    /// reached the target.
     pub(crate) fn complete(&mut self) {
         let removing = std::mem::take(&mut self.removing);
         self.replicas.retain(|node| !removing.contains(node));
@@ -247,8 +267,8 @@ impl Assignment {
         self.adding.clear();
     }
 
-    /// Makes the replica on `node` a new member, on the disk its broker is registered with. False if it is on that
-    /// disk already, or not here.
+    /// Replaces the member on `node` with a new member on the disk that the broker is now registered with.
+    /// Returns false if the member is already on that disk or `node` holds no replica.
     pub(crate) fn readmit(
         &mut self,
         node: NodeId,
@@ -259,7 +279,8 @@ impl Assignment {
         existing.is_some_and(|existing| self.replace_member(node, existing.generation, brokers))
     }
 
-    /// Makes the replica on `node` a new member, if it is the member of this generation.
+    /// Replaces the member on `node` with a member of a new generation. Returns false unless the current
+    /// member has the given `generation`.
     pub(crate) fn replace_member(
         &mut self,
         node: NodeId,
@@ -274,7 +295,7 @@ impl Assignment {
         true
     }
 
-    /// Whether the parts agree with each other.
+    /// Whether the fields satisfy the invariants between them. Used to validate a decoded snapshot.
     pub(crate) fn is_consistent(&self) -> bool {
         let nodes = self.members.iter().map(|member| member.node);
         let newest = self.members.iter().map(|member| member.generation).max().unwrap_or(0);
@@ -340,7 +361,7 @@ mod tests {
         assignment.complete();
         assert_eq!(assignment.replicas, nodes(&[1, 2, 3]));
         assert!(!assignment.is_reassigning());
-        // Whoever comes back after it was gone is somebody else.
+        // A node that is added again after its removal gets a new generation.
         assignment.set_target(&nodes(&[1, 2]), &brokers);
         assignment.complete();
         assignment.set_target(&nodes(&[1, 2, 3]), &brokers);

@@ -1,4 +1,4 @@
-//! The configuration of a broker as it acts on it, typed.
+//! The effective configuration of a broker, parsed into typed values.
 
 use std::collections::BTreeMap;
 
@@ -7,60 +7,62 @@ use chronik_wire::types::NodeId;
 use crate::image::MetaImage;
 use crate::resolve::ReadConsistency;
 
-/// Shortest pause between two looks for something to compact, each of which visits every partition.
+/// The minimum interval between checks for partitions to compact. It exists because each check visits every
+/// partition.
 const COMPACTION_BACKOFF_MS_MIN: u64 = 100;
 
-/// The configuration that a broker acts on.
+/// The effective values of the broker settings that request handlers and background tasks use.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerSettings {
-    /// Whether Metadata creates unknown topics.
+    /// Whether a Metadata request creates unknown topics (`auto.create.topics.enable`).
     pub auto_create_topics: bool,
-    /// Whether DeleteTopics is allowed.
+    /// Whether DeleteTopics is allowed (`delete.topic.enable`).
     pub delete_topics: bool,
-    /// Partitions of a topic whose creator names no number.
+    /// The partition count of a topic that is created without one.
     pub num_partitions: i32,
-    /// Replicas per partition of a topic whose creator names no number; -1 for min(3, brokers).
+    /// The replication factor of a topic that is created without one. -1 means 3, or the number of brokers if
+    /// there are fewer.
     pub default_replication_factor: i16,
-    /// Most bytes in one Fetch response.
+    /// The maximum size of the records in one Fetch response, in bytes.
     pub fetch_max_bytes: usize,
-    /// Fetch sessions kept at a time.
+    /// The maximum number of cached fetch sessions (KIP-227).
     pub fetch_sessions_max: usize,
-    /// Partitions in one DescribeTopicPartitions response.
+    /// The maximum number of partitions in one DescribeTopicPartitions response.
     pub request_partitions_max: usize,
-    /// Silence after which a member is out of sync.
+    /// How long a follower can lag behind its leader before it leaves the ISR.
     pub replica_lag_time_max_ms: u64,
-    /// Pause between two looks at what can be compacted.
+    /// The interval between checks for partitions to compact (`log.cleaner.backoff.ms`).
     pub compaction_backoff_ms: u64,
-    /// The cluster's read consistency, for topics that set none.
+    /// The read consistency of topics that do not override it.
     pub read_consistency: ReadConsistency,
-    /// What a client connection may do.
     pub connections: ConnectionSettings,
 }
 
-/// What clients may do with their connections. By default nothing.
+/// The limits on client connections. The default value has all limits at zero and so allows no connections.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ConnectionSettings {
-    /// Connections of all clients. Further ones wait.
+    /// The maximum number of client connections. Further connections wait until one closes.
     pub max_connections: usize,
-    /// Connections from one address. Further ones are closed.
+    /// The maximum number of connections from one IP address. Further connections are closed.
     pub max_connections_per_ip: usize,
-    /// Addresses with a bound of their own.
+    /// Limits that replace `max_connections_per_ip` for individual addresses.
     pub per_ip_overrides: BTreeMap<String, usize>,
-    /// Silence after which a connection is closed; `None` for never.
+    /// How long a connection may be idle before it is closed, or `None` for no limit.
     pub idle_max_ms: Option<u64>,
-    /// Largest request, in bytes.
+    /// The maximum size of a request, in bytes.
     pub request_bytes_max: usize,
 }
 
 impl ConnectionSettings {
-    /// How many connections there may be from one address.
+    /// Returns the maximum number of connections allowed from `address`.
     pub fn max_connections_from(&self, address: std::net::IpAddr) -> usize {
         self.per_ip_overrides.get(&address.to_string()).copied().unwrap_or(self.max_connections_per_ip)
     }
 }
 
 impl BrokerSettings {
-    /// What an image says of `node`, which was started with `static_config`.
+    /// Resolves the settings of `node` from the dynamic configuration in `image` and the node's static
+    /// configuration.
     pub(crate) fn resolve(
         image: &MetaImage,
         node: NodeId,
@@ -98,12 +100,13 @@ impl BrokerSettings {
     }
 }
 
-/// Bounds by address, as in `127.0.0.1:20,[::1]:5`.
+/// Parses a list of per-address connection limits, such as `127.0.0.1:20,[::1]:5`. Malformed entries are
+/// skipped.
 fn parse_per_ip_overrides(overrides: &str) -> BTreeMap<String, usize> {
     overrides.split(',').filter_map(parse_per_ip_override).collect()
 }
 
-/// An address and its bound, as in `127.0.0.1:20`.
+/// Parses one address and its connection limit, such as `127.0.0.1:20`.
 pub(crate) fn parse_per_ip_override(part: &str) -> Option<(String, usize)> {
     let (address, max_connections) = part.rsplit_once(':')?;
     let address = address.trim().trim_start_matches('[').trim_end_matches(']');

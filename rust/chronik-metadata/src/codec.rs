@@ -1,11 +1,11 @@
-//! The bounded binary form of commands, replies and snapshots.
+//! The binary encoding of commands, replies and snapshots.
 //!
-//! Role: one trait, [`Coded`], with its bases (numbers, strings, lists, maps). Integers are big
-//! endian, strings and lists carry a 32-bit length. No length is believed: [`Reader`] checks it
-//! against the bytes that remain *before* anything is allocated.
+//! The [`Coded`] trait is implemented here for numbers, strings, lists and maps. Integers are big-endian, and
+//! strings and lists have a 32-bit length prefix. Lengths are untrusted: [`Reader`] checks each one against
+//! the remaining input *before* anything is allocated.
 //!
-//! Must not: panic on any input, or accept two encodings of one value (maps must be in order, flags
-//! must be 0 or 1), because snapshots are compared byte by byte.
+//! Decoding must not panic on any input. It must also accept only one encoding per value, because snapshots
+//! are compared byte by byte. Map keys must therefore be in ascending order, and booleans must be 0 or 1.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,22 +18,23 @@ use chronik_wire::types::{DirectoryId, LeaderEpoch, NodeId, Offset, PartitionInd
 
 use crate::limits;
 
-/// Keys of a map out of order or repeated.
+/// The error for map or set keys that are out of order or repeated.
 pub(crate) const NOT_ORDERED: DecodeErrorKind =
     DecodeErrorKind::Inconsistent("keys are not strictly ascending");
 
-/// A value with a bounded binary form.
+/// A value that can be encoded to bytes and decoded from untrusted bytes.
 pub trait Coded: Sized {
-    /// The fewest bytes a value takes; used to refuse impossible list lengths.
+    /// The minimum encoded size of a value, in bytes. It is used to reject list lengths that the input cannot
+    /// hold.
     const BYTES_MIN: usize;
 
-    /// Appends the value.
+    /// Appends the encoded value to `out`.
     fn put(&self, out: &mut Vec<u8>);
 
-    /// Reads a value.
+    /// Decodes one value and advances the reader past it.
     ///
     /// # Errors
-    /// Any [`DecodeError`]; the reader's position is then undefined.
+    /// The input is truncated or invalid. The reader's position is then unspecified.
     fn get(from: &mut Reader) -> Result<Self, DecodeError>;
 }
 
@@ -63,7 +64,8 @@ coded_number!(
     u128: read_u128
 );
 
-/// A value that Kafka's protocol writes as a number, and not every number is one.
+/// Implements `Coded` as a single byte for an enum that has `number` and `from_number` methods, such as a
+/// Kafka protocol code. Decoding rejects unknown numbers.
 #[macro_export]
 macro_rules! coded_by_number {
     ($type:ident, $what:literal) => {
@@ -110,8 +112,8 @@ coded_newtype!(
     TopicId(u128)
 );
 
-/// Writes and reads a struct's fields in the order given. Naming each field once keeps the two
-/// directions from drifting apart.
+/// Implements `Coded` for a struct by encoding its fields in the given order. Each field is listed once, so
+/// the encoder and the decoder cannot diverge.
 #[macro_export]
 macro_rules! coded_struct {
     ($type:ident { $($field:ident: $field_type:ty),* $(,)? }) => {
@@ -158,7 +160,8 @@ fn put_str(value: &str, out: &mut Vec<u8>) {
     out.extend_from_slice(value.as_bytes());
 }
 
-/// The length of a list whose elements take at least `element_bytes_min` bytes each.
+/// Reads the length of a list and checks that the remaining input can hold that many elements of at least
+/// `element_bytes_min` bytes.
 fn get_length(from: &mut Reader, element_bytes_min: usize) -> Result<usize, DecodeError> {
     let length = from.read_u32()? as usize;
     from.check_count(length, element_bytes_min)?;
@@ -279,8 +282,8 @@ impl<T: Coded> Coded for Vec<T> {
 
     fn get(from: &mut Reader) -> Result<Self, DecodeError> {
         let length = get_length(from, T::BYTES_MIN)?;
-        // A value in memory may be larger than its encoding, so the capacity grows with what was
-        // really read instead of trusting the length.
+        // A value can be larger in memory than in its encoding, so the initial capacity is capped and the
+        // vector grows as elements are decoded.
         let mut values = Vec::with_capacity(length.min(1_024));
         for _ in 0..length {
             values.push(T::get(from)?);
@@ -331,14 +334,15 @@ impl<K: Coded + Ord, V: Coded> Coded for BTreeMap<K, V> {
     }
 }
 
-/// The number of bytes that a value is encoded in.
+/// Returns the encoded size of `value`, in bytes.
 pub(crate) fn encoded_bytes(value: &impl Coded) -> usize {
     let mut out = Vec::new();
     value.put(&mut out);
     out.len()
 }
 
-/// Reads a whole value with its version byte in front and nothing behind it.
+/// Decodes a value that is prefixed with a version byte. Rejects any other version, trailing bytes, and input
+/// longer than `bytes_max`.
 pub fn decode_versioned<T: Coded>(
     bytes: &Bytes,
     version: u8,
@@ -357,7 +361,7 @@ pub fn decode_versioned<T: Coded>(
     Ok(value)
 }
 
-/// Writes a value behind its version byte.
+/// Encodes a value prefixed with a version byte. Fails if the result is longer than `bytes_max`.
 pub fn encode_versioned<T: Coded>(value: &T, version: u8, bytes_max: usize) -> Result<Bytes, EncodeError> {
     let mut out = vec![version];
     value.put(&mut out);

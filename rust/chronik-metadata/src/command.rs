@@ -1,7 +1,8 @@
-//! What the metadata group agrees on: commands, and their versioned binary form.
+//! The commands that the metadata Raft group replicates, and their versioned binary encoding.
 //!
-//! Role: plain data. Everything that is not a function of the log, be it an id, a view of who is
-//! alive or a default from a node's own configuration, is a field here, filled in by the proposer.
+//! Applying a command must be deterministic. The proposer therefore puts into the command every input that
+//! cannot be derived from the log, such as random ids, the set of live brokers, and defaults from its own
+//! configuration.
 
 use std::collections::BTreeMap;
 
@@ -30,18 +31,18 @@ pub use reassignment::{
 
 pub use scram::{AlterScramCredentials, ScramCredential, ScramMechanism};
 
-/// The version byte in front of every command.
+/// The version byte that prefixes every encoded command.
 const COMMAND_VERSION: u8 = 3;
 
-/// Names one command for ever. A proposer that does not know the fate of a command sends it again
-/// under the same id and gets the first reply.
+/// Uniquely identifies a command. A proposer that does not know whether its command was committed retries
+/// with the same id and receives the original reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CommandId {
     /// The proposing node.
     pub node: NodeId,
-    /// Drawn at that node's process start.
+    /// A random number that the proposing process chose at startup.
     pub incarnation: u64,
-    /// Counts that process' commands.
+    /// The sequence number of the command within that process.
     pub sequence: u64,
 }
 coded_struct!(CommandId { node: NodeId, incarnation: u64, sequence: u64 });
@@ -49,22 +50,21 @@ coded_struct!(CommandId { node: NodeId, incarnation: u64, sequence: u64 });
 /// One record of the metadata log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Command {
-    /// Its identity.
     pub id: CommandId,
-    /// What to do.
     pub action: Action,
 }
 coded_struct!(Command { id: CommandId, action: Action });
 
 impl Command {
-    /// The binary form, a version byte first.
+    /// Encodes the command, prefixed with its version byte.
     ///
     /// # Errors
-    /// [`EncodeError::TooLong`] above [`limits::COMMAND_BYTES_MAX`], or for a string above
-    /// [`limits::STRING_BYTES_MAX`].
+    /// [`EncodeError::TooLong`] if the command exceeds [`limits::COMMAND_BYTES_MAX`] or one of its strings
+    /// exceeds [`limits::STRING_BYTES_MAX`].
     pub fn encode(&self) -> Result<Bytes, EncodeError> {
         let bytes = codec::encode_versioned(self, COMMAND_VERSION, limits::COMMAND_BYTES_MAX)?;
-        // Only the decoder checks the length of each string, and no node could apply a command that it rejects.
+        // Only the decoder checks string lengths, so decode the result to avoid proposing a command that no
+        // node could apply.
         if let Err(DecodeError { kind: DecodeErrorKind::TooLarge { value, max }, .. }) =
             Command::decode(&bytes)
         {
@@ -73,10 +73,11 @@ impl Command {
         Ok(bytes)
     }
 
-    /// Reads what [`encode`](Self::encode) wrote.
+    /// Decodes a command that [`encode`](Self::encode) produced. The input may be untrusted: memory use is
+    /// bounded by a small multiple of its size.
     ///
     /// # Errors
-    /// Any [`DecodeError`], for any bytes; nothing is allocated beyond a small multiple of the input.
+    /// The bytes are not a valid command.
     pub fn decode(bytes: &Bytes) -> Result<Command, DecodeError> {
         codec::decode_versioned(bytes, COMMAND_VERSION, "command", limits::COMMAND_BYTES_MAX)
     }
@@ -88,87 +89,78 @@ impl Command {
     }
 }
 
-/// What a command does.
+/// The metadata change that a command requests. An action with a list of items applies each item
+/// independently, so some items can fail while others succeed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Names the cluster. The first one wins; the reply carries the id in force.
+    /// Sets the cluster id. Only the first valid command takes effect; the reply carries the effective id.
     SetClusterId {
-        /// A uuid in base64 without padding, 22 characters.
+        /// A UUID in unpadded base64, 22 characters long.
         cluster_id: String,
     },
     /// Adds a broker or replaces its registration.
     RegisterBroker(BrokerRegistration),
     /// Removes a broker that holds no replica.
     UnregisterBroker {
-        /// The broker.
         id: NodeId,
     },
-    /// Creates topics, each on its own: some may fail.
     CreateTopics(CreateTopics),
-    /// Deletes topics, each on its own.
     DeleteTopics(DeleteTopics),
-    /// Changes configurations, each resource on its own, all or nothing within one.
+    /// Alters configuration overrides. The changes to one resource are atomic.
     AlterConfigs(AlterConfigs),
     /// Reserves a block of [`limits::PRODUCER_ID_BLOCK`] producer ids.
     AllocateProducerIds {
-        /// The broker that will hand them out.
+        /// The broker that will assign the ids to producers.
         broker: NodeId,
     },
-    /// Begins, replaces or cancels reassignments of partitions, each on its own.
+    /// Starts, replaces or cancels partition reassignments.
     AlterReassignments(AlterReassignments),
-    /// Reports partitions whose Raft groups consist of the wanted members.
+    /// Reports the partitions whose Raft groups have reached their target members.
     CompleteReassignments {
-        /// The partitions.
         arrived: Vec<ArrivedPartition>,
     },
-    /// Begins to move all replicas away from a broker.
+    /// Starts the removal of a broker by reassigning all of its replicas.
     DrainBroker(DrainBroker),
     /// Undoes [`Action::DrainBroker`] for a broker that is still registered.
     CancelRemoval {
-        /// The broker.
         id: NodeId,
     },
-    /// Admits the disk that a broker is registered with now in place of its former one: its replicas get their votes
-    /// back as new members.
+    /// Admits the disk that a broker is now registered with in place of its previous disk. The broker's
+    /// replicas become new Raft members and can then vote again.
     ReadmitBroker {
-        /// The broker.
         id: NodeId,
     },
-    /// Names a new member in place of replicas whose data is damaged, on the same disk.
+    /// Replaces corrupt replicas with new Raft members on the same disk.
     ReplaceReplicas {
-        /// The broker that has them.
+        /// The broker that hosts the replicas.
         broker: NodeId,
-        /// The replicas.
         replicas: Vec<DamagedReplica>,
     },
-    /// Lets topics grow, each on its own.
+    /// Adds partitions to existing topics.
     CreatePartitions(CreatePartitions),
-    /// Changes quotas of clients, each entity on its own, all or nothing within one.
+    /// Alters client quotas. The changes to one entity are atomic.
     AlterQuotas(AlterQuotas),
-    /// Adds access control entries, each on its own.
     CreateAcls {
-        /// The entries.
         acls: Vec<Acl>,
     },
-    /// Removes access control entries.
+    /// Deletes the ACLs that match any of the filters.
     DeleteAcls {
-        /// Which ones.
         filters: Vec<AclFilter>,
     },
-    /// Says which addresses clients of a broker's named listeners are told.
+    /// Sets the advertised addresses of a broker's named listeners.
     NameListeners(BrokerListeners),
     /// Sets and removes SCRAM credentials of users.
     AlterScramCredentials(AlterScramCredentials),
-    /// Keeps a delegation token.
     CreateDelegationToken(CreateDelegationToken),
-    /// Changes when a delegation token expires.
+    /// Renews, expires or removes a delegation token.
     ExpireDelegationToken {
-        /// The token.
+        /// The token id.
         id: String,
-        /// The time by the wall clock; `None` removes the token.
+        /// The new expiry time in milliseconds since the Unix epoch, or `None` to remove the token.
         at_ms: Option<i64>,
     },
-    /// Raises the cluster level. It is proposed only after every node has stored that it requires this level.
+    /// Raises the cluster level. It is proposed only after every node has recorded on its disk that it
+    /// requires this level.
     RaiseLevel {
         /// The new level. A level that is not above the current one changes nothing.
         level: Level,
@@ -176,7 +168,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// The lowest cluster level at which this action may be proposed.
+    /// Returns the lowest cluster level at which this action may be proposed.
     pub fn level(&self) -> Level {
         match self {
             Action::SetClusterId { .. }
@@ -340,35 +332,35 @@ fn decode_alter_configs(rules: ConfigRules, from: &mut Reader) -> Result<Action,
     Ok(Action::AlterConfigs(AlterConfigs { resources: Coded::get(from)?, rules }))
 }
 
-/// An address that others are told.
+/// An address that is advertised to clients or to other nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
-    /// Host name or address.
+    /// A host name or IP address.
     pub host: String,
-    /// Port, never 0.
+    /// The port, which must not be 0.
     pub port: u16,
 }
 coded_struct!(Endpoint { host: String, port: u16 });
 
-/// A broker as it announces itself at its start.
+/// The information with which a broker registers at startup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerRegistration {
-    /// Its id.
     pub id: NodeId,
-    /// Drawn at its process start: tells one incarnation from the next.
+    /// A random number chosen at process start, which distinguishes one run of the broker from the next.
     pub incarnation: u64,
-    /// The advertised address.
+    /// The advertised address for clients.
     pub endpoint: Endpoint,
-    /// The second address, through which a client sees this broker alone.
+    /// The pinned address. A client that connects through it sees only this broker.
     pub pinned: Option<Endpoint>,
-    /// Where other nodes call it; `None` for one whose peers reach it without an address.
+    /// The address that other nodes dial, or `None` if peers reach the broker without one, as in an
+    /// in-process cluster.
     pub peer: Option<Endpoint>,
-    /// Its rack.
     pub rack: Option<String>,
-    /// The disk it runs on.
+    /// The disk that the broker runs on.
     pub directory: DirectoryId,
-    /// Whether the cluster was bootstrapped with that disk. On any other the broker follows without a vote, so that
-    /// nothing new should be led there.
+    /// Whether the cluster was bootstrapped with this disk. If so, the broker's member of the metadata group
+    /// has generation 0. Other disks can be admitted later, so use `MetaImage::has_vote` to check whether a
+    /// broker may vote and lead.
     pub votes: bool,
 }
 coded_struct!(BrokerRegistration {
@@ -382,12 +374,12 @@ coded_struct!(BrokerRegistration {
     votes: bool,
 });
 
-/// The named listeners of a broker, in place of those it had.
+/// The complete set of a broker's named listeners, which replaces the previous set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerListeners {
-    /// The broker.
     pub id: NodeId,
-    /// What clients are told who came through a listener of that name, at whichever broker.
+    /// The broker's advertised address by listener name. A client that connects to any broker through a
+    /// listener receives the addresses with that listener's name.
     pub endpoints: BTreeMap<String, Endpoint>,
 }
 coded_struct!(BrokerListeners { id: NodeId, endpoints: BTreeMap<String, Endpoint> });
@@ -395,12 +387,11 @@ coded_struct!(BrokerListeners { id: NodeId, endpoints: BTreeMap<String, Endpoint
 /// Topics to create.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateTopics {
-    /// The topics.
     pub topics: Vec<NewTopic>,
-    /// Brokers that the proposer sees alive. Leaders are placed there, and followers as far as they
-    /// suffice. Empty: all registered brokers count as alive.
+    /// The brokers that the proposer considers alive. Leaders are placed on them, and they are preferred as
+    /// followers. If the list is empty, all registered brokers count as alive.
     pub live: Vec<NodeId>,
-    /// What -1 means.
+    /// The values to use for a partition count or replication factor of -1.
     pub defaults: TopicDefaults,
 }
 coded_struct!(CreateTopics { topics: Vec<NewTopic>, live: Vec<NodeId>, defaults: TopicDefaults });
@@ -410,7 +401,7 @@ coded_struct!(CreateTopics { topics: Vec<NewTopic>, live: Vec<NodeId>, defaults:
 pub struct TopicDefaults {
     /// `num.partitions`.
     pub partitions: i32,
-    /// `default.replication.factor`; -1 for min(3, registered brokers).
+    /// `default.replication.factor`. -1 means 3, or the number of brokers if there are fewer.
     pub replication_factor: i16,
 }
 coded_struct!(TopicDefaults { partitions: i32, replication_factor: i16 });
@@ -418,17 +409,17 @@ coded_struct!(TopicDefaults { partitions: i32, replication_factor: i16 });
 /// One topic to create.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewTopic {
-    /// Its name.
     pub name: String,
-    /// Its id, random, drawn by the proposer. Never used twice.
+    /// A random id that the proposer generates. Topic ids are never reused.
     pub id: TopicId,
-    /// Number of partitions; -1 for the default, or with a manual assignment.
+    /// The number of partitions, or -1 for the default. Must be -1 with a manual assignment.
     pub partitions: i32,
-    /// Replicas per partition; -1 for the default, or with a manual assignment.
+    /// The number of replicas per partition, or -1 for the default. Must be -1 with a manual assignment.
     pub replication_factor: i16,
-    /// The manual assignment: the first replica of each is the designated leader. Empty: automatic.
+    /// The manually assigned replicas of each partition, with the designated leader first. Empty for
+    /// automatic placement.
     pub assignments: Vec<(PartitionIndex, Vec<NodeId>)>,
-    /// Configuration overrides. A `None` value asks for the default, as Kafka does.
+    /// The configuration overrides. The controller rejects a `None` value with INVALID_CONFIG.
     pub configs: Vec<(String, Option<String>)>,
 }
 coded_struct!(NewTopic {
@@ -443,17 +434,14 @@ coded_struct!(NewTopic {
 /// Topics to delete.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteTopics {
-    /// The topics.
     pub topics: Vec<TopicRef>,
 }
 coded_struct!(DeleteTopics { topics: Vec<TopicRef> });
 
-/// A topic by name or by id.
+/// Identifies a topic by name or by id.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum TopicRef {
-    /// By name.
     Name(String),
-    /// By id.
     Id(TopicId),
 }
 
@@ -487,50 +475,50 @@ impl Coded for TopicRef {
 pub struct AlterConfigs {
     /// One change per resource.
     pub resources: Vec<ConfigChange>,
-    /// The rules it is judged by.
+    /// The version of the validation rules that applies to these changes.
     pub rules: ConfigRules,
 }
 
 impl AlterConfigs {
-    /// Changes by the rules of now.
+    /// Creates a command that is validated with the current rules.
     pub fn new(resources: Vec<ConfigChange>) -> Self {
         AlterConfigs { resources, rules: ConfigRules::CURRENT }
     }
 }
 
-/// Which settings a running broker takes has changed. A change that was refused when it came must be refused when the
-/// log is read again, so that each is judged by the rules of its time.
+/// The version of the rules for dynamic broker configuration.
+///
+/// The versions differ in which settings can change at run time. A change that was rejected originally must
+/// also be rejected when the log is replayed, so each command records the rules that it was proposed under.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConfigRules {
-    /// Those that are not written down with a change.
+    /// The original rules, which apply to commands written before the rules were versioned.
     First,
-    /// `max.connections` and `max.connections.per.ip` can change.
+    /// Also allows `max.connections` and `max.connections.per.ip` to change at run time.
     Connections,
 }
 
 impl ConfigRules {
-    /// The rules of now.
+    /// The rules for new commands.
     pub const CURRENT: ConfigRules = ConfigRules::Connections;
 }
 
-/// The change of one resource's configuration.
+/// A change to the configuration of one resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigChange {
-    /// Whose.
     pub resource: ConfigResource,
-    /// How.
     pub change: ConfigUpdate,
 }
 coded_struct!(ConfigChange { resource: ConfigResource, change: ConfigUpdate });
 
-/// Something with a configuration of its own.
+/// A resource that can have configuration overrides.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConfigResource {
     /// A topic, by name.
     Topic(String),
-    /// One broker, or with `None` the default of all of them.
+    /// One broker, or the cluster-wide default for all brokers if `None`.
     Broker(Option<NodeId>),
-    /// A group, by name; it need not exist.
+    /// A group, by group id. The group does not have to exist.
     Group(String),
 }
 
@@ -564,17 +552,17 @@ impl Coded for ConfigResource {
     }
 }
 
-/// How a configuration changes.
+/// Either a full replacement of a resource's overrides or a list of incremental operations.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConfigUpdate {
-    /// These are all the overrides from now on (AlterConfigs).
+    /// Replaces all overrides of the resource (AlterConfigs).
     Replace(Vec<(String, Option<String>)>),
-    /// These operations one by one (IncrementalAlterConfigs).
+    /// Applies the operations in order (IncrementalAlterConfigs).
     Incremental(Vec<ConfigOp>),
 }
 
 impl ConfigUpdate {
-    /// The settings it is about.
+    /// Returns the names of the settings that the change mentions.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         let (replaced, ops): (&[_], &[ConfigOp]) = match self {
             ConfigUpdate::Replace(configs) => (configs, &[]),
@@ -609,19 +597,18 @@ impl Coded for ConfigUpdate {
     }
 }
 
-/// One step of an incremental change.
+/// One operation of an incremental change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigOp {
-    /// The configuration's name.
+    /// The configuration key.
     pub name: String,
-    /// What to do with it.
     pub kind: ConfigOpKind,
-    /// The operand; `None` with [`ConfigOpKind::Delete`].
+    /// The operand. It is ignored for [`ConfigOpKind::Delete`] and required otherwise.
     pub value: Option<String>,
 }
 coded_struct!(ConfigOp { name: String, kind: ConfigOpKind, value: Option<String> });
 
-/// The operations of IncrementalAlterConfigs, with Kafka's numbers.
+/// The operation types of IncrementalAlterConfigs. The discriminants are Kafka's codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConfigOpKind {
     /// Overrides the value.
@@ -630,14 +617,14 @@ pub enum ConfigOpKind {
     Delete = 1,
     /// Adds elements to a list.
     Append = 2,
-    /// Takes elements from a list.
+    /// Removes elements from a list.
     Subtract = 3,
 }
 
 impl TryFrom<i8> for ConfigOpKind {
     type Error = i8;
 
-    /// From Kafka's number; gives an unknown one back.
+    /// Converts Kafka's operation code. An unknown code is returned as the error.
     fn try_from(number: i8) -> Result<Self, i8> {
         Ok(match number {
             0 => ConfigOpKind::Set,

@@ -1,10 +1,12 @@
-//! The controller of `__meta`: commands in log order in, replies and images out.
+//! The controller: the state machine of the `__meta` Raft group. It applies commands in log order and
+//! produces replies and metadata images.
 //!
-//! Role: one deterministic machine. Equal commands give equal states, byte for byte, on every
-//! replica and after every restart. Owns the image, the placement cursor and a bounded ring of
-//! recent replies, which is part of the state because it decides whether a command is applied.
+//! The controller is deterministic. The same commands produce the same state, byte for byte, on every replica
+//! and after every restart. The state consists of the image, the placement cursor and a bounded cache of
+//! recent replies. The cache is replicated state because it determines whether a retried command is applied
+//! or deduplicated.
 //!
-//! Must not: fail. A command that cannot be carried out becomes a reply with an error code.
+//! Applying a command never fails. A command that cannot be carried out produces a reply with an error code.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -22,16 +24,16 @@ use crate::limits;
 use crate::reply::{CommandReply, ItemError, ReplyBody};
 use crate::{size, snapshot};
 
-/// What an action changes.
+/// The part of the controller's state that actions modify.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ControllerState {
-    /// The image that everybody reads.
+    /// The working copy of the image, which is published after each command.
     pub(crate) image: MetaImage,
-    /// Counts the partitions ever placed; see `placement`.
+    /// The number of partitions created so far, which is the round-robin position for `placement`.
     pub(crate) cursor: u64,
 }
 
-/// The replicated controller.
+/// The replicated state machine that owns the cluster metadata.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Controller {
     state: ControllerState,
@@ -40,13 +42,14 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// A controller before its first command.
+    /// Creates a controller that has not applied any command.
     pub fn new() -> Controller {
         Controller::default()
     }
 
-    /// Applies the command at offset `offset`; offsets ascend. A command whose id is still in the ring is
-    /// not applied again: its first reply is the answer.
+    /// Applies the command at `offset`, which must be greater than the offset of the previous command. If the
+    /// command's id is still in the reply cache, the command is not applied again and its original reply is
+    /// returned.
     pub fn apply(&mut self, command: &Command, offset: Offset) -> CommandReply {
         self.advance(offset);
         if let Some(reply) = self.replies.get(command.id) {
@@ -58,29 +61,31 @@ impl Controller {
         self.publish();
         let reply = CommandReply { offset, body };
         self.replies.push(command.id, reply.clone());
-        // Level 1 must remember exactly the commands that release 0.1 remembers.
+        // At level 1 the cache must hold exactly the same commands as in release 0.1, which has no byte
+        // limit.
         if self.state.image.level >= Level::V2 {
             self.replies.enforce_byte_limit();
         }
         reply
     }
 
-    /// Decodes and applies one record's bytes.
+    /// Decodes and applies one record of the metadata log.
     ///
     /// # Errors
-    /// The bytes are not a command. Nothing changes, and the caller must not apply later records: a replica that runs
-    /// another release may have applied this one.
+    /// The bytes are not a valid command. The state is unchanged, and the caller must not apply later
+    /// records, because a replica that runs another release may have applied this one.
     pub fn apply_bytes(&mut self, command: &Bytes, offset: Offset) -> Result<CommandReply, DecodeError> {
         Ok(self.apply(&Command::decode(command)?, offset))
     }
 
-    /// Passes over the record at `offset`, which must be one that [`Command::is_oversized`] describes.
+    /// Advances past the record at `offset` without applying it. Only records for which
+    /// [`Command::is_oversized`] holds may be skipped.
     pub fn skip_record(&mut self, offset: Offset) {
         self.advance(offset);
         self.publish();
     }
 
-    /// What applying the action would answer now; changes nothing.
+    /// Returns the reply that applying `action` would produce now, without changing the state.
     pub fn dry_run(&self, action: &Action) -> CommandReply {
         let body = match self.check_size_limit(action, limits::SETTINGS_BYTES_MAX) {
             Ok(()) => apply::apply_action(&mut self.state.clone(), action),
@@ -89,33 +94,34 @@ impl Controller {
         CommandReply { offset: Offset::UNKNOWN, body }
     }
 
-    /// Checks, before an action is appended, that the metadata has room for it.
+    /// Checks that `action` would not exceed the metadata size limit. The leader calls this before it appends
+    /// a command.
     ///
     /// # Errors
-    /// The action grows the settings beyond `settings_bytes_max`.
+    /// POLICY_VIOLATION if the action would grow the settings beyond `settings_bytes_max`.
     pub fn check_size_limit(&self, action: &Action, settings_bytes_max: usize) -> Result<(), ItemError> {
         size::check_size_limit(&self.state, action, settings_bytes_max)
     }
 
-    /// The image as of the last command.
+    /// Returns the image as of the last applied command.
     pub fn image(&self) -> Arc<MetaImage> {
         self.published.clone()
     }
 
-    /// The reply to a recent command.
+    /// Returns the reply to a command, if it is still in the reply cache.
     pub fn reply(&self, id: CommandId) -> Option<&CommandReply> {
         self.replies.get(id)
     }
 
-    /// The whole state as bytes; equal states give equal bytes.
+    /// Encodes the complete state. Equal states produce identical bytes.
     pub fn snapshot(&self) -> Bytes {
         snapshot::encode(&self.state.image, self.state.cursor, self.replies.to_vec()).into()
     }
 
-    /// The controller that wrote the snapshot.
+    /// Restores a controller from a snapshot.
     ///
     /// # Errors
-    /// Any [`DecodeError`], for any bytes; nothing is believed that contradicts itself.
+    /// The snapshot is malformed or internally inconsistent.
     pub fn restore(snapshot: &Bytes) -> Result<Controller, DecodeError> {
         let snapshot::DecodedSnapshot { image, cursor, replies } = snapshot::decode(snapshot)?;
         let replies = ReplyCache::from_vec(replies)?;
@@ -133,7 +139,8 @@ impl Controller {
     }
 }
 
-/// The last replies, oldest first, bounded in number and in items.
+/// The most recent replies, oldest first. The cache is limited by the number of replies, by their total
+/// number of items and, from level 2, by their encoded size.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct ReplyCache {
     order: VecDeque<CommandId>,
@@ -195,7 +202,7 @@ impl ReplyCache {
 }
 
 impl ReplyBody {
-    /// The error of a command refused as a whole.
+    /// Returns the error if the command was rejected as a whole. Errors of individual items are not reported.
     pub fn rejection(&self) -> Option<&crate::ItemError> {
         match self {
             ReplyBody::Rejected(error) => Some(error),

@@ -1,4 +1,4 @@
-//! Records of the metadata log as text, for `chronik-server dump`.
+//! Formats records of the metadata log as text for `chronik-server dump`.
 
 use bytes::Bytes;
 use chronik_wire::codec::DecodeError;

@@ -1,5 +1,5 @@
-//! The effective configuration of one group: its own overrides, or else the broker's values, within the broker's
-//! bounds.
+//! Resolves the effective configuration of a group. Each value is the group's override if it has one and the
+//! broker's value otherwise, clamped to the broker's minimum and maximum.
 
 use std::collections::BTreeMap;
 
@@ -25,22 +25,24 @@ pub struct BrokerValues<'a> {
 }
 
 impl BrokerValues<'_> {
-    /// The value of a broker key, or an empty string if it has none.
+    /// Returns the value of a broker key, or an empty string if it has none.
     pub fn text(&self, name: &str) -> String {
         let resolved = self.image.broker_config(name, self.node, self.static_config);
         resolved.and_then(|resolved| resolved.value).unwrap_or_default()
     }
 
-    /// The value of a numeric broker key. The catalogue has validated it; anything that is not a number counts as 0.
+    /// Returns the value of a numeric broker key. The catalogue has validated it; a value that is not a
+    /// number is returned as 0.
     pub fn number(&self, name: &str) -> i64 {
         self.text(name).trim().parse().unwrap_or(0)
     }
 }
 
-/// A broker's value of something that groups may have their own of, and the bounds that hold for both.
+/// A numeric group setting as configured on a broker: the default, and the minimum and maximum that apply to
+/// both the default and a group's override.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BoundedGroupSetting {
-    /// The group's key.
+    /// The name of the group key.
     key: &'static str,
     default: i64,
     min: i64,
@@ -48,7 +50,7 @@ pub struct BoundedGroupSetting {
 }
 
 impl BoundedGroupSetting {
-    /// What a broker says about a group key.
+    /// Reads the default, minimum and maximum of a group key from a broker's configuration.
     pub fn resolve(source: &BrokerValues<'_>, key: &'static str) -> BoundedGroupSetting {
         let bounds = config_catalogue::group_bounds(key);
         let number = |name: Option<&'static str>| name.map(|name| source.number(name));
@@ -58,13 +60,13 @@ impl BoundedGroupSetting {
         BoundedGroupSetting { key, default, min, max }
     }
 
-    /// What holds for a group with these overrides.
+    /// Returns the effective value for a group with these overrides, clamped to the bounds.
     pub fn for_group(&self, overrides: &Overrides) -> i64 {
         let override_value = overrides.get(self.key).and_then(|value| value.trim().parse().ok());
         override_value.unwrap_or(self.default).min(self.max).max(self.min)
     }
 
-    /// What is wrong with a group's own value, if there is one.
+    /// Checks that the group's override, if it has one, is within the bounds.
     fn check(&self, overrides: &Overrides) -> Result<(), ItemError> {
         let Some(override_value) = overrides.get(self.key).and_then(|value| value.trim().parse::<i64>().ok())
         else {
@@ -85,38 +87,37 @@ impl BoundedGroupSetting {
     }
 }
 
-/// Which records of transactions a share group reads.
+/// The isolation level of a share group (`share.isolation.level`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ShareIsolationLevel {
-    /// All of them.
+    /// All records are delivered.
     ReadUncommitted,
-    /// Those of committed transactions.
+    /// Records of open and aborted transactions are not delivered.
     ReadCommitted,
 }
 
-/// What holds for one share group now.
+/// The effective configuration of one share group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareSettings {
-    /// How long a member may be silent, in milliseconds.
+    /// How long a member may go without a heartbeat before it is removed.
     pub session_timeout_ms: i64,
-    /// How often members should speak, in milliseconds.
+    /// How often members should send heartbeats.
     pub heartbeat_interval_ms: i32,
-    /// How long a record stays with the member that acquired it, in milliseconds.
+    /// How long a member holds the lock on a record that it has acquired.
     pub record_lock_duration_ms: i64,
-    /// How often a record is delivered at most.
+    /// The maximum number of delivery attempts per record.
     pub delivery_count_limit: i16,
-    /// How many records of one partition may be acquired at a time.
+    /// The maximum number of records of one partition that can be in flight.
     pub partition_max_record_locks: usize,
-    /// Where a partition is begun.
+    /// Where the group starts in a partition that it has not read before.
     pub auto_offset_reset: AutoOffsetReset,
-    /// Which records of transactions are read.
     pub isolation: ShareIsolationLevel,
     /// Whether members may renew the locks of their records.
     pub renew_acknowledge: bool,
 }
 
 impl ShareSettings {
-    /// What holds for `group` at `node`, which was started with `static_config`.
+    /// Resolves the configuration of `group` on `node`, whose static configuration is `static_config`.
     pub fn resolve(
         image: &MetaImage,
         node: NodeId,
@@ -147,8 +148,8 @@ impl ShareSettings {
     }
 }
 
-/// Whether a group's configuration keeps within the bounds of a broker, and each session is longer than the time
-/// between two heartbeats.
+/// Checks that a group's overrides are within a broker's bounds. If the group overrides a session timeout or
+/// a heartbeat interval, also checks that the timeout is greater than the interval.
 pub(crate) fn check_overrides(
     overrides: &Overrides,
     image: &MetaImage,

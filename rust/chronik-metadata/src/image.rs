@@ -1,9 +1,10 @@
-//! The metadata image: what every node knows about the cluster at one offset of `__meta`.
+//! The metadata image: the cluster metadata as of one offset of `__meta`.
 //!
-//! Role: an immutable image, handed out behind an `Arc`, cheap to keep and cheap to succeed (maps
-//! and topics are shared with the next image unless they changed). Owns the lookups. It does not
-//! know who leads a partition, who is in sync or who is alive: that is each Raft group's and each
-//! node's own knowledge.
+//! A published image is immutable and shared through an `Arc`. Keeping an image and deriving the next one are
+//! both cheap, because consecutive images share the maps and topics that did not change.
+//!
+//! The image does not contain partition leaders, ISRs or broker liveness. Each Raft group tracks its own
+//! leader and ISR, and each node has its own view of which nodes are alive.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,14 +25,13 @@ use crate::shared_map::SharedMap;
 /// A registered broker.
 pub type Broker = BrokerRegistration;
 
-/// A topic. Immutable: a change makes a new one.
+/// The metadata of one topic. It is immutable: a change replaces it with a modified copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Topic {
-    /// Its name.
     pub name: Arc<str>,
-    /// Its identity. A recreated topic has another one.
+    /// A topic that is deleted and recreated gets a different id.
     pub id: TopicId,
-    /// Its partitions, by index.
+    /// The assignments, by partition index.
     pub partitions: Vec<Assignment>,
     /// Configuration overrides.
     pub configs: BTreeMap<String, String>,
@@ -44,7 +44,7 @@ coded_struct!(Topic {
 });
 
 impl Topic {
-    /// The assignment of one partition.
+    /// Returns the assignment of a partition, or `None` if the index is out of range.
     pub fn partition(&self, index: PartitionIndex) -> Option<&Assignment> {
         self.partitions.get(usize::try_from(index.0).ok()?)
     }
@@ -53,7 +53,7 @@ impl Topic {
         self.configs.iter().map(|(name, value)| 2 * String::BYTES_MIN + name.len() + value.len()).sum()
     }
 
-    /// The keys of all partitions with their assignments, by index.
+    /// Returns the key and assignment of every partition, in index order.
     pub fn keyed_partitions(&self) -> impl Iterator<Item = (PartitionKey, &Assignment)> {
         (0..)
             .zip(&self.partitions)
@@ -64,33 +64,32 @@ impl Topic {
 /// The state of the cluster's metadata at one offset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetaImage {
-    /// The offset of the last command applied; [`Offset::UNKNOWN`] before the first.
+    /// The offset of the last applied command, or [`Offset::UNKNOWN`] before the first.
     pub offset: Offset,
-    /// The cluster's id, once it has one.
+    /// The cluster id, or `None` until a command sets it.
     pub cluster_id: Option<String>,
     /// The cluster level. It is V1 until a command raises it; a new cluster does so before its first registration.
     pub level: Level,
-    /// The first producer id not yet handed out in a block.
+    /// The first producer id of the next block to allocate.
     pub next_producer_id: i64,
-    /// Registered brokers by id, alive or not.
+    /// The registered brokers by id, whether or not they are alive.
     pub brokers: Arc<BTreeMap<NodeId, Arc<Broker>>>,
     by_name: SharedMap<Arc<str>, Arc<Topic>>,
     by_id: SharedMap<TopicId, Arc<Topic>>,
     broker_configs: Arc<BTreeMap<Option<NodeId>, BTreeMap<String, String>>>,
     group_configs: Arc<BTreeMap<String, BTreeMap<String, String>>>,
-    /// Who belongs to the metadata group, by broker.
+    /// The members of the metadata Raft group by node, including tombstones of removed brokers.
     quorum: Arc<BTreeMap<NodeId, QuorumMember>>,
-    /// Brokers that are being emptied.
+    /// The brokers that are being removed, whose replicas are moving to other brokers.
     draining: Arc<BTreeSet<NodeId>>,
-    /// Quotas of clients, by whom they are for.
+    /// Client quotas, by entity and quota name.
     pub quotas: Arc<BTreeMap<QuotaEntity, BTreeMap<String, QuotaValue>>>,
-    /// Access control entries.
     pub acls: Arc<BTreeSet<Acl>>,
     /// SCRAM credentials, by user and mechanism.
     pub scram_credentials: Arc<BTreeMap<(String, ScramMechanism), ScramCredential>>,
     /// Delegation tokens, by id.
     pub delegation_tokens: Arc<BTreeMap<String, DelegationToken>>,
-    /// Addresses of the brokers' named listeners.
+    /// The advertised addresses of named listeners, by broker and listener name.
     listeners: Arc<BTreeMap<NodeId, BTreeMap<String, Endpoint>>>,
     partition_count: usize,
     topic_config_bytes: usize,
@@ -121,48 +120,50 @@ impl Default for MetaImage {
     }
 }
 
-/// No overrides; what a resource without an entry has.
+/// The empty map that is returned for a resource without overrides.
 static NO_OVERRIDES: BTreeMap<String, String> = BTreeMap::new();
 
 impl MetaImage {
-    /// The topic of that name.
+    /// Looks up a topic by name.
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
         self.by_name.get(name)
     }
 
-    /// The topic of that id.
+    /// Looks up a topic by id.
     pub fn topic_by_id(&self, id: TopicId) -> Option<&Arc<Topic>> {
         self.by_id.get(&id)
     }
 
-    /// All topics, by name.
+    /// Returns all topics, sorted by name.
     pub fn topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
         self.by_name.iter().map(|(_, topic)| topic)
     }
 
-    /// The topics from `name` on, that name included, by name.
+    /// Returns the topics whose name is `name` or sorts after it, sorted by name.
     pub fn topics_from(&self, name: &str) -> impl Iterator<Item = &Arc<Topic>> {
         self.by_name.iter_from(name).map(|(_, topic)| topic)
     }
 
-    /// Whether both images have the very same topics. May say no where nothing of meaning differs.
+    /// Whether both images share the same topic map. This is a pointer comparison, so it can be false even if
+    /// the topics are equal.
     pub fn shares_topics_with(&self, other: &MetaImage) -> bool {
         self.by_id.is_copy_of(&other.by_id)
     }
 
-    /// The topics that were created, changed or deleted since `earlier`. The cost depends on their number, unless one
-    /// of the images was restored from a snapshot in between, in which case all topics count as changed.
+    /// Returns the topics that were created, changed or deleted since `earlier`. The cost is proportional to
+    /// their number. If a snapshot was restored between the two images, all topics count as changed.
     pub fn topics_changed_since(&self, earlier: &MetaImage) -> Vec<TopicId> {
         self.by_id.differing_keys(&earlier.by_id, Arc::ptr_eq)
     }
 
-    /// The first other topic whose name differs from `name` only in `.` and `_`.
+    /// Returns the first other topic whose name differs from `name` only in `.` versus `_`.
     pub fn colliding_topic(&self, name: &str) -> Option<&Arc<Topic>> {
         let is_in_use = |prefix: &String| {
             self.topics_from(prefix).next().is_some_and(|topic| topic.name.starts_with(prefix))
         };
         let mut parts = name.split(['.', '_']);
-        // Only spellings with which an existing name begins are extended, so their number does not grow exponentially.
+        // Only spellings that are a prefix of an existing topic name are extended, so that their number does
+        // not grow exponentially.
         let mut spellings = vec![parts.next()?.to_owned()];
         for part in parts {
             let extended = spellings
@@ -173,27 +174,26 @@ impl MetaImage {
         spellings.iter().filter(|spelling| *spelling != name).find_map(|spelling| self.topic(spelling))
     }
 
-    /// Number of topics.
     pub fn topic_count(&self) -> usize {
         self.by_name.len()
     }
 
-    /// Number of partitions over all topics.
+    /// Returns the total number of partitions of all topics.
     pub fn partition_count(&self) -> usize {
         self.partition_count
     }
 
-    /// The encoded size of the configuration overrides of all topics.
+    /// Returns the encoded size of the configuration overrides of all topics.
     pub(crate) fn topic_config_bytes(&self) -> usize {
         self.topic_config_bytes
     }
 
-    /// Where a partition lives.
+    /// Returns the assignment of a partition, if the partition exists.
     pub fn assignment(&self, key: PartitionKey) -> Option<&Assignment> {
         self.topic_by_id(key.topic)?.partition(key.partition)
     }
 
-    /// Every partition that `node` holds a replica of, by topic name and index.
+    /// Returns every partition that has a replica on `node`, sorted by topic name and partition index.
     pub fn partitions_of(
         &self,
         node: NodeId,
@@ -206,78 +206,84 @@ impl MetaImage {
         })
     }
 
-    /// Where a client finds a broker that has come through `listener`, at whichever broker. The ordinary address is for
-    /// clients of a listener without a name, and stands in where a broker has none of that name.
+    /// Returns the address of `node` to advertise to a client that connected, to any broker, through
+    /// `listener`. Falls back to the broker's default address if `listener` is `None` or the broker has no
+    /// listener of that name.
     pub fn endpoint_of(&self, node: NodeId, listener: Option<&str>) -> Option<&Endpoint> {
         let named = listener.and_then(|name| self.listeners.get(&node)?.get(name));
         named.or_else(|| self.brokers.get(&node).map(|broker| &broker.endpoint))
     }
 
-    /// The addresses of a broker's named listeners; none if it has one listener only.
+    /// Returns the addresses of a broker's named listeners, or `None` if it has only its default listener.
     pub fn listeners_of(&self, node: NodeId) -> Option<&BTreeMap<String, Endpoint>> {
         self.listeners.get(&node)
     }
 
-    /// The configuration overrides of one broker, or with `None` the cluster-wide ones.
+    /// Returns the configuration overrides of one broker, or the cluster-wide overrides if `node` is `None`.
     pub fn broker_overrides(&self, node: Option<NodeId>) -> &BTreeMap<String, String> {
         self.broker_configs.get(&node).unwrap_or(&NO_OVERRIDES)
     }
 
-    /// The configuration overrides of one group.
+    /// Returns the configuration overrides of one group.
     pub fn group_overrides(&self, group: &str) -> &BTreeMap<String, String> {
         self.group_configs.get(group).unwrap_or(&NO_OVERRIDES)
     }
 
-    /// The groups that have configuration overrides, by name.
+    /// Returns the ids of the groups that have configuration overrides, in sorted order.
     pub fn configured_groups(&self) -> impl ExactSizeIterator<Item = &str> {
         self.group_configs.keys().map(String::as_str)
     }
 
-    /// Whether a broker is being emptied: it gets no new replica.
+    /// Whether a broker is being removed. A draining broker is not assigned new replicas.
     pub fn is_draining(&self, node: NodeId) -> bool {
         self.draining.contains(&node)
     }
 
-    /// The members that the metadata group shall consist of, and whether each has a vote. `initial_members` are the
-    /// nodes that the cluster was bootstrapped with; they count before they have registered.
+    /// Returns the target members of the metadata Raft group, each with whether it is a voter.
+    /// `initial_members` are the nodes that the cluster was bootstrapped with; they are members even before
+    /// they register.
     pub fn target_quorum(&self, initial_members: &[NodeId]) -> Vec<(Member, bool)> {
-        // Brokers that have left stay on record, and hold nothing: they need no scan of all partitions.
+        // Removed brokers keep a tombstone in `quorum` but hold no replicas, so skip the scan of all
+        // partitions for them.
         let holds_replicas =
             |node| self.brokers.contains_key(&node) && self.partitions_of(node).next().is_some();
         quorum::target_members(&self.quorum, initial_members, holds_replicas)
     }
 
-    /// The member of the metadata group that a broker was admitted as; `None` if it leaves or never registered.
+    /// Returns the admitted member of the metadata group on `node`, or `None` if the broker is draining, was
+    /// removed or has never registered.
     pub fn quorum_member(&self, node: NodeId) -> Option<Member> {
         self.quorum.get(&node).filter(|entry| !entry.is_leaving).map(|entry| entry.member)
     }
 
-    /// Whether a node has left the cluster for good. An initial member is missed by nobody then, while one that has not
-    /// registered yet is.
+    /// Whether a node has been removed from the cluster. This distinguishes a removed initial member, which
+    /// the other nodes no longer wait for, from one that has not registered yet.
     pub fn has_left(&self, node: NodeId) -> bool {
         self.quorum.get(&node).is_some_and(|entry| entry.is_leaving) && !self.brokers.contains_key(&node)
     }
 
-    /// Whether a node has left the cluster, and this was its disk.
+    /// Whether a node has been removed from the cluster and `directory` was its last disk.
     pub(crate) fn has_left_with_directory(&self, node: NodeId, directory: DirectoryId) -> bool {
         self.has_left(node) && self.quorum.get(&node).is_some_and(|entry| entry.member.directory == directory)
     }
 
-    /// Whether a broker is registered with the disk that the cluster counts on: it was bootstrapped with it, took it in
-    /// when the broker came, or has admitted it since.
+    /// Whether a broker is registered with its admitted disk and is not draining. A disk is admitted when the
+    /// broker first registers with it, or later by a `ReadmitBroker` command.
     pub fn has_vote(&self, node: NodeId) -> bool {
         let admitted = self.quorum_member(node).map(|member| member.directory);
         self.brokers.get(&node).is_some_and(|broker| Some(broker.directory) == admitted)
     }
 
-    /// A broker registered: the first time, or after it left, it gets its place in the metadata group.
+    /// Adds a registering broker to the metadata group if it is new or was removed earlier. An existing
+    /// member stays bound to its admitted disk.
     pub(crate) fn join_quorum(&mut self, broker: &Broker) {
         if self.quorum_member(broker.id).is_none() && !self.is_draining(broker.id) {
             self.put_in_quorum(broker, broker.votes);
         }
     }
 
-    /// The disk a broker is registered with takes the place of the one it was admitted with.
+    /// Replaces a broker's member of the metadata group with one on the disk that the broker is now
+    /// registered with.
     pub(crate) fn readmit_to_quorum(&mut self, node: NodeId) {
         let Some(broker) = self.brokers.get(&node).cloned() else { return };
         let admitted_directory = self.quorum_member(node).map(|member| member.directory);
@@ -292,8 +298,8 @@ impl MetaImage {
         Arc::make_mut(&mut self.quorum).insert(broker.id, QuorumMember { member, is_leaving: false });
     }
 
-    /// A broker is to leave the metadata group. It stays on record as having left: without a record an initial member
-    /// would count as one that has not registered yet, whatever disk it was on in the end.
+    /// Marks a broker as leaving the metadata group. Its entry remains as a tombstone: without one, a removed
+    /// initial member would be indistinguishable from one that has not registered yet.
     pub(crate) fn leave_quorum(&mut self, node: NodeId) {
         if let Some(entry) = Arc::make_mut(&mut self.quorum).get_mut(&node) {
             entry.is_leaving = true;
@@ -305,7 +311,7 @@ impl MetaImage {
         Arc::make_mut(&mut self.draining).insert(node);
     }
 
-    /// A broker's removal is cancelled: it is the member of the metadata group that it was before.
+    /// Cancels the removal of a broker, which becomes the same member of the metadata group as before.
     pub(crate) fn clear_draining(&mut self, node: NodeId) {
         if let Some(entry) = Arc::make_mut(&mut self.quorum).get_mut(&node) {
             entry.is_leaving = false;
@@ -313,7 +319,8 @@ impl MetaImage {
         Arc::make_mut(&mut self.draining).remove(&node);
     }
 
-    /// A broker is gone. The disk it had in the end is the one it does not come back on.
+    /// Records that a broker has been removed, along with its last disk, with which it may not register
+    /// again. Evicts one tombstone if there are too many.
     pub(crate) fn record_removed_broker(&mut self, broker: &Broker) {
         Arc::make_mut(&mut self.draining).remove(&broker.id);
         if let Some(entry) = Arc::make_mut(&mut self.quorum).get_mut(&broker.id) {
@@ -323,7 +330,8 @@ impl MetaImage {
         let removed =
             || self.quorum.values().map(|entry| entry.member).filter(|member| self.has_left(member.node));
         if removed().count() > limits::REMOVED_BROKERS_MAX {
-            // Initial members that kept their disks are never forgotten, and they come first mostly.
+            // Evict the tombstone with the highest node id. Initial members that kept their disks (generation
+            // 0) are never evicted; they usually have the lowest ids.
             let evicted = removed().rfind(|member| member.generation != 0);
             evicted.map(|member| Arc::make_mut(&mut self.quorum).remove(&member.node));
         }

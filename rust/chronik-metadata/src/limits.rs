@@ -1,77 +1,81 @@
-//! Every bound of the controller, by name. Nothing here grows without one of these.
+//! The limits of the controller. Every collection and string in the metadata is bounded by one of these
+//! constants.
 
 use chronik_wire::limits::{MAX_STATE_BYTES, MAX_STORED_STATE_BYTES};
 
-/// Encoded size of one command, in bytes: fits a record batch of Kafka's default `message.max.bytes`.
+/// The maximum encoded size of one command. It fits in a record batch under Kafka's default
+/// `message.max.bytes`.
 pub const COMMAND_BYTES_MAX: usize = 1_000_000;
-/// Encoded size of one reply, in bytes.
+/// The maximum encoded size of one reply.
 pub const REPLY_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Size of a snapshot that is read, in bytes.
+/// The maximum size of a snapshot that can be decoded.
 pub const SNAPSHOT_BYTES_MAX: usize = MAX_STORED_STATE_BYTES;
-/// Size of all configuration overrides, ACLs, quotas, SCRAM credentials and delegation tokens together, in bytes. The
-/// rest of the state is topics and brokers, whose numbers are limited, and the kept replies.
+/// The maximum total size of all configuration overrides, ACLs, quotas, SCRAM credentials and delegation
+/// tokens. The rest of the state consists of topics and brokers, which are limited by number, and the reply
+/// cache.
 pub const SETTINGS_BYTES_MAX: usize = MAX_STATE_BYTES / 2;
-/// Length of any string in a command, in bytes.
+/// The maximum length of any string in a command.
 pub const STRING_BYTES_MAX: usize = 32 * 1024;
-/// Topics, resources or operations in one command.
+/// The maximum number of topics, resources or operations in one command.
 pub const ITEMS_PER_COMMAND_MAX: usize = 10_000;
 
-/// Replies kept for the proposers and against applying a command twice.
+/// The maximum number of replies in the reply cache, from which proposers read their results and which
+/// deduplicates retried commands.
 pub const CACHED_REPLIES_MAX: usize = 1_024;
-/// Items (topics, resources) over all kept replies: the memory bound of the ring. The newest reply
-/// stays whatever its size.
+/// The maximum total number of items (such as topics or resources) in the reply cache, which bounds its
+/// memory. The newest reply is kept regardless of its size.
 pub const CACHED_REPLY_ITEMS_MAX: usize = 16_384;
-/// Encoded size of all kept replies from level 2 on, in bytes. The newest reply stays whatever its size.
+/// The maximum encoded size of the reply cache, enforced from level 2. The newest reply is kept regardless of
+/// its size.
 pub const CACHED_REPLY_BYTES_MAX: usize = MAX_STATE_BYTES / 8;
 
-/// Registered brokers.
+/// The maximum number of registered brokers.
 pub const BROKERS_MAX: usize = 128;
-/// Most brokers that are remembered after they left.
+/// The maximum number of removed brokers that keep a tombstone in the metadata.
 pub const REMOVED_BROKERS_MAX: usize = 1_024;
-/// Listeners of one broker beside its first.
+/// The maximum number of named listeners of one broker, in addition to its default listener.
 pub const LISTENERS_PER_BROKER_MAX: usize = 16;
-/// Length of a host name, in bytes.
+/// The maximum length of a host name or listener name.
 pub const HOST_BYTES_MAX: usize = 255;
-/// Length of a rack name, in bytes.
+/// The maximum length of a rack name.
 pub const RACK_BYTES_MAX: usize = 249;
-/// Voters of the metadata group; further brokers follow it.
+/// The maximum number of voters in the metadata Raft group. Additional brokers are learners.
 pub const METADATA_VOTERS_MAX: usize = 7;
-/// Topics in the cluster.
+/// The maximum number of topics in the cluster.
 pub const TOPICS_MAX: usize = 20_000;
-/// Partitions of one topic.
 pub const PARTITIONS_PER_TOPIC_MAX: usize = 10_000;
-/// Partitions in the cluster.
+/// The maximum number of partitions in the cluster.
 pub const PARTITIONS_MAX: usize = 50_000;
-/// Replicas of one partition.
+/// The maximum number of replicas of one partition.
 pub const REPLICAS_MAX: usize = 15;
-/// Length of a topic name, in bytes (Kafka's).
+/// The maximum length of a topic name, which is the same as in Kafka.
 pub const TOPIC_NAME_BYTES_MAX: usize = 249;
-/// Overrides on one topic, broker or group.
+/// The maximum number of configuration overrides on one topic, broker or group.
 pub const CONFIGS_PER_RESOURCE_MAX: usize = 256;
-/// Length of a group id, in bytes.
+/// The maximum length of a group id.
 pub const GROUP_ID_BYTES_MAX: usize = 4_096;
-/// Groups with overrides.
+/// The maximum number of groups with configuration overrides.
 pub const CONFIGURED_GROUPS_MAX: usize = 10_000;
-/// Length of a configuration value, in bytes.
+/// The maximum length of a configuration value.
 pub const CONFIG_VALUE_BYTES_MAX: usize = 16 * 1024;
 
-/// Entities with quotas.
+/// The maximum number of entities with quotas.
 pub const QUOTA_ENTITIES_MAX: usize = 10_000;
 
-/// Access control entries.
+/// The maximum number of ACLs in the cluster.
 pub const ACLS_MAX: usize = 10_000;
 
-/// SCRAM credentials of users.
+/// The maximum number of SCRAM credentials in the cluster. Each mechanism of a user counts separately.
 pub const SCRAM_CREDENTIALS_MAX: usize = 10_000;
-/// Delegation tokens.
+/// The maximum number of stored delegation tokens.
 pub const DELEGATION_TOKENS_MAX: usize = 10_000;
-/// Owner, requester and renewers of one delegation token together, in bytes.
+/// The maximum total length of the owner, requester and renewers of one delegation token.
 pub const DELEGATION_TOKEN_PRINCIPAL_BYTES_MAX: usize = 4_096;
 
-/// Length of a cluster id: a uuid in base64 without padding.
+/// The length of a cluster id, which is a UUID in unpadded base64.
 pub const CLUSTER_ID_BYTES: usize = 22;
-/// Producer ids handed out at a time.
+/// The number of producer ids that a broker reserves at a time.
 pub const PRODUCER_ID_BLOCK: i32 = 1_000;
 
-/// Partitions that one error or warning lists by name; the others are only counted.
+/// The maximum number of partitions that one error or warning lists by name. The others are only counted.
 pub const PARTITIONS_NAMED_MAX: usize = 5;

@@ -1,20 +1,24 @@
-//! Where the replicas of a new partition go: a pure function of brokers, racks and a cursor.
+//! Chooses the replicas of a new partition. The choice is a pure function of the brokers, their racks and a
+//! cursor.
 //!
-//! Leaders go round robin over the brokers that are alive, starting at a cursor that the controller
-//! advances by every partition placed, so that many topics of one partition spread as well as one
-//! topic of many. Followers follow the leader in the same circle, shifted by one on every lap, so
-//! that the loss of a broker spreads over all others; racks not yet used come first.
+//! Leaders are assigned round-robin over a ring of the live brokers. The position is a cursor that the
+//! controller advances for every new partition, so many single-partition topics are spread as evenly as one
+//! topic with many partitions.
+//!
+//! Followers are the brokers after the leader in the same ring. Their starting point shifts by one on each
+//! lap of the cursor, so that the load of a failed broker is spread over all the others. Brokers in racks
+//! that the partition does not use yet are preferred.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_wire::types::NodeId;
 
-/// The circle of brokers that replicas are placed on.
+/// The ring of brokers that replicas are assigned to.
 #[derive(Debug)]
 pub(crate) struct Placement<'a> {
-    /// Alive brokers, racks interleaved: leaders come from here.
+    /// The live brokers, interleaved by rack. Leaders are chosen only from these.
     live: Vec<Candidate<'a>>,
-    /// The others: followers of last resort.
+    /// The other brokers. They become followers only if the live brokers are too few or add no unused rack.
     not_live: Vec<Candidate<'a>>,
 }
 
@@ -25,7 +29,8 @@ struct Candidate<'a> {
 }
 
 impl<'a> Placement<'a> {
-    /// A circle over `brokers` (id and rack, ascending by id). With nobody in `live`, all count as alive.
+    /// Builds the ring from `brokers`, which yields ids and racks in ascending order of id. If none of them
+    /// is in `live`, all count as live.
     pub(crate) fn new(brokers: impl Iterator<Item = (NodeId, Option<&'a str>)>, live: &[NodeId]) -> Self {
         let (alive, not_live): (Vec<_>, Vec<_>) = brokers
             .map(|(node, rack)| Candidate { node, rack })
@@ -34,13 +39,13 @@ impl<'a> Placement<'a> {
         Placement { live: interleave_racks(alive), not_live: interleave_racks(not_live) }
     }
 
-    /// Brokers in the circle, alive or not.
+    /// Returns the number of brokers, whether live or not.
     pub(crate) fn broker_count(&self) -> usize {
         self.live.len() + self.not_live.len()
     }
 
-    /// The replicas of the partition at `cursor`; `replica_count` is between 1 and the number of brokers.
-    /// The first one is to lead.
+    /// Returns the replicas of the partition at `cursor`, with the designated leader first. `replica_count`
+    /// must be between 1 and the number of brokers.
     pub(crate) fn choose_replicas(&self, cursor: u64, replica_count: usize) -> Vec<NodeId> {
         assert!(
             (1..=self.broker_count()).contains(&replica_count),
@@ -79,8 +84,8 @@ impl<'a> Placement<'a> {
     }
 }
 
-/// Orders brokers so that neighbours are in different racks as far as possible: the first of each
-/// rack, then the second of each, and so on.
+/// Orders brokers so that neighbours are in different racks where possible: the first broker of each rack,
+/// then the second of each rack, and so on.
 fn interleave_racks(brokers: Vec<Candidate<'_>>) -> Vec<Candidate<'_>> {
     let mut rank_in_rack: BTreeMap<Option<&str>, usize> = BTreeMap::new();
     let mut ranked: Vec<(usize, Candidate<'_>)> = brokers
@@ -91,7 +96,8 @@ fn interleave_racks(brokers: Vec<Candidate<'_>>) -> Vec<Candidate<'_>> {
             (*rank, broker)
         })
         .collect();
-    // Stable: within one rank the ids stay ascending. Brokers without a rack form one circle by id.
+    // The sort is stable, so ids stay in ascending order within a rank. Brokers without a rack all get rank 0
+    // and are ordered by id.
     ranked.sort_by_key(|(rank, broker)| if broker.rack.is_none() { 0 } else { *rank });
     ranked.into_iter().map(|(_, broker)| broker).collect()
 }

@@ -1,8 +1,9 @@
-//! Who belongs to the Raft group of the metadata itself.
+//! The membership of the metadata Raft group.
 //!
-//! Role: plain data beside the image. The group begins with the nodes the cluster was bootstrapped with; a broker that
-//! registers from anywhere else joins it, because every node keeps a copy of the metadata. Its member is tied to the
-//! disk of that first registration: a broker on another disk follows without a vote until it is admitted again.
+//! The group starts with the nodes that the cluster was bootstrapped with. Every other broker joins it on
+//! registration, because every node keeps a copy of the metadata. A broker's member is bound to the disk of
+//! its first registration. If the broker later registers with another disk, it cannot vote until that disk is
+//! admitted.
 
 use std::collections::BTreeMap;
 
@@ -12,27 +13,32 @@ use crate::assignment::Member;
 use crate::codec::coded_struct;
 use crate::limits;
 
-/// One broker's part in the metadata group.
+/// One broker's entry in the membership of the metadata group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct QuorumMember {
-    /// The member it is.
     pub(crate) member: Member,
-    /// Whether it is to leave the group, or has left it.
+    /// Whether the broker is leaving the group or has already left it.
     pub(crate) is_leaving: bool,
 }
 coded_struct!(QuorumMember { member: Member, is_leaving: bool });
 
-/// The generation of the metadata group's member on a disk that the cluster was not bootstrapped with. A node must know
-/// it before it has any metadata, so it follows from the disk; the metadata log of a disk is never deleted, so one disk
-/// is one member for ever.
+/// Returns the generation of the metadata group's member on a disk that the cluster was not bootstrapped
+/// with.
+///
+/// A node needs its generation before it has any metadata, so the generation is derived from the directory
+/// id. This is safe because a disk's metadata log is never deleted, so a disk always represents the same
+/// member.
 pub fn metadata_generation(directory: DirectoryId) -> u32 {
     let folded = (0..4).fold(0, |folded, part| folded ^ (directory.0 >> (32 * part)) as u32);
-    // Generation 0 is that of the initial members.
+    // Generation 0 is reserved for the initial members.
     folded.max(1)
 }
 
-/// The members of the metadata group that the cluster wants, and whether each has a vote.
-/// Who leaves stays as long as it `holds_replicas` replicas: without the metadata it would not know what becomes of them.
+/// Returns the target members of the metadata group, each with whether it is a voter. Initial members are the
+/// first to become voters, followed by the others in order of node id.
+///
+/// A leaving broker remains a member while it holds replicas, because it needs the metadata to learn when
+/// they have been reassigned.
 pub(crate) fn target_members(
     quorum: &BTreeMap<NodeId, QuorumMember>,
     initial_members: &[NodeId],
@@ -40,7 +46,7 @@ pub(crate) fn target_members(
 ) -> Vec<(Member, bool)> {
     let remains_member = |entry: &&QuorumMember| !entry.is_leaving || holds_replicas(entry.member.node);
     let registered = quorum.values().filter(remains_member).map(|entry| entry.member);
-    // An initial member that has never registered is a member all the same.
+    // An initial member belongs to the group even if it has never registered.
     let unregistered = initial_members.iter().filter(|node| !quorum.contains_key(node));
     let unregistered =
         unregistered.map(|node| Member { node: *node, generation: 0, directory: DirectoryId(0) });

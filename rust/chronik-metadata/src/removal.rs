@@ -1,8 +1,20 @@
-//! Predicts what the removal of a broker would do, before the command is proposed.
+//! Predicts the effect of removing a broker, before the command is proposed.
 //!
-//! The prediction applies the real command to a copy of the image. It is not part of applying, because it depends on
-//! which nodes the caller sees alive, and so it also works at level 1. A node can still fail after the check; the leader
-//! of each Raft group therefore checks every membership change again.
+//! A removal has three steps:
+//!
+//! 1. `DrainBroker` marks the broker as draining and starts a reassignment for each of its replicas. If no
+//!    other broker can take a replica, the partition records a vacancy, which a broker that joins later
+//!    fills.
+//! 2. Each partition's leader completes its reassignment, as described in the `assignment` module.
+//! 3. `UnregisterBroker` removes the broker once it holds no replicas. Until then, `CancelRemoval` gives it
+//!    its replicas back.
+//!
+//! Vacancies and `CancelRemoval` require cluster level 2.
+//!
+//! The prediction applies the real `DrainBroker` command to a copy of the image. It is separate from applying
+//! commands because it depends on which nodes the caller considers alive, and it therefore also works at
+//! level 1. A node can still fail after the check, so the leader of each Raft group checks every membership
+//! change again.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -19,7 +31,8 @@ use crate::image::MetaImage;
 use crate::reply::ItemError;
 use crate::{limits, quorum};
 
-/// A set of partitions for a message. It displays as the count and the first few names.
+/// A list of partitions for an error or warning message. It is displayed as the count and the first few
+/// names.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PartitionList {
     names: Vec<String>,
@@ -35,7 +48,6 @@ impl PartitionList {
         }
     }
 
-    /// Whether the list has no partition.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
@@ -52,18 +64,18 @@ impl fmt::Display for PartitionList {
     }
 }
 
-/// "node 3 is" or "nodes 3, 5 are", to begin a clause.
+/// Formats the subject and verb of a clause: "node 3 is" or "nodes 3, 5 are".
 pub fn format_nodes_with_verb(nodes: &BTreeSet<NodeId>) -> String {
     let ids = nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
     if nodes.len() == 1 { format!("node {ids} is") } else { format!("nodes {ids} are") }
 }
 
-/// The cluster as the node that handles a removal sees it.
+/// The inputs for checking a removal: the cluster as the node that handles the request sees it.
 #[derive(Debug, Clone, Copy)]
 pub struct RemovalCheck<'a> {
     /// The current metadata.
     pub image: &'a MetaImage,
-    /// The nodes that are alive.
+    /// The nodes that are considered alive.
     pub live: &'a [NodeId],
     /// The nodes that the cluster was bootstrapped with.
     pub initial_members: &'a [NodeId],
@@ -99,7 +111,8 @@ impl RemovalCheck<'_> {
             let target = |assignment: &Assignment| assignment.target_members().copied().collect::<Vec<_>>();
             let mut original = assignment.members.clone();
             original.retain(|member| !assignment.adding.contains(&member.node));
-            // During a reassignment the voters are first the original replicas and then the target.
+            // During a reassignment the voters change from the original replicas to the target, so the
+            // partition is offline only if neither has a majority.
             if !has_majority(&original) && !has_majority(&target(assignment)) {
                 offline.push(&topic.name, key);
             } else if after.assignment(key).is_some_and(|after| !has_majority(&target(after))) {

@@ -1,6 +1,6 @@
-//! What became of a command: per-item Kafka error codes with a text for people.
+//! The replies to commands, with a Kafka error code and message for each item that failed.
 //!
-//! Role: plain data that travels back to the proposer and is kept in the controller's ring.
+//! A reply is returned to the proposer and is also stored in the controller's reply cache.
 
 use bytes::Bytes;
 use chronik_wire::codec::{DecodeError, EncodeError, Reader};
@@ -11,21 +11,21 @@ use crate::codec::{self, Coded, coded_struct};
 use crate::command::{Acl, ConfigResource, TopicRef};
 use crate::limits;
 
-/// The version byte in front of every reply.
+/// The version byte that prefixes every encoded reply.
 const REPLY_VERSION: u8 = 1;
 
-/// Why one item of a command was refused.
+/// The reason why a command, or one item of it, was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}: {code}")]
 pub struct ItemError {
-    /// Kafka's error code.
     pub code: ErrorCode,
-    /// Names the thing, the value and what is allowed.
+    /// The error message for the client.
     pub message: String,
 }
 
 impl ItemError {
-    /// A message may quote the longest strings of a command, so it is cut to the length that a decoder accepts.
+    /// Creates an error. The message is truncated to the length that a decoder accepts, because it can quote
+    /// the longest strings of a command.
     pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         let mut message = message.into();
         let mut end = message.len().min(limits::STRING_BYTES_MAX);
@@ -45,79 +45,79 @@ impl Coded for ItemError {
         self.message.put(out);
     }
 
-    /// Accepts a message of any length, because release 0.1 stored them uncut.
+    /// Accepts a message of any length, because release 0.1 stored messages without truncating them.
     fn get(from: &mut Reader) -> Result<Self, DecodeError> {
         let (code, length) = (ErrorCode::get(from)?, from.read_u32()?);
         Ok(ItemError::new(code, from.take_string(length as usize)?))
     }
 }
 
-/// The controller's answer to one command.
+/// The controller's reply to one command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommandReply {
-    /// Where the command stands in the metadata log; [`Offset::UNKNOWN`] when it was only checked.
+    /// The offset of the command in the metadata log, or [`Offset::UNKNOWN`] for a dry run.
     pub offset: Offset,
-    /// The outcome.
     pub body: ReplyBody,
 }
 coded_struct!(CommandReply { offset: Offset, body: ReplyBody });
 
 impl CommandReply {
-    /// The binary form, a version byte first.
+    /// Encodes the reply, prefixed with its version byte.
     ///
     /// # Errors
-    /// [`EncodeError::TooLong`] above [`limits::REPLY_BYTES_MAX`].
+    /// [`EncodeError::TooLong`] if the reply exceeds [`limits::REPLY_BYTES_MAX`].
     pub fn encode(&self) -> Result<Bytes, EncodeError> {
         codec::encode_versioned(self, REPLY_VERSION, limits::REPLY_BYTES_MAX)
     }
 
-    /// Reads what [`encode`](Self::encode) wrote.
+    /// Decodes a reply that [`encode`](Self::encode) produced.
     ///
     /// # Errors
-    /// Any [`DecodeError`], for any bytes.
+    /// The bytes are not a valid reply.
     pub fn decode(bytes: &Bytes) -> Result<CommandReply, DecodeError> {
         codec::decode_versioned(bytes, REPLY_VERSION, "reply", limits::REPLY_BYTES_MAX)
     }
 }
 
-/// The outcome by kind of command. Lists are in the order of the command.
+/// The outcome of a command. Lists of results have the same order as the items of the command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReplyBody {
-    /// The command as a whole was refused.
+    /// The command was rejected as a whole.
     Rejected(ItemError),
-    /// It is done, and there is no more to say.
+    /// The command succeeded and has no result.
     Done,
-    /// The cluster id in force.
+    /// The effective cluster id.
     ClusterId(String),
-    /// Per topic, by name.
+    /// One result per topic, with the topic's name.
     TopicsCreated(Vec<(String, Result<CreatedTopic, ItemError>)>),
-    /// Per topic, as it was referred to.
+    /// One result per topic, with the name or id that the command used.
     TopicsDeleted(Vec<(TopicRef, Result<DeletedTopic, ItemError>)>),
-    /// Per resource.
+    /// One result per resource.
     ConfigsAltered(Vec<(ConfigResource, Result<(), ItemError>)>),
-    /// Per partition of a change of reassignments.
+    /// One result per partition.
     ReassignmentsAltered(Vec<Result<(), ItemError>>),
-    /// Per topic that should grow, its id.
+    /// One result per topic, which holds the topic's id on success.
     PartitionsCreated(Vec<Result<TopicId, ItemError>>),
-    /// Per entity.
+    /// One result per quota entity.
     QuotasAltered(Vec<Result<(), ItemError>>),
-    /// Per entry.
+    /// One result per ACL.
     AclsCreated(Vec<Result<(), ItemError>>),
-    /// Per filter, what it removed.
+    /// The ACLs that each filter deleted.
     AclsDeleted(Vec<Vec<Acl>>),
-    /// Per change of a user's credentials.
+    /// One result per credential change.
     ScramCredentialsAltered(Vec<Result<(), ItemError>>),
     /// A block of producer ids.
     ProducerIds {
         /// The first id of the block.
         first: i64,
-        /// Its length.
+        /// The number of ids in the block.
         count: i32,
     },
 }
 
 impl ReplyBody {
-    /// Items in the outcome, at least 1: what it weighs in the ring.
+    /// Returns the number of items that the reply counts toward the item limit of the reply cache. It is at
+    /// least 1.
     pub(crate) fn item_count(&self) -> usize {
         match self {
             ReplyBody::TopicsCreated(items) => items.len().max(1),
@@ -137,7 +137,7 @@ impl ReplyBody {
     }
 }
 
-/// The empty outcome of a changed resource takes no bytes.
+/// The unit value, as in `Result<(), ItemError>`, is encoded as zero bytes.
 impl Coded for () {
     const BYTES_MIN: usize = 0;
 
@@ -226,14 +226,13 @@ impl Coded for ReplyBody {
     }
 }
 
-/// A topic that was created, or would be.
+/// A topic that was created, or that would be created in a dry run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreatedTopic {
-    /// Its id.
     pub id: TopicId,
-    /// Its partitions.
+    /// The number of partitions.
     pub partitions: i32,
-    /// Replicas per partition (of the first one, with a manual assignment).
+    /// The number of replicas per partition.
     pub replication_factor: i16,
 }
 coded_struct!(CreatedTopic { id: TopicId, partitions: i32, replication_factor: i16 });
@@ -241,9 +240,7 @@ coded_struct!(CreatedTopic { id: TopicId, partitions: i32, replication_factor: i
 /// A topic that was deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeletedTopic {
-    /// Its name.
     pub name: String,
-    /// Its id.
     pub id: TopicId,
 }
 coded_struct!(DeletedTopic { name: String, id: TopicId });

@@ -1,7 +1,10 @@
-//! Which value of a configuration is in force: override, broker, cluster, file, default.
+//! Resolves the effective value of a configuration key. In order of precedence, the sources are the topic or
+//! group override, the per-broker override, the cluster-wide override, the node's static configuration and
+//! the default.
 //!
-//! Role: pure functions of an image and a node's own start configuration. [`TopicConfig`] and [`BrokerSettings`] are
-//! the typed views for those who act on values; [`ResolvedConfig`] is the view for those who show them.
+//! The result depends only on an image and the node's static configuration. [`TopicConfig`] and
+//! [`BrokerSettings`] hold typed values for the code that acts on them. [`ResolvedConfig`] holds the text and
+//! its sources, for DescribeConfigs.
 
 use std::collections::BTreeMap;
 
@@ -12,58 +15,57 @@ use crate::broker_settings::BrokerSettings;
 use crate::config_catalogue::{self, ConfigKey, UnitConversion};
 use crate::image::{MetaImage, Topic};
 
-/// Where a value comes from, with Kafka's numbers.
+/// The source of a configuration value. The discriminants are Kafka's codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i8)]
 pub enum ConfigSource {
-    /// An override of the topic.
+    /// An override on the topic.
     DynamicTopic = 1,
-    /// An override of this broker.
+    /// An override on this broker.
     DynamicBroker = 2,
-    /// An override of all brokers.
+    /// A cluster-wide override for all brokers.
     DynamicDefaultBroker = 3,
-    /// What the broker was started with.
+    /// The static configuration that the broker was started with.
     StaticBroker = 4,
-    /// Nobody set it.
+    /// The built-in default.
     Default = 5,
-    /// An override of the group.
+    /// An override on the group.
     DynamicGroup = 8,
 }
 
-/// One of the places a value could come from.
+/// The value that one source provides for a key, as listed in the synonyms of DescribeConfigs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigSynonym {
-    /// The name it has there.
+    /// The name of the key in this source.
     pub name: String,
-    /// Its value there; `None` is Kafka's null.
+    /// The value in this source, or `None` for null.
     pub value: Option<String>,
-    /// The place.
     pub source: ConfigSource,
 }
 
-/// A configuration with its value in force.
+/// The effective value of a configuration key, with its sources.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResolvedConfig {
-    /// The value in force; `None` is Kafka's null.
+    /// The effective value, or `None` for null.
     pub value: Option<String>,
-    /// Where it comes from.
+    /// The source of the effective value.
     pub source: ConfigSource,
-    /// Every place that has a value, the one in force first.
+    /// Every source that provides a value, in order of precedence.
     pub synonyms: Vec<ConfigSynonym>,
 }
 
 impl ResolvedConfig {
-    /// Whether somebody set the value.
+    /// Whether the value was set explicitly instead of being the default.
     pub fn is_set(&self) -> bool {
         self.source != ConfigSource::Default
     }
 }
 
-/// What a broker was started with, by Kafka's names.
+/// The static configuration that a broker was started with, by Kafka key name.
 type StaticConfig = BTreeMap<String, String>;
 
 impl MetaImage {
-    /// A topic key's value as `node` sees it; `None` for a name that is no topic key.
+    /// Resolves a topic key on `node`. Returns `None` if `name` is not a topic key.
     pub fn topic_config(
         &self,
         topic: &Topic,
@@ -75,7 +77,7 @@ impl MetaImage {
         Some(self.resolve_topic_key(topic, key, node, static_config))
     }
 
-    /// A broker key's value at `node`; `None` for a name that is no broker key.
+    /// Resolves a broker key on `node`. Returns `None` if `name` is not a broker key.
     pub fn broker_config(
         &self,
         name: &str,
@@ -90,8 +92,8 @@ impl MetaImage {
         Some(resolve_from_synonyms(synonyms, key))
     }
 
-    /// A group key's value as `node` sees it, as it was set: bounds of the broker that came later are not applied.
-    /// `None` for a name that is no group key.
+    /// Resolves a group key on `node`. The value is returned as it was set, without clamping it to the
+    /// broker's current bounds. Returns `None` if `name` is not a group key.
     pub fn group_config(
         &self,
         group: &str,
@@ -129,7 +131,7 @@ impl MetaImage {
         for broker_synonym in broker_synonyms {
             synonyms.extend(self.broker_values_by_precedence(broker_synonym.name, node, static_config));
         }
-        // Nobody set anything: the default is the topic key's own, under its broker name if it has one.
+        // The last source is the topic key's own default, listed under its broker synonym if it has one.
         let default_name = broker_synonyms.first().map_or(key.name, |broker_synonym| broker_synonym.name);
         synonyms.push(ConfigSynonym { name: default_name.to_owned(), ..default_synonym(key) });
         let mut resolved = resolve_from_synonyms(synonyms, key);
@@ -142,7 +144,7 @@ impl MetaImage {
         if conversion != UnitConversion::Same {
             resolved.value = resolved.value.map(|value| convert_to_ms(&value, conversion));
         }
-        // As in Kafka, only a broker key that has a default of its own is told as one.
+        // As in Kafka, the default is listed as a synonym only if the broker key has a default of its own.
         let broker_key = broker_synonyms
             .first()
             .and_then(|broker_synonym| config_catalogue::broker_key(broker_synonym.name));
@@ -152,7 +154,7 @@ impl MetaImage {
         resolved
     }
 
-    /// The values a broker key has been given, the strongest first.
+    /// Returns the values that are set for a broker key, in order of precedence.
     fn broker_values_by_precedence<'a>(
         &'a self,
         name: &'a str,
@@ -171,12 +173,12 @@ impl MetaImage {
         })
     }
 
-    /// The typed configuration of a broker.
+    /// Returns the typed effective configuration of a broker.
     pub fn broker_settings(&self, node: NodeId, static_config: &StaticConfig) -> BrokerSettings {
         BrokerSettings::resolve(self, node, static_config)
     }
 
-    /// The typed configuration of a topic as `node` sees it.
+    /// Returns the typed effective configuration of a topic on `node`.
     pub fn effective_topic_config(
         &self,
         topic: &Topic,
@@ -244,46 +246,45 @@ fn convert_to_ms(value: &str, conversion: UnitConversion) -> String {
     }
 }
 
-/// The configuration that replicas of a topic act on.
+/// The effective configuration of a topic, parsed into typed values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicConfig {
-    /// Members in sync that `acks=all` needs.
+    /// The minimum ISR size for a write with `acks=all`.
     pub min_insync_replicas: usize,
-    /// Largest record batch, in bytes.
+    /// The maximum size of a record batch.
     pub max_message_bytes: usize,
-    /// Age at which segments go; `None` for never.
+    /// The age at which segments are deleted, or `None` for no limit.
     pub retention_ms: Option<i64>,
-    /// Size above which the oldest segments go; `None` for no bound.
+    /// The log size above which the oldest segments are deleted, or `None` for no limit.
     pub retention_bytes: Option<i64>,
-    /// Size at which a segment is closed.
+    /// The size at which the active segment is rolled.
     pub segment_bytes: usize,
-    /// Age at which a segment is closed.
+    /// The age at which the active segment is rolled.
     pub segment_ms: i64,
-    /// How old records go.
     pub cleanup: CleanupPolicy,
-    /// Whose clock stamps records.
     pub timestamp_type: TimestampType,
-    /// How far a record's own timestamp may lie in the past.
+    /// How far a record's timestamp may be behind the broker's clock.
     pub timestamp_before_max_ms: i64,
-    /// How far a record's own timestamp may lie in the future.
+    /// How far a record's timestamp may be ahead of the broker's clock.
     pub timestamp_after_max_ms: i64,
-    /// What a read promises.
     pub read_consistency: ReadConsistency,
-    /// Distance between entries of the offset index.
+    /// The number of log bytes between two entries of the offset index.
     pub index_interval_bytes: usize,
-    /// The codec of every batch; `None` leaves each what its producer chose.
+    /// The codec of stored batches, or `None` to keep the codec that the producer chose.
     pub compression: Option<Compression>,
-    /// How long tombstones can be read after they were compacted, in milliseconds.
+    /// How long tombstones remain readable after compaction.
     pub delete_retention_ms: u64,
-    /// Age below which records are not compacted, in milliseconds.
+    /// The minimum age of a record before it can be compacted.
     pub min_compaction_lag_ms: u64,
-    /// Age above which records are compacted whatever the ratio, in milliseconds; `i64::MAX`: never for that.
+    /// The age at which a record is due for compaction regardless of the dirty ratio. `i64::MAX` means no
+    /// limit.
     pub max_compaction_lag_ms: u64,
-    /// Share of the log that must be new for it to be compacted, in millionths.
+    /// `min.cleanable.dirty.ratio` in millionths: the fraction of the log that must be uncompacted before
+    /// compaction runs.
     pub min_cleanable_dirty_millionths: u32,
 }
 
-/// The codec that `compression.type` asks for.
+/// Parses `compression.type`. Returns `None` for `producer`.
 fn parse_compression(name: Option<&str>) -> Option<Compression> {
     let name = name?.trim();
     if name == "uncompressed" {
@@ -292,39 +293,40 @@ fn parse_compression(name: Option<&str>) -> Option<Compression> {
     Compression::ALL.into_iter().find(|codec| *codec != Compression::None && codec.name() == name)
 }
 
-/// A share between 0 and 1, in millionths.
+/// Parses a ratio between 0 and 1 into millionths. A missing or malformed value counts as 0.5.
 fn parse_ratio_as_millionths(ratio: Option<&str>) -> u32 {
     let ratio = ratio.and_then(|ratio| ratio.trim().parse::<f64>().ok()).unwrap_or(0.5);
     (ratio.clamp(0.0, 1.0) * 1e6).round() as u32
 }
 
-/// How old records go.
+/// The value of `cleanup.policy`. Both policies can be enabled together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CleanupPolicy {
-    /// By age and size.
+    /// Whether old segments are deleted by age and size.
     pub delete: bool,
-    /// By key.
+    /// Whether the log is compacted by key.
     pub compact: bool,
 }
 
-/// Whose clock stamps records.
+/// The source of record timestamps (`message.timestamp.type`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimestampType {
-    /// The producer's.
+    /// The timestamp that the producer set.
     CreateTime,
-    /// The leader's, at the append.
+    /// The leader's time when it appends the batch.
     LogAppendTime,
 }
 
-/// What a read promises about the end of the log.
+/// Which reads must pass the read gate, which confirms the end of the log with the leader
+/// (`chronik.read.consistency`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ReadConsistency {
-    /// Every read passes the gate.
+    /// Every read passes the read gate.
     #[default]
     Linearizable,
-    /// Reads at the local end pass the gate.
+    /// Only reads at the end of the replica's local log pass the read gate.
     Tail,
-    /// No read does.
+    /// No read passes the read gate, so a read can be stale.
     Local,
 }
 
@@ -333,7 +335,8 @@ impl ReadConsistency {
         match name {
             Some("tail") => ReadConsistency::Tail,
             Some("local") => ReadConsistency::Local,
-            // Anything else never passes the catalogue's check; the strongest promise is the safe reading.
+            // The catalogue rejects unknown values. If one occurs anyway, the strongest guarantee is the safe
+            // choice.
             _ => ReadConsistency::Linearizable,
         }
     }

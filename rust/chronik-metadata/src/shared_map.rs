@@ -1,7 +1,8 @@
-//! An ordered map whose copies share structure: a persistent AVL tree.
+//! An ordered map whose clones share structure: a persistent AVL tree.
 //!
-//! Every metadata command publishes a new image while readers keep the previous one. With this map a copy costs
-//! nothing, a change copies only the path to its key, and two versions are compared without visiting what they share.
+//! Every metadata command publishes a new image while readers keep the previous one. With this map, a clone
+//! takes constant time, a change copies only the path to its key, and two versions can be compared without
+//! visiting their shared subtrees.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -67,12 +68,12 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         Some(removed)
     }
 
-    /// All entries, in key order.
+    /// Returns all entries in key order.
     pub(crate) fn iter(&self) -> Cursor<'_, K, V> {
         Cursor(self.root.as_deref().map(Pending::Subtree).into_iter().collect())
     }
 
-    /// The entries from `first` on, in key order.
+    /// Returns the entries whose key is at least `first`, in key order.
     pub(crate) fn iter_from<Q: Ord + ?Sized>(&self, first: &Q) -> Cursor<'_, K, V>
     where
         K: Borrow<Q>,
@@ -89,12 +90,13 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         cursor
     }
 
-    /// Whether one map is an unchanged copy of the other.
+    /// Whether one map is an unmodified clone of the other.
     pub(crate) fn is_copy_of(&self, other: &Self) -> bool {
         self.root.as_ref().map(Arc::as_ptr) == other.root.as_ref().map(Arc::as_ptr)
     }
 
-    /// The keys that only one of the maps has, or whose values differ by `is_same`, in order.
+    /// Returns, in order, the keys that are in only one of the maps or whose values differ according to
+    /// `is_same`.
     pub(crate) fn differing_keys(&self, other: &Self, is_same: impl Fn(&V, &V) -> bool) -> Vec<K> {
         use Pending::{Entry, Subtree};
         let (mut ours, mut theirs, mut keys) = (self.iter(), other.iter(), Vec::new());
@@ -104,7 +106,8 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
                 (Some(&Subtree(left)), Some(&Subtree(right))) if std::ptr::eq(left, right) => {
                     (None, Ordering::Equal)
                 }
-                // Only the lower of two subtrees can be part of the other.
+                // Descend into the taller subtree, because only the shorter one can be shared as a part of
+                // the other.
                 (Some(&Subtree(left)), Some(&Subtree(right))) if left.height < right.height => {
                     theirs.descend();
                     continue;
@@ -149,7 +152,7 @@ impl<K: Ord + Clone + fmt::Debug, V: Clone + fmt::Debug> fmt::Debug for SharedMa
     }
 }
 
-/// A position in a map: a stack of what is still to be visited, the lowest keys on top.
+/// A position in a map, held as a stack of unvisited entries and subtrees with the lowest keys on top.
 pub(crate) struct Cursor<'a, K, V>(Vec<Pending<'a, K, V>>);
 
 enum Pending<'a, K, V> {
@@ -163,7 +166,8 @@ impl<'a, K, V> Cursor<'a, K, V> {
         self.0.push(Pending::Entry(&node.entry));
     }
 
-    /// Removes the top of the stack. An entry is returned, and a subtree is replaced by its parts.
+    /// Pops the top of the stack. Returns it if it is an entry; a subtree is instead expanded into its root
+    /// entry and children.
     fn descend(&mut self) -> Option<&'a (K, V)> {
         match self.0.pop()? {
             Pending::Entry(entry) => Some(entry),

@@ -1,7 +1,9 @@
-//! The limit on the size of the metadata, which keeps its snapshots storable and replicable.
+//! Limits the size of the metadata, so that its snapshots can always be stored and replicated.
 //!
-//! Topics, partitions and brokers have small entries and are limited by number. Settings contain long strings, so they
-//! are limited by size as well. The leader checks that before it appends a command; applying one never does.
+//! Topics, partitions and brokers have small entries and are limited by number. Settings (configuration
+//! overrides, ACLs, quotas, credentials and tokens) can contain long strings, so they are also limited by
+//! total size. The leader checks this limit before it appends a command; it is never checked when a command
+//! is applied.
 
 use chronik_wire::error_code::ErrorCode;
 
@@ -22,7 +24,8 @@ pub(crate) fn check_size_limit(
         return Ok(());
     }
     let before = settings_bytes(&state.image);
-    // An action stores little more than it contains, so far from the limit it need not be tried.
+    // An action stores little more than its own encoded size, so the trial run can be skipped far below the
+    // limit.
     if before + 2 * encoded_bytes(action) <= bytes_max {
         return Ok(());
     }

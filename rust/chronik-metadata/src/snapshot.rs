@@ -1,7 +1,7 @@
-//! The controller's whole state as bytes, and back.
+//! Encodes the controller's complete state as a snapshot, and decodes it.
 //!
-//! Equal states give equal bytes: maps are ordered, and what can be derived is left out and computed
-//! again, so that no snapshot can contradict itself.
+//! Equal states produce identical bytes, because all maps are ordered. Derived data, such as indexes and
+//! counts, is omitted and recomputed on decoding, so it cannot be inconsistent with the rest of the snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,26 +22,26 @@ use crate::limits;
 use crate::quorum::QuorumMember;
 use crate::reply::CommandReply;
 
-/// The version byte in front of a snapshot. What a later version has, comes behind the rest, and a state without it is
-/// written as before, so that earlier releases read it.
+/// The version byte of the base snapshot format. Each later version appends fields to the previous one. The
+/// encoder uses the lowest version that can hold the state, so that earlier releases can read the snapshot.
 const SNAPSHOT_VERSION: u8 = 6;
-/// The same of a cluster whose brokers have named listeners.
+/// The version that appends the brokers' named listeners.
 const SNAPSHOT_VERSION_WITH_LISTENERS: u8 = 7;
-/// The same of a cluster that has credentials of users, behind the named listeners that it may have.
+/// The version that appends SCRAM credentials after the listeners.
 const SNAPSHOT_VERSION_WITH_CREDENTIALS: u8 = 8;
-/// The same of a cluster that has delegation tokens, behind all that.
+/// The version that appends delegation tokens after the credentials.
 const SNAPSHOT_VERSION_WITH_TOKENS: u8 = 9;
-/// The version at cluster level 2: all of the above, followed by [`Level2Fields`].
+/// The version from cluster level 2 on, which appends [`Level2Fields`] after the tokens.
 const SNAPSHOT_VERSION_OF_LEVEL_2: u8 = 10;
 
-/// Addresses by broker and by the name of a listener.
+/// Advertised addresses by broker and listener name.
 type Listeners = BTreeMap<NodeId, BTreeMap<String, Endpoint>>;
 /// Credentials by user and mechanism.
 type Credentials = BTreeMap<(String, ScramMechanism), ScramCredential>;
 /// Delegation tokens by id.
 type Tokens = BTreeMap<String, DelegationToken>;
 
-/// The controller's state as bytes.
+/// Encodes the controller's state as a snapshot.
 pub(crate) fn encode(image: &MetaImage, cursor: u64, replies: Vec<(CommandId, CommandReply)>) -> Vec<u8> {
     let (listeners, credentials) = (image.listeners(), &*image.scram_credentials);
     let version = match (listeners.is_empty(), credentials.is_empty()) {
@@ -108,14 +108,14 @@ impl Level2Fields {
     }
 }
 
-/// What a snapshot holds.
+/// The controller state that was decoded from a snapshot.
 pub(crate) struct DecodedSnapshot {
     pub(crate) image: MetaImage,
     pub(crate) cursor: u64,
     pub(crate) replies: Vec<(CommandId, CommandReply)>,
 }
 
-/// Reads a snapshot of any version.
+/// Decodes and validates a snapshot of any supported version.
 pub(crate) fn decode(bytes: &Bytes) -> Result<DecodedSnapshot, DecodeError> {
     let (label, bytes_max) = ("snapshot", limits::SNAPSHOT_BYTES_MAX);
     let version = bytes.first().copied().unwrap_or(SNAPSHOT_VERSION);
@@ -168,7 +168,7 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<DecodedSnapshot, DecodeError> {
     Ok(DecodedSnapshot { image, cursor, replies })
 }
 
-/// The form of the state in a snapshot.
+/// The fields that every snapshot version contains.
 struct BaseFields {
     offset: Offset,
     cluster_id: Option<String>,
@@ -201,7 +201,6 @@ coded_struct!(BaseFields {
 });
 
 impl BaseFields {
-    /// Splits the image into its stored form.
     fn from_image(image: &MetaImage, cursor: u64, replies: Vec<(CommandId, CommandReply)>) -> Self {
         BaseFields {
             offset: image.offset,
@@ -220,7 +219,8 @@ impl BaseFields {
         }
     }
 
-    /// Builds the image again; lists must be in order and free of repetition.
+    /// Rebuilds the image. Fails if a list is unsorted or has duplicates, an assignment is inconsistent, or a
+    /// set of overrides or quotas is empty.
     fn into_image(self) -> Result<MetaImage, DecodeError> {
         let mut image = MetaImage::default();
         image.offset = self.offset;

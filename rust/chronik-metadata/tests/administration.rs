@@ -1,4 +1,5 @@
-//! Topics that grow, quotas and access control entries: what the controller accepts, refuses and remembers.
+//! Tests which changes to partition counts, quotas, ACLs, SCRAM credentials and delegation tokens the
+//! controller accepts, and that snapshots preserve them.
 
 mod common;
 

@@ -1,4 +1,5 @@
-//! Replicas that move, brokers that are emptied, disks that are admitted again.
+//! Tests partition reassignments, the removal of brokers, the readmission of replaced disks and the
+//! replacement of corrupt replicas.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod common;
@@ -18,7 +19,7 @@ fn nodes(ids: &[i32]) -> Vec<NodeId> {
     ids.iter().copied().map(NodeId).collect()
 }
 
-/// Brokers and topic "t" with one partition on 1, 2 and 3.
+/// Creates a controller with `brokers` brokers and a topic "t" whose only partition is on brokers 1, 2 and 3.
 fn controller_with_topic(brokers: i32) -> TestController {
     let mut fixture = TestController::new(brokers);
     let manual = NewTopic { assignments: vec![(PARTITION, nodes(&[1, 2, 3]))], ..topic("t", TOPIC_ID.0) };
@@ -47,7 +48,7 @@ fn assignment(fixture: &TestController) -> Assignment {
     fixture.controller.image().topic("t").unwrap().partitions[0].clone()
 }
 
-/// The group's leader reports that it consists of what is wanted.
+/// Completes the reassignment by reporting the target members, as the partition's leader would.
 fn complete_reassignment(fixture: &mut TestController) {
     let members =
         assignment(fixture).target_members().map(|member| (member.node, member.generation)).rev_sorted();
@@ -102,7 +103,7 @@ fn reassignment_completes_only_when_current_target_is_reached() {
         partition: PARTITION,
         members: in_progress.target_members().map(|member| (member.node, member.generation)).collect(),
     }];
-    // A new target: the report about the former one is out of date.
+    // After the target changes, the completion report for the previous target is stale.
     assert_eq!(reassign(&mut fixture, "t", Some(&[5, 1, 2]), false), None);
     fixture.apply(Action::CompleteReassignments { arrived: stale_report });
     assert!(assignment(&fixture).is_reassigning());
@@ -158,7 +159,7 @@ fn removed_initial_member_leaves_quorum_even_after_disk_replacement() {
     let quorum = image.target_quorum(&nodes(&[1, 2, 3]));
     assert!(quorum.iter().all(|(member, _)| member.node != NodeId(3)), "{quorum:?}");
     assert!(image.has_left(NodeId(3)));
-    // Its last registration may still have been under way; a new disk is another matter.
+    // A late registration with the broker's last disk is rejected, but one with a new disk is accepted.
     let late = BrokerRegistration { directory: DirectoryId(9), votes: false, ..broker(3) };
     let rejected = fixture.apply(Action::RegisterBroker(late.clone())).body;
     let rejected = rejected.rejection().expect("a rejection");

@@ -1,4 +1,5 @@
-//! Every refusal of the controller, with its Kafka code; and what a success leaves behind.
+//! Tests the controller's replies to topic, configuration and broker commands: the Kafka error code of each
+//! rejection, and the state after each success.
 
 mod common;
 

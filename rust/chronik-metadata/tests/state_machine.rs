@@ -1,4 +1,5 @@
-//! The machine as a whole: determinism, snapshots, re-sent commands, hostile bytes.
+//! Tests the controller state machine as a whole: determinism, snapshots, retried commands and malformed
+//! input.
 
 mod common;
 
@@ -167,7 +168,7 @@ fn actions() -> impl Strategy<Value = Action> {
 }
 
 fn commands() -> impl Strategy<Value = Command> {
-    // Few sequence numbers, so that some commands are sent twice.
+    // The small range of sequence numbers makes some command ids repeat, as they do in a retry.
     (0..40_u64, actions()).prop_map(|(sequence, action)| Command { id: command_id(sequence), action })
 }
 
@@ -239,7 +240,7 @@ proptest! {
         bytes[at.index(snapshot.len())] = value;
         let bytes = Bytes::from(bytes);
         if let Ok(restored) = Controller::restore(&bytes) {
-            // Whatever is accepted has one form only.
+            // The encoding is canonical: any accepted snapshot encodes back to the same bytes.
             prop_assert_eq!(restored.snapshot(), bytes);
         }
     }

@@ -1,4 +1,5 @@
-//! Access control entries: kept and found again. Nothing here decides what anybody may do.
+//! Applies the commands that create and delete ACLs. This module only stores ACLs; `chronik-security`
+//! evaluates them.
 
 use std::sync::Arc;
 
@@ -10,16 +11,17 @@ use crate::controller::ControllerState;
 use crate::limits;
 use crate::reply::ItemError;
 
-/// The resource types that entries can be about.
+/// The valid resource types of an ACL, from 2 (TOPIC) to 7 (USER).
 const RESOURCE_TYPES: std::ops::RangeInclusive<u8> = 2..=7;
-/// The resource type of the cluster, and the only name it can have.
+/// The CLUSTER resource type and its only valid resource name.
 const CLUSTER: (u8, &str) = (4, "kafka-cluster");
-/// The operations that entries can be about.
+/// The valid operation codes of an ACL. 0 (UNKNOWN) and 1 (ANY) are excluded.
 const OPERATIONS: std::ops::RangeInclusive<u8> = 2..=15;
-/// To deny and to allow.
+/// The valid permission types of an ACL: 2 (DENY) and 3 (ALLOW).
 const PERMISSIONS: std::ops::RangeInclusive<u8> = 2..=3;
 
-/// Adds each entry on its own; one that is there already stays as it is.
+/// Creates each ACL independently and returns one result per ACL. Creating an existing ACL succeeds and
+/// changes nothing.
 pub(crate) fn create(state: &mut ControllerState, acls: &[Acl]) -> Vec<Result<(), ItemError>> {
     acls.iter().map(|acl| create_acl(state, acl)).collect()
 }
@@ -76,7 +78,7 @@ fn validate_acl(acl: &Acl) -> Result<(), ItemError> {
     Ok(())
 }
 
-/// Removes what matches each filter, one after the other, and tells what that was.
+/// Applies the filters in order and returns the ACLs that each filter deleted.
 pub(crate) fn delete(state: &mut ControllerState, filters: &[AclFilter]) -> Vec<Vec<Acl>> {
     let delete_matching = |filter: &AclFilter| {
         let matching: Vec<Acl> = state.image.acls.iter().filter(|acl| filter.matches(acl)).cloned().collect();

@@ -1,4 +1,5 @@
-//! Commands about brokers and the cluster as a whole: cluster id, registration, producer ids.
+//! Applies the commands that set the cluster id, register and unregister brokers, set their listeners and
+//! allocate producer ids.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use crate::limits;
 use crate::reply::{ItemError, ReplyBody};
 use chronik_wire::error_code::ErrorCode;
 
-/// Names the cluster, unless it has a name.
+/// Sets the cluster id unless the cluster already has one. The reply carries the effective id in both cases.
 pub(crate) fn set_cluster_id(state: &mut ControllerState, cluster_id: &str) -> Result<ReplyBody, ItemError> {
     if let Some(existing_id) = &state.image.cluster_id {
         return Ok(ReplyBody::ClusterId(existing_id.clone()));
@@ -29,8 +30,10 @@ pub(crate) fn set_cluster_id(state: &mut ControllerState, cluster_id: &str) -> R
     Ok(ReplyBody::ClusterId(cluster_id.to_owned()))
 }
 
-/// Adds a broker or replaces its registration. One that has left does not come back on the disk it had: a registration
-/// that was under way while it left would bring back a node that nobody runs, and everybody would wait for it.
+/// Adds a broker or replaces its registration.
+///
+/// A removed broker cannot register again with the same disk. Otherwise a registration that was in flight
+/// during the removal would add back a node that is no longer running, and the other nodes would wait for it.
 pub(crate) fn register(
     state: &mut ControllerState,
     registration: &BrokerRegistration,
@@ -118,7 +121,8 @@ pub(crate) fn set_listeners(
     Ok(ReplyBody::Done)
 }
 
-/// Removes a broker that holds no replica, with its overrides.
+/// Removes a broker along with its configuration overrides and listeners. Fails if the broker still hosts a
+/// replica.
 pub(crate) fn unregister(state: &mut ControllerState, id: NodeId) -> Result<ReplyBody, ItemError> {
     let Some(broker) = state.image.brokers.get(&id).cloned() else { return Err(not_registered_error(id)) };
     let replica_count = state.image.partitions_of(id).count();
@@ -136,7 +140,7 @@ pub(crate) fn unregister(state: &mut ControllerState, id: NodeId) -> Result<Repl
     Ok(ReplyBody::Done)
 }
 
-/// The error of naming a broker that nobody registered.
+/// Returns the BROKER_ID_NOT_REGISTERED error for `id`.
 pub(crate) fn not_registered_error(id: NodeId) -> ItemError {
     ItemError::new(ErrorCode::BROKER_ID_NOT_REGISTERED, format!("Broker ID {id} is not currently registered"))
 }

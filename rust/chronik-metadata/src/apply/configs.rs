@@ -1,4 +1,5 @@
-//! Changing configurations: replace all overrides, or step by step; one resource is all or nothing.
+//! Applies AlterConfigs and IncrementalAlterConfigs commands. The changes to one resource are atomic: if one
+//! is invalid, none is applied.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ use chronik_wire::error_code::ErrorCode;
 
 type Overrides = BTreeMap<String, String>;
 
-/// Changes each resource on its own.
+/// Alters each resource independently and returns one result per resource.
 pub(crate) fn alter(
     state: &mut ControllerState,
     alter: &AlterConfigs,
@@ -64,7 +65,7 @@ fn alter_resource(
     Ok(())
 }
 
-/// Whether a group can have overrides.
+/// Checks that the group id is valid and that the limit on groups with overrides would not be exceeded.
 fn check_group(image: &MetaImage, group: &str) -> Result<(), ItemError> {
     let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_REQUEST, message));
     if group.is_empty() {
@@ -83,10 +84,13 @@ fn check_group(image: &MetaImage, group: &str) -> Result<(), ItemError> {
     Ok(())
 }
 
-/// The overrides after a change, checked by themselves.
+/// Returns the overrides that result from applying `change` to `current`. Each value is validated in
+/// isolation; the checks that span several keys or depend on a broker are in
+/// `config_catalogue::pre_proposal`.
 ///
 /// # Errors
-/// An unknown name, a bad value, an operation that makes no sense.
+/// A key is unknown or repeated, a value is invalid, an operation does not apply to the key's type, or the
+/// resource would have too many overrides.
 pub(crate) fn overrides_after_change(
     current: &Overrides,
     change: &ConfigChange,
@@ -104,7 +108,7 @@ pub(crate) fn overrides_after_change(
             limits::CONFIGS_PER_RESOURCE_MAX
         )));
     }
-    // What was there before was checked when it came; only what is new or different is checked now.
+    // Existing values were validated when they were set, so only new and changed values are validated now.
     for (name, value) in configs.iter().filter(|(name, value)| current.get(*name) != Some(*value)) {
         match resource {
             ConfigResource::Topic(_) => config_catalogue::check_topic_config(name, value)?,
@@ -151,7 +155,8 @@ fn apply_incremental_ops(
     Ok(overrides)
 }
 
-/// The list after adding or taking elements; without an override Kafka starts from the default.
+/// Returns the value of a list after an APPEND or SUBTRACT operation. As in Kafka, the operation starts from
+/// the default if there is no override.
 fn apply_list_op(key: &ConfigKey, current: Option<&String>, op: &ConfigOp) -> Result<String, ItemError> {
     if key.kind != ConfigKind::List {
         let operation = if op.kind == ConfigOpKind::Subtract { "SUBTRACT" } else { "APPEND" };

@@ -1,4 +1,5 @@
-//! Delegation tokens: kept, renewed and removed. Who may ask for that is checked before it comes here.
+//! Applies the commands that create, renew and expire delegation tokens. The broker authorizes a request
+//! before it proposes the command.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use crate::controller::ControllerState;
 use crate::limits::{DELEGATION_TOKEN_PRINCIPAL_BYTES_MAX, DELEGATION_TOKENS_MAX};
 use crate::reply::{ItemError, ReplyBody};
 
-/// Keeps a token, and forgets those that expired long ago.
+/// Stores a token and removes the tokens that expired before `forget_before_ms`.
 pub(crate) fn create(
     state: &mut ControllerState,
     create: &CreateDelegationToken,
@@ -36,7 +37,8 @@ pub(crate) fn create(
     Ok(ReplyBody::Done)
 }
 
-/// Gives a token another time of expiry, or with `None` removes it. One that was removed meanwhile stays so.
+/// Sets a token's expiry time, or removes the token if `at_ms` is `None`. Fails if the token no longer
+/// exists, so a late renewal cannot restore it.
 pub(crate) fn expire(
     state: &mut ControllerState,
     id: &str,

@@ -1,4 +1,4 @@
-//! The cluster level: raising it, and rejecting actions that need a higher one.
+//! Raises the cluster level, and rejects actions that require a higher level than the cluster has.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
@@ -7,7 +7,7 @@ use crate::command::Action;
 use crate::controller::ControllerState;
 use crate::reply::{ItemError, ReplyBody};
 
-/// Raises the level. It never falls, so several nodes may propose the same rise.
+/// Raises the cluster level. The level never decreases, so several nodes can safely propose the same command.
 pub(crate) fn raise(state: &mut ControllerState, level: Level) -> ReplyBody {
     state.image.level = state.image.level.max(level);
     ReplyBody::Done
@@ -17,7 +17,7 @@ impl Action {
     /// Checks that a cluster at level `current` may use this action.
     ///
     /// # Errors
-    /// UNSUPPORTED_VERSION, with the remedy.
+    /// UNSUPPORTED_VERSION if the action requires a higher level.
     pub fn check_level(&self, current: Level) -> Result<(), ItemError> {
         let needed = self.level();
         if needed <= current {

@@ -1,6 +1,7 @@
-//! One function per kind of command: state and action in, outcome out.
+//! Applies actions to the controller's state, with one function per kind of action.
 //!
-//! Each leaves the state untouched where it reports an error.
+//! A function that rejects an action, or one item of it, makes no change to the state for that action or
+//! item.
 
 pub(crate) mod acls;
 pub(crate) mod brokers;
@@ -19,7 +20,7 @@ use crate::limits;
 use crate::reply::{ItemError, ReplyBody};
 use chronik_wire::error_code::ErrorCode;
 
-/// Carries out one action.
+/// Applies one action to the state and returns the body of its reply.
 pub(crate) fn apply_action(state: &mut ControllerState, action: &Action) -> ReplyBody {
     if !matches!(action, Action::RaiseLevel { .. })
         && let Err(error) = action.check_level(state.image.level)

@@ -1,4 +1,5 @@
-//! More partitions for topics: Kafka's checks in Kafka's order, then placement.
+//! Applies CreatePartitions commands. A request is validated with Kafka's checks in Kafka's order, and the
+//! new partitions are then assigned to brokers.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, TopicId};
@@ -13,7 +14,7 @@ use crate::controller::ControllerState;
 use crate::image::Topic;
 use crate::reply::ItemError;
 
-/// Lets each topic grow on its own.
+/// Adds partitions to each topic independently and returns one result per topic.
 pub(crate) fn create(
     state: &mut ControllerState,
     create: &CreatePartitions,
@@ -51,9 +52,10 @@ fn add_partitions(
     }
     resolve_partition_count(request.count, 1)?;
     let added = requested_count - current_count;
-    // What a reassignment adds for a while is no part of the factor.
+    // Replicas that an ongoing reassignment is adding do not count toward the replication factor.
     let factor = topic.partitions.first().map_or(1, Assignment::replication_factor);
-    // While removed brokers are not replaced, new partitions begin with the same vacancies as the first one.
+    // Until removed brokers are replaced, new partitions start with the same vacancies as the topic's first
+    // partition.
     let vacancies: Vec<NodeId> = topic.partitions.iter().take(1).flat_map(Assignment::vacancies).collect();
     let replicas = factor - vacancies.len();
     let mut partitions = match &request.assignments {

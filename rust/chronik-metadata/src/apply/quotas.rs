@@ -1,4 +1,5 @@
-//! Quotas of clients: Kafka's rules about entities, names and values. One entity is all or nothing.
+//! Applies AlterClientQuotas commands, using Kafka's rules for entities, quota names and values. The changes
+//! to one entity are atomic.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use crate::controller::ControllerState;
 use crate::limits;
 use crate::reply::ItemError;
 
-/// What the value of a quota must be.
+/// The numeric type of a quota, which determines its maximum and whether it may be fractional.
 #[derive(Clone, Copy)]
 enum QuotaValueType {
     Long,
@@ -18,22 +19,22 @@ enum QuotaValueType {
     Double,
 }
 
-/// The quotas of users and client ids.
+/// The quotas that can be set on users and client ids.
 const CLIENT_QUOTAS: &[(&str, QuotaValueType)] = &[
     ("producer_byte_rate", QuotaValueType::Long),
     ("consumer_byte_rate", QuotaValueType::Long),
     ("request_percentage", QuotaValueType::Double),
     ("controller_mutation_rate", QuotaValueType::Double),
 ];
-/// The quotas of addresses.
+/// The quotas that can be set on IP addresses.
 const IP_QUOTAS: &[(&str, QuotaValueType)] = &[("connection_creation_rate", QuotaValueType::Int)];
 
-/// Whether there is a quota of that name, for whatever entity.
+/// Whether `name` is a quota of any entity type.
 pub fn is_quota(name: &str) -> bool {
     CLIENT_QUOTAS.iter().chain(IP_QUOTAS).any(|(known, _)| *known == name)
 }
 
-/// Changes the quotas of each entity on its own.
+/// Alters the quotas of each entity independently and returns one result per entry.
 pub(crate) fn alter(state: &mut ControllerState, alter: &AlterQuotas) -> Vec<Result<(), ItemError>> {
     let entities: Vec<Result<QuotaEntity, ItemError>> =
         alter.entries.iter().map(|change| parse_entity(&change.entity)).collect();
@@ -81,7 +82,7 @@ fn alter_entity(
     Ok(())
 }
 
-/// The entity a client names: a user, a client id, both, or an address.
+/// Parses and validates the entity of a request: a user, a client id, both, or an IP address.
 fn parse_entity(parts: &[(String, Option<String>)]) -> Result<QuotaEntity, ItemError> {
     let mut entity = QuotaEntity::new();
     for (kind, name) in parts {
@@ -155,5 +156,5 @@ fn invalid_request_error(message: String) -> ItemError {
     ItemError::new(ErrorCode::INVALID_REQUEST, message)
 }
 
-/// All quotas, by whom they are for.
+/// All quota values, by entity and quota name.
 pub(crate) type Quotas = BTreeMap<QuotaEntity, BTreeMap<String, QuotaValue>>;

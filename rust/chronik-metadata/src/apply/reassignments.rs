@@ -1,4 +1,8 @@
-//! Moving replicas: what an administrator asks for, what an emptied broker needs, and the news that a group arrived.
+//! Applies the commands that change where replicas are: starting, cancelling and completing reassignments,
+//! draining a broker, and replacing members whose disk was replaced or whose data is corrupt.
+//!
+//! These commands only edit the target in each partition's `Assignment`. The `assignment` module describes
+//! how a Raft group reaches that target, and the `removal` module describes the removal of a broker.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +18,7 @@ use crate::controller::ControllerState;
 use crate::image::{MetaImage, Topic};
 use crate::reply::{ItemError, ReplyBody};
 
-/// Begins, replaces or cancels reassignments, each on its own.
+/// Starts, replaces or cancels each reassignment independently and returns one result per partition.
 pub(crate) fn alter(state: &mut ControllerState, alter: &AlterReassignments) -> Vec<Result<(), ItemError>> {
     let keep_replication_factor = !alter.allow_replication_factor_change;
     alter
@@ -101,7 +105,8 @@ pub(crate) fn check_not_draining(image: &MetaImage, replicas: &[NodeId]) -> Resu
     }
 }
 
-/// Notes which Raft groups consist of their target members now. What is out of date is ignored: its leader reports again.
+/// Completes the reassignments whose Raft groups have reached their target members. A report that does not
+/// match the current target is stale and is ignored; the partition's leader reports again later.
 pub(crate) fn complete(state: &mut ControllerState, completed: &[ArrivedPartition]) -> ReplyBody {
     for partition in completed {
         let Some(topic) = state.image.topic_by_id(partition.topic).cloned() else { continue };
@@ -125,8 +130,11 @@ pub(crate) fn complete(state: &mut ControllerState, completed: &[ArrivedPartitio
     ReplyBody::Done
 }
 
-/// Begins to move everything away from a broker, which gets nothing new from now on. Where no other broker is left the
-/// partition keeps a vacancy; at level 1 its replication factor drops instead.
+/// Marks a broker as draining, which excludes it from new assignments, and reassigns its replicas to other
+/// brokers.
+///
+/// If no other broker can take a replica, the partition keeps a vacancy; at level 1 its replication factor
+/// drops instead.
 pub(crate) fn drain(state: &mut ControllerState, drain: &DrainBroker) -> Result<ReplyBody, ItemError> {
     let id = drain.id;
     if !state.image.brokers.contains_key(&id) {
@@ -200,7 +208,8 @@ pub(crate) fn cancel_removal(state: &mut ControllerState, id: NodeId) -> Result<
     Ok(ReplyBody::Done)
 }
 
-/// Gives a broker a replica of every partition that has a vacancy, if its disk is admitted and it is not leaving.
+/// Assigns a broker a replica of every partition that has a vacancy, provided that its disk is admitted and
+/// it is not being removed.
 pub(crate) fn fill_vacancies(image: &mut MetaImage, id: NodeId) {
     if image.has_vote(id) {
         let brokers = image.brokers.clone();
@@ -222,8 +231,8 @@ pub(crate) fn prune_displaced_replicas(image: &mut MetaImage) {
     );
 }
 
-/// Applies `update` to every assignment that `predicate` accepts. Topics that do not change stay shared with earlier
-/// images.
+/// Applies `update` to every assignment that matches `predicate`. Topics that do not change stay shared with
+/// earlier images.
 fn update_matching_assignments(
     image: &mut MetaImage,
     predicate: impl Fn(&Assignment) -> bool,
@@ -239,7 +248,7 @@ fn update_matching_assignments(
     }
 }
 
-/// Replicas per broker.
+/// Returns the number of target replicas on each broker.
 fn replica_counts_by_broker(image: &MetaImage) -> BTreeMap<NodeId, usize> {
     let mut load = BTreeMap::new();
     let members = image.topics().flat_map(|topic| &topic.partitions).flat_map(Assignment::target_members);
@@ -247,8 +256,8 @@ fn replica_counts_by_broker(image: &MetaImage) -> BTreeMap<NodeId, usize> {
     load
 }
 
-/// The broker that takes the place of a leaving one: alive if any is, in a rack that the others do not use if there is
-/// one, with the fewest replicas.
+/// Chooses the broker that takes over a replica from a draining broker. In order of priority, it prefers a
+/// live broker, a rack that the remaining replicas do not use, the fewest replicas, and the lowest id.
 fn choose_replacement_broker(
     image: &MetaImage,
     replicas: &[NodeId],
@@ -266,7 +275,8 @@ fn choose_replacement_broker(
     })
 }
 
-/// Makes every replica of a broker whose disk was replaced a new member on the disk it is registered with now.
+/// Admits the disk that a broker is now registered with. Each of the broker's Raft members that belongs to
+/// another disk is replaced by a new member on this one.
 pub(crate) fn readmit(state: &mut ControllerState, id: NodeId) -> Result<ReplyBody, ItemError> {
     if !state.image.brokers.contains_key(&id) {
         return Err(not_registered_error(id));
@@ -287,8 +297,10 @@ pub(crate) fn readmit(state: &mut ControllerState, id: NodeId) -> Result<ReplyBo
     Ok(ReplyBody::Done)
 }
 
-/// Names a new member in place of each damaged replica of a broker. What is out of date is ignored, and so is a replica
-/// on a disk that nobody has admitted: it has no vote that it could get back.
+/// Replaces each corrupt replica of a broker with a new Raft member on the same disk.
+///
+/// A report with a stale generation is ignored. So is a replica on an unadmitted disk, because it has no vote
+/// and must not gain one this way.
 pub(crate) fn replace_corrupt_replicas(
     state: &mut ControllerState,
     broker: NodeId,
@@ -311,7 +323,7 @@ pub(crate) fn replace_corrupt_replicas(
     Ok(ReplyBody::Done)
 }
 
-/// Replaces some assignments of a topic.
+/// Stores a copy of `topic` with the given assignments replaced. Does nothing if `changed` is empty.
 fn put_assignments(
     image: &mut MetaImage,
     topic: &Topic,

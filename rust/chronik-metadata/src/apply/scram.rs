@@ -1,4 +1,5 @@
-//! SCRAM credentials of users: kept and removed. What a credential must look like is checked before it comes here.
+//! Applies the commands that set and delete SCRAM credentials. The broker validates a credential before it
+//! proposes the command.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use crate::controller::ControllerState;
 use crate::limits;
 use crate::reply::ItemError;
 
-/// Makes each change on its own.
+/// Applies each change independently and returns one result per change.
 pub(crate) fn alter(
     state: &mut ControllerState,
     alter: &AlterScramCredentials,

@@ -1,4 +1,5 @@
-//! Creating and deleting topics: Kafka's checks in Kafka's order, then placement.
+//! Applies the commands that create and delete topics. A new topic is validated with Kafka's checks in
+//! Kafka's order, and its partitions are then assigned to brokers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +15,11 @@ use crate::placement::Placement;
 use crate::reply::{CreatedTopic, DeletedTopic, ItemError};
 use chronik_wire::error_code::ErrorCode;
 
-/// The replication factor that -1 stands for when nothing is configured, brokers permitting.
+/// The replication factor when both the request and `default.replication.factor` are -1. It is capped at the
+/// number of brokers.
 const REPLICATION_FACTOR_DEFAULT: usize = 3;
 
-/// Creates each topic on its own.
+/// Creates each topic independently and returns one result per topic.
 pub(crate) fn create(
     state: &mut ControllerState,
     create: &CreateTopics,
@@ -49,7 +51,8 @@ fn create_topic(
     };
     check_cluster_limits(state, partitions.len())?;
 
-    // A manual assignment moves the cursor too: it keeps the next automatic leader off the last one.
+    // A manual assignment also advances the cursor, so that automatic placement continues from a later
+    // position.
     state.cursor = state.cursor.wrapping_add(partitions.len() as u64);
     let created = CreatedTopic {
         id: topic.id,
@@ -60,16 +63,16 @@ fn create_topic(
     Ok(created)
 }
 
-/// The topics that brokers create for themselves. As with Kafka, other names may begin with `__`; suites make use of
-/// it.
+/// The topics that brokers create for their own use. As in Kafka, other topics may also begin with `__`;
+/// client test suites rely on that.
 pub const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
-/// What the log of the metadata is called, here and by Kafka: no topic of either name exists.
+/// The names of the metadata log in chronik and in Kafka. No topic may have either name.
 const METADATA_LOG_NAMES: [&str; 2] = ["__meta", "__cluster_metadata"];
 
-/// Demands a name that a new topic may have: a legal one that is not reserved.
+/// Checks that `name` is valid for a new topic: it must be legal and not reserved.
 ///
 /// # Errors
-/// INVALID_TOPIC_EXCEPTION with the rule that is broken.
+/// INVALID_TOPIC_EXCEPTION, with the rule that the name violates.
 pub fn check_topic_name(name: &str) -> Result<(), ItemError> {
     check_legal_topic_name(name)?;
     if METADATA_LOG_NAMES.contains(&name) {
@@ -78,12 +81,12 @@ pub fn check_topic_name(name: &str) -> Result<(), ItemError> {
     Ok(())
 }
 
-/// Demands a name that a topic can have, reserved or not.
+/// Checks that `name` is a legal topic name. Reserved names are accepted.
 ///
 /// # Errors
-/// INVALID_TOPIC_EXCEPTION with the rule that is broken.
+/// INVALID_TOPIC_EXCEPTION, with the rule that the name violates.
 pub fn check_legal_topic_name(name: &str) -> Result<(), ItemError> {
-    // The message is bounded even if the name is not.
+    // Truncate the name so that an oversized name does not produce an oversized message.
     let truncated_name = || -> String { name.escape_debug().take(limits::TOPIC_NAME_BYTES_MAX).collect() };
     let reason = if name.is_empty() {
         "the empty string is not allowed".to_owned()
@@ -162,11 +165,12 @@ fn assign_replicas(
         .collect())
 }
 
-/// The circle of brokers for new partitions, with leaders among those that are alive.
+/// Returns the placement for new partitions. Draining brokers are excluded, and leaders are chosen among the
+/// live brokers.
 pub(crate) fn build_placement<'a>(state: &'a ControllerState, live: &[NodeId]) -> Placement<'a> {
     let candidates = state.image.brokers.values().filter(|broker| !state.image.is_draining(broker.id));
     let racks = candidates.map(|broker| (broker.id, broker.rack.as_deref()));
-    // A broker on a disk that nobody has admitted is not trusted to lead.
+    // A broker on an unadmitted disk is treated as not live, so that it is not chosen as a leader.
     let has_vote = |id: &NodeId| state.image.has_vote(*id);
     let all_brokers = state.image.brokers.keys().copied();
     let live: Vec<NodeId> = if live.is_empty() {
@@ -258,7 +262,8 @@ fn check_manual_assignment(state: &ControllerState, topic: &NewTopic) -> Result<
     Ok(partitions)
 }
 
-/// The assignment of a new partition to brokers chosen by hand, of which there must be `expected_count`.
+/// Validates the manually assigned replicas of a new partition and returns its assignment. The list must have
+/// exactly `expected_count` brokers.
 pub(crate) fn check_replicas(
     state: &ControllerState,
     replicas: &[NodeId],
@@ -305,7 +310,7 @@ fn check_cluster_limits(state: &ControllerState, partitions: usize) -> Result<()
     check_partition_limit(state, partitions)
 }
 
-/// Demands room for so many more partitions.
+/// Checks that `added` more partitions would not exceed the cluster's partition limit.
 pub(crate) fn check_partition_limit(state: &ControllerState, added: usize) -> Result<(), ItemError> {
     let total = state.image.partition_count() + added;
     if total > limits::PARTITIONS_MAX {
@@ -318,7 +323,7 @@ pub(crate) fn check_partition_limit(state: &ControllerState, added: usize) -> Re
     Ok(())
 }
 
-/// Deletes each topic on its own.
+/// Deletes each topic independently and returns one result per topic.
 pub(crate) fn delete(
     state: &mut ControllerState,
     delete: &DeleteTopics,
@@ -338,7 +343,8 @@ fn delete_topic(state: &mut ControllerState, topic: &TopicRef) -> Result<Deleted
     }
 }
 
-/// The error of naming a topic that does not exist.
+/// Returns the error for a topic that does not exist: UNKNOWN_TOPIC_OR_PARTITION for a name, UNKNOWN_TOPIC_ID
+/// for an id.
 pub(crate) fn unknown_topic_error(topic: &TopicRef) -> ItemError {
     match topic {
         TopicRef::Name(name) => ItemError::new(
@@ -352,7 +358,7 @@ pub(crate) fn unknown_topic_error(topic: &TopicRef) -> ItemError {
     }
 }
 
-/// The values that occur more than once.
+/// Returns the values that occur more than once.
 pub(crate) fn find_duplicates<T: Ord + Copy>(values: impl Iterator<Item = T>) -> BTreeSet<T> {
     let mut seen = BTreeSet::new();
     values.filter(|value| !seen.insert(*value)).collect()

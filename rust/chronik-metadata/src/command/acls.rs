@@ -1,34 +1,35 @@
-//! Commands about access control entries, and what they look like.
+//! ACLs and ACL filters, as they are stored in commands and in the metadata image.
 
 use crate::codec::coded_struct;
 
-/// Kafka's number for "any" in a filter: of a resource type, a kind of name, an operation or a permission.
+/// Kafka's code for ANY in a filter. It is the same for resource types, pattern types, operations and
+/// permission types.
 pub const ANY: u8 = 1;
-/// A kind of name: all entries that concern the name, be it literally, by a prefix or as `*`.
+/// The filter-only pattern type that selects every ACL that applies to a name: literal, prefixed or wildcard.
 pub const MATCH: u8 = 2;
-/// A kind of name: the name itself.
+/// The pattern type of an ACL that applies to exactly one name.
 pub const LITERAL: u8 = 3;
-/// A kind of name: every name that begins so.
+/// The pattern type of an ACL that applies to every name with a given prefix.
 pub const PREFIXED: u8 = 4;
-/// The name that stands for every one.
+/// Matches every resource name or every host.
 pub const WILDCARD: &str = "*";
 
-/// One access control entry. Types, operations and permissions are Kafka's numbers.
+/// One ACL binding. The numeric fields use Kafka's codes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Acl {
     /// 2 topic, 3 group, 4 cluster, 5 transactional id, 6 delegation token, 7 user.
     pub resource_type: u8,
     /// [`LITERAL`] or [`PREFIXED`].
     pub pattern_type: u8,
-    /// The resource's name.
+    /// The resource name or prefix, or [`WILDCARD`].
     pub resource_name: String,
-    /// Whom it is about, as `User:name`.
+    /// The principal, written as `User:name`.
     pub principal: String,
-    /// From where, or [`WILDCARD`].
+    /// The client's host, or [`WILDCARD`].
     pub host: String,
-    /// Which operation, 2 for all.
+    /// The operation code; 2 is ALL.
     pub operation: u8,
-    /// 2 denies, 3 allows.
+    /// 2 for DENY, 3 for ALLOW.
     pub permission: u8,
 }
 coded_struct!(Acl {
@@ -41,22 +42,16 @@ coded_struct!(Acl {
     permission: u8,
 });
 
-/// Which entries are meant. `None`, and [`ANY`], match everything.
+/// A filter that selects ACLs. A field that is `None` or [`ANY`] matches every value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AclFilter {
-    /// The type of resource.
     pub resource_type: u8,
-    /// The kind of name.
+    /// [`ANY`], [`MATCH`], [`LITERAL`] or [`PREFIXED`].
     pub pattern_type: u8,
-    /// The resource's name.
     pub resource_name: Option<String>,
-    /// Whom it is about.
     pub principal: Option<String>,
-    /// From where.
     pub host: Option<String>,
-    /// Which operation.
     pub operation: u8,
-    /// Whether it denies or allows.
     pub permission: u8,
 }
 coded_struct!(AclFilter {
@@ -70,7 +65,7 @@ coded_struct!(AclFilter {
 });
 
 impl AclFilter {
-    /// Whether an entry is meant.
+    /// Whether the filter selects `acl`.
     pub fn matches(&self, acl: &Acl) -> bool {
         let matches_code = |expected: u8, actual: u8| expected == ANY || expected == actual;
         let matches_text = |expected: &Option<String>, actual: &str| {

@@ -1,28 +1,30 @@
-//! What is kept of a delegation token (KIP-48): enough to recognise it, too little to log in with.
+//! The stored form of a delegation token (KIP-48). It is enough to verify the token, but not to authenticate
+//! with it, because the HMAC itself is not stored.
 
 use std::collections::BTreeMap;
 
 use super::scram::{ScramCredential, ScramMechanism};
 use crate::codec::coded_struct;
 
-/// A delegation token. Principals are written `User:name`, times are those of the wall clock.
+/// A delegation token. Principals are written as `User:name`, and times are milliseconds since the Unix
+/// epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DelegationToken {
-    /// Who its bearer is.
+    /// The principal that a client with this token authenticates as.
     pub owner: String,
-    /// Who asked for it.
+    /// The principal that requested the token.
     pub requester: String,
-    /// Who else may renew and end it.
+    /// The principals besides the owner that may renew and expire the token.
     pub renewers: Vec<String>,
-    /// When it was made.
     pub issued_at_ms: i64,
-    /// When it expires unless it is renewed.
+    /// The time at which the token expires unless it is renewed.
     pub expires_at_ms: i64,
-    /// When it expires at the latest.
+    /// The time beyond which the token cannot be renewed.
     pub max_at_ms: i64,
-    /// A hash of its HMAC, by which requests name it.
+    /// A hash of the token's HMAC. It is used to find the token, because requests identify a token by its
+    /// HMAC.
     pub hmac_digest: Vec<u8>,
-    /// What logins by it are checked against.
+    /// The SCRAM credentials against which authentication with this token is verified.
     pub credentials: BTreeMap<ScramMechanism, ScramCredential>,
 }
 coded_struct!(DelegationToken {
@@ -37,25 +39,24 @@ coded_struct!(DelegationToken {
 });
 
 impl DelegationToken {
-    /// Whether somebody may renew and end it.
+    /// Whether `principal` may renew and expire the token.
     pub fn is_renewable_by(&self, principal: &str) -> bool {
         self.owner == principal || self.renewers.iter().any(|renewer| renewer == principal)
     }
 
-    /// Its owner, its requester and its renewers.
+    /// Returns the owner, the requester and the renewers.
     pub fn principals(&self) -> impl Iterator<Item = &String> {
         [&self.owner, &self.requester].into_iter().chain(&self.renewers)
     }
 }
 
-/// A token to keep.
+/// A new token to store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateDelegationToken {
-    /// Its id, random, drawn by the proposer.
+    /// A random token id that the proposer generates.
     pub id: String,
-    /// The token.
     pub token: DelegationToken,
-    /// Tokens that expired before this time make room.
+    /// Stored tokens that expired before this time are removed.
     pub forget_before_ms: i64,
 }
 coded_struct!(CreateDelegationToken { id: String, token: DelegationToken, forget_before_ms: i64 });

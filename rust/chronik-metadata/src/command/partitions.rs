@@ -1,27 +1,28 @@
-//! Commands about topics that grow.
+//! The command that adds partitions to existing topics.
 
 use chronik_wire::types::NodeId;
 
 use crate::codec::coded_struct;
 
-/// Topics that get more partitions.
+/// Topics to add partitions to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreatePartitions {
-    /// The topics.
     pub topics: Vec<MorePartitions>,
-    /// Brokers that the proposer sees alive: new leaders are placed there. Empty: all registered ones count as alive.
+    /// The brokers that the proposer considers alive, on which new leaders are placed. If the list is empty,
+    /// all registered brokers count as alive.
     pub live: Vec<NodeId>,
 }
 coded_struct!(CreatePartitions { topics: Vec<MorePartitions>, live: Vec<NodeId> });
 
-/// How one topic grows.
+/// The partitions to add to one topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MorePartitions {
-    /// The topic's name.
+    /// The topic name.
     pub name: String,
-    /// The number of partitions it shall have.
+    /// The total number of partitions that the topic should have afterwards.
     pub count: i32,
-    /// The replicas of each new partition, the designated leader first; `None`: automatic.
+    /// The replicas of each new partition, with the designated leader first, or `None` for automatic
+    /// placement.
     pub assignments: Option<Vec<Vec<NodeId>>>,
 }
 coded_struct!(MorePartitions { name: String, count: i32, assignments: Option<Vec<Vec<NodeId>>> });

@@ -1,4 +1,4 @@
-//! Commands about quotas of clients, and the entities that quotas belong to.
+//! The command that alters client quotas, and the entities that quotas apply to.
 
 use std::collections::BTreeMap;
 
@@ -8,17 +8,18 @@ use chronik_wire::codec::{DecodeError, Reader};
 /// Quotas to change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlterQuotas {
-    /// The changes by entity.
+    /// One change per entity.
     pub entries: Vec<QuotaChange>,
 }
 coded_struct!(AlterQuotas { entries: Vec<QuotaChange> });
 
-/// The change of one entity's quotas.
+/// A change to the quotas of one entity.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuotaChange {
-    /// The entity, as the client named it: kind and name, without a name for the default of its kind.
+    /// The entity as the client sent it: pairs of entity type and name. A name of `None` selects the default
+    /// entity of that type.
     pub entity: Vec<(String, Option<String>)>,
-    /// What to set, and with `None` to remove, by the quota's name.
+    /// Pairs of quota name and new value. A value of `None` removes the quota.
     pub ops: Vec<(String, Option<QuotaValue>)>,
 }
 coded_struct!(QuotaChange {
@@ -26,19 +27,18 @@ coded_struct!(QuotaChange {
     ops: Vec<(String, Option<QuotaValue>)>,
 });
 
-/// What a quota can be for.
+/// The type of a quota entity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum QuotaEntityKind {
     /// An authenticated user.
     User = 0,
-    /// A client id.
     ClientId = 1,
-    /// An address.
+    /// A client's IP address.
     Ip = 2,
 }
 
 impl QuotaEntityKind {
-    /// Kafka's name of the kind.
+    /// Returns the name of the entity type in Kafka's protocol.
     pub const fn name(self) -> &'static str {
         match self {
             QuotaEntityKind::User => "user",
@@ -47,7 +47,7 @@ impl QuotaEntityKind {
         }
     }
 
-    /// The kind of that name.
+    /// Parses the name of an entity type in Kafka's protocol.
     pub fn from_name(name: &str) -> Option<QuotaEntityKind> {
         [QuotaEntityKind::User, QuotaEntityKind::ClientId, QuotaEntityKind::Ip]
             .into_iter()
@@ -72,10 +72,11 @@ impl Coded for QuotaEntityKind {
     }
 }
 
-/// Whose quotas: a name per kind, `None` for the default of the kind.
+/// The entity that a quota applies to: one name per entity type, where `None` is the default entity of that
+/// type.
 pub type QuotaEntity = BTreeMap<QuotaEntityKind, Option<String>>;
 
-/// What a quota allows: a floating-point number, compared and stored by its bits.
+/// The value of a quota: a floating-point number that is stored and compared by its bit pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QuotaValue {
     bits: u64,
@@ -83,12 +84,10 @@ pub struct QuotaValue {
 coded_struct!(QuotaValue { bits: u64 });
 
 impl QuotaValue {
-    /// From the number.
     pub fn new(value: f64) -> QuotaValue {
         QuotaValue { bits: value.to_bits() }
     }
 
-    /// The number.
     pub fn get(self) -> f64 {
         f64::from_bits(self.bits)
     }

@@ -1,15 +1,14 @@
-//! Commands about replicas that move.
+//! The commands that reassign partitions, drain brokers and replace corrupt replicas.
 
 use chronik_wire::types::{NodeId, PartitionIndex, TopicId};
 
 use crate::codec::coded_struct;
 
-/// Reassignments to begin, to replace or to cancel.
+/// Reassignments to start, replace or cancel.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlterReassignments {
-    /// One wish per partition.
     pub partitions: Vec<AlterReassignment>,
-    /// Whether a partition may get more or fewer replicas than it has.
+    /// Whether a target may have more or fewer replicas than the partition's replication factor.
     pub allow_replication_factor_change: bool,
 }
 coded_struct!(AlterReassignments {
@@ -17,14 +16,13 @@ coded_struct!(AlterReassignments {
     allow_replication_factor_change: bool,
 });
 
-/// Where the replicas of one partition shall be.
+/// The requested target replicas of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlterReassignment {
-    /// The topic's name.
+    /// The topic name.
     pub topic: String,
-    /// The partition.
     pub partition: PartitionIndex,
-    /// The brokers, the preferred leader first; `None` cancels the reassignment under way.
+    /// The target replicas, with the preferred leader first. `None` cancels the reassignment in progress.
     pub replicas: Option<Vec<NodeId>>,
 }
 coded_struct!(AlterReassignment {
@@ -33,36 +31,31 @@ coded_struct!(AlterReassignment {
     replicas: Option<Vec<NodeId>>,
 });
 
-/// A partition whose Raft group consists of the wanted members, as its leader reports.
+/// A partition leader's report that its Raft group has reached the target members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ArrivedPartition {
-    /// The topic.
     pub topic: TopicId,
-    /// The partition.
     pub partition: PartitionIndex,
-    /// Node and generation of every voter of the group; there is nobody else in it.
+    /// The node and generation of every voter. The group has no other members.
     pub members: Vec<(NodeId, u32)>,
 }
 coded_struct!(ArrivedPartition { topic: TopicId, partition: PartitionIndex, members: Vec<(NodeId, u32)> });
 
-/// A broker to empty.
+/// A broker whose replicas are to be moved to other brokers before it is removed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DrainBroker {
-    /// The broker.
     pub id: NodeId,
-    /// Brokers that the proposer sees alive: replicas move there before they move anywhere else.
+    /// The brokers that the proposer considers alive. They are preferred as destinations for the replicas.
     pub live: Vec<NodeId>,
 }
 coded_struct!(DrainBroker { id: NodeId, live: Vec<NodeId> });
 
-/// A replica that has lost its data.
+/// Identifies a replica whose data is corrupt or missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DamagedReplica {
-    /// The topic.
     pub topic: TopicId,
-    /// The partition.
     pub partition: PartitionIndex,
-    /// Which of the broker's stays in the group it is.
+    /// The generation of the corrupt member. The report is ignored if that member has already been replaced.
     pub generation: u32,
 }
 coded_struct!(DamagedReplica { topic: TopicId, partition: PartitionIndex, generation: u32 });

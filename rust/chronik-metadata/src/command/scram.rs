@@ -1,22 +1,22 @@
-//! Commands about the SCRAM credentials of users, and what is kept of a password.
+//! The command that alters SCRAM credentials, and the stored form of a credential.
 
 use std::fmt;
 
 use crate::codec::coded_struct;
 
-/// Kafka's number of a SCRAM mechanism: 1 for SCRAM-SHA-256, 2 for SCRAM-SHA-512.
+/// Kafka's code for a SCRAM mechanism: 1 for SCRAM-SHA-256, 2 for SCRAM-SHA-512.
 pub type ScramMechanism = u8;
 
-/// What is kept of a password: enough to recognise it, too little to log in with. Its keys are never printed.
+/// The values that the server stores to verify a password (RFC 5802). They are not enough to authenticate as
+/// the user. The `Debug` output omits the salt and the keys.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ScramCredential {
-    /// Hashed together with the password.
     pub salt: Vec<u8>,
-    /// How often it was hashed.
+    /// The iteration count of the password hash.
     pub iterations: u32,
-    /// Recognises the client's proof.
+    /// The StoredKey, which verifies the client's proof.
     pub stored_key: Vec<u8>,
-    /// Proves to the client that the broker knows the password.
+    /// The ServerKey, with which the broker signs its response to authenticate itself to the client.
     pub server_key: Vec<u8>,
 }
 coded_struct!(ScramCredential {
@@ -32,10 +32,10 @@ impl fmt::Debug for ScramCredential {
     }
 }
 
-/// Credentials to set and to remove, each on its own.
+/// Credentials to set or delete. Each change is applied independently.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlterScramCredentials {
-    /// By user and mechanism: the new credential, or `None` to remove the one there is.
+    /// The new credential for each user and mechanism, or `None` to delete the existing one.
     pub changes: Vec<((String, ScramMechanism), Option<ScramCredential>)>,
 }
 coded_struct!(AlterScramCredentials {

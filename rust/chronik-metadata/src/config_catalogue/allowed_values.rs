@@ -1,4 +1,4 @@
-//! The words that enumerated configurations take.
+//! The allowed values of the configuration keys that are enumerations.
 
 pub(super) static CLEANUP_POLICY: &[&str] = &["compact", "delete"];
 pub(super) static CLIENT_AUTH: &[&str] = &["required", "requested", "none"];

@@ -1,10 +1,10 @@
-//! Every configuration a broker can have in Kafka 4.x, and chronik's own.
+//! The table of all broker configuration keys: those of Kafka 4.x and chronik's own.
 
 use super::allowed_values;
 use super::key::{ConfigKey, ConfigKind, boolean, class, double, int, list, long, short, string, unset};
 use crate::command::ConfigRules;
 
-/// The broker keys by area. `super` sorts them once for lookups.
+/// The broker keys, grouped by area. The parent module sorts them once for lookups.
 pub(super) static BROKER_KEYS: &[&[ConfigKey]] = &[
     CHRONIK,
     GENERAL,
@@ -48,7 +48,7 @@ static CHRONIK: &[ConfigKey] = &[
     boolean("chronik.sasl.oauthbearer.unsecured", "false").implemented(),
     unset("chronik.ssl.crl", ConfigKind::Password).implemented(),
     unset("chronik.ssl.crl.location", ConfigKind::String).implemented(),
-    // Switches the read gate off, so that a test of the gate can show that it would notice.
+    // Disables the read gate, so that a test of the gate can show that it detects stale reads.
     string("chronik.test.gate", "on").one_of(allowed_values::ON_OFF).implemented(),
 ];
 
@@ -121,7 +121,7 @@ static TOPICS: &[ConfigKey] = &[
     string("compression.type", "producer").one_of(allowed_values::COMPRESSION).cluster_wide().implemented(),
     int("compression.zstd.level", "3").between(-131_072, 22).cluster_wide(),
     unset("create.topic.policy.class.name", ConfigKind::Class),
-    // Kafka's default is 1. Here -1 stands for min(3, number of brokers).
+    // Kafka's default is 1. In chronik, -1 means 3, or the number of brokers if there are fewer.
     short("default.replication.factor", "-1").minus_one_or_at_least(1).implemented(),
     boolean("delete.topic.enable", "true").implemented(),
     int("fetch.max.bytes", "57671680").at_least(1_024).implemented(),
@@ -205,7 +205,8 @@ static REPLICATION: &[ConfigKey] = &[
     int("replica.fetch.wait.max.ms", "500"),
     long("replica.high.watermark.checkpoint.interval.ms", "5000"),
     long("replica.lag.time.max.ms", "30000").implemented(),
-    // KIP-392 without a class to load: a rack in the Fetch request is enough.
+    // chronik implements KIP-392 without a selector class: it only needs the client's rack in the Fetch
+    // request.
     unset("replica.selector.class", ConfigKind::String),
     int("replica.socket.receive.buffer.bytes", "65536"),
     int("replica.socket.timeout.ms", "30000"),
@@ -245,7 +246,7 @@ static GROUPS: &[ConfigKey] = &[
     int("group.consumer.max.assignment.interval.ms", "15000").at_least(0),
     int("group.consumer.max.heartbeat.interval.ms", "15000").at_least(1).implemented(),
     int("group.consumer.max.session.timeout.ms", "60000").at_least(1).implemented(),
-    // Kafka sets no bound.
+    // Kafka's default is unlimited.
     int("group.consumer.max.size", "10000").at_least(1).implemented(),
     string("group.consumer.migration.policy", "bidirectional")
         .one_of(allowed_values::MIGRATION_POLICY)
@@ -262,7 +263,7 @@ static GROUPS: &[ConfigKey] = &[
     int("group.coordinator.threads", "4").at_least(1),
     int("group.initial.rebalance.delay.ms", "3000").implemented(),
     int("group.max.session.timeout.ms", "1800000").implemented(),
-    // Kafka sets no bound.
+    // Kafka's default is unlimited.
     int("group.max.size", "10000").at_least(1).implemented(),
     int("group.min.session.timeout.ms", "6000").implemented(),
     int("group.streams.assignment.interval.ms", "1000").at_least(0).cluster_wide().implemented(),
@@ -272,7 +273,7 @@ static GROUPS: &[ConfigKey] = &[
     int("group.streams.max.assignment.interval.ms", "15000").at_least(0).implemented(),
     int("group.streams.max.heartbeat.interval.ms", "15000").at_least(1).implemented(),
     int("group.streams.max.session.timeout.ms", "60000").at_least(1).implemented(),
-    // Kafka sets no bound.
+    // Kafka's default is unlimited.
     int("group.streams.max.size", "10000").at_least(1).implemented(),
     int("group.streams.max.standby.replicas", "2").at_least(0).implemented(),
     int("group.streams.min.assignment.interval.ms", "0").at_least(0).implemented(),

@@ -1,4 +1,4 @@
-//! Whether a value is allowed for a key, and what to say when it is not.
+//! Validates configuration values against the type and rule of their key, and builds the error messages.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +13,16 @@ use crate::command::ConfigRules;
 use crate::limits;
 use crate::reply::ItemError;
 
-/// What [`check_broker_config`] accepts: the configuration and a warning per key without use.
+/// The result of [`check_broker_config`]: the validated configuration, and one warning per key that has no
+/// effect.
 pub type ValidatedBrokerConfig = (BTreeMap<String, String>, Vec<String>);
 
-/// Checks the configuration a broker is started with. Values come back trimmed.
+/// Validates the static configuration that a broker is started with. The returned values are trimmed.
 ///
 /// # Errors
-/// One line per mistake: a name that Kafka does not know (with the nearest it does), a value of the
-/// wrong type or out of range.
+/// Returns one message per invalid entry: an unknown key (with the closest known key as a suggestion), a
+/// value of the wrong type or out of range, a misplaced secret, or a value that would disable a security
+/// check.
 pub fn check_broker_config(config: &BTreeMap<String, String>) -> Result<ValidatedBrokerConfig, Vec<String>> {
     let (mut accepted, mut warnings, mut errors) = (BTreeMap::new(), Vec::new(), Vec::new());
     for (name, value) in config {
@@ -59,39 +61,43 @@ pub fn check_broker_config(config: &BTreeMap<String, String>) -> Result<Validate
     if errors.is_empty() { Ok((accepted, warnings)) } else { Err(errors) }
 }
 
-/// Any `@` in a remote URL counts, because a password with an unescaped `/` looks like the start of the path.
+/// Whether a remote URL contains credentials. Any `@` counts, because a password with an unescaped `/` looks
+/// like the start of the path.
 fn url_has_credentials(url: &str) -> bool {
     let is_local = |scheme: &str| ["file", "data"].iter().any(|local| scheme.eq_ignore_ascii_case(local));
     url.trim().split_once(':').is_some_and(|(scheme, rest)| !is_local(scheme) && rest.contains('@'))
 }
 
-/// Whether what a broker is started with by this name must not be shown; that of an unknown name may be a secret.
+/// Whether the value of the static broker setting `name` must be hidden. The value of an unknown setting is
+/// hidden too, because it may be a secret.
 pub fn is_secret(name: &str) -> bool {
     broker_key(SettingName::parse(name).key).is_none_or(|key| key.sensitive)
 }
 
-/// Checks one override of a topic.
+/// Validates one topic configuration override.
 ///
 /// # Errors
-/// INVALID_CONFIG.
+/// INVALID_CONFIG if the key is unknown or the value is invalid.
 pub fn check_topic_config(name: &str, value: &str) -> Result<(), ItemError> {
     let key = topic_key(name).ok_or_else(|| unknown_topic_key(name))?;
     check_value(key, value).map_err(|reason| invalid_value_error(name, value, &reason))
 }
 
-/// Checks one override of a group, its broker's bounds aside.
+/// Validates one group configuration override. The minimum and maximum that the broker configuration imposes
+/// are not checked here.
 ///
 /// # Errors
-/// INVALID_CONFIG.
+/// INVALID_CONFIG if the key is unknown or the value is invalid.
 pub fn check_group_config(name: &str, value: &str) -> Result<(), ItemError> {
     let key = group_key(name).ok_or_else(|| unknown_group_key(name))?;
     check_value(key, value).map_err(|reason| invalid_value_error(name, value, &reason))
 }
 
-/// Checks one override of a broker that comes at run time.
+/// Validates one dynamic broker configuration override.
 ///
 /// # Errors
-/// INVALID_CONFIG, also for a key that only counts at start.
+/// INVALID_CONFIG if the key is unknown or read-only under `rules`, if a sensitive key is set cluster-wide,
+/// or if the value is invalid.
 pub fn check_dynamic_broker_config(
     name: &str,
     value: &str,
@@ -124,7 +130,8 @@ pub(super) fn invalid_value_error(name: &str, value: &str, reason: &str) -> Item
     )
 }
 
-/// Checks a value. The error is the reason, worded as by Kafka's `ConfigDef` where that has the same check.
+/// Validates a value. The error is the reason, with the wording of Kafka's `ConfigDef` where Kafka has the
+/// same check.
 fn check_value(key: &ConfigKey, value: &str) -> Result<(), String> {
     if value.len() > limits::CONFIG_VALUE_BYTES_MAX {
         return Err(format!("Value must not be longer than {} bytes", limits::CONFIG_VALUE_BYTES_MAX));

@@ -1,4 +1,4 @@
-//! What each working setting does, in Markdown, for the settings page of the manual.
+//! Markdown descriptions of the settings that have an effect, for the settings page of the manual.
 
 use super::{ConfigEffect, ConfigKey, broker_keys, broker_synonyms, group_bounds, group_keys, topic_keys};
 
@@ -12,7 +12,8 @@ pub(super) fn describe_group_key(name: &str) -> Option<String> {
     find(GROUPS, name)
 }
 
-/// Describes a broker setting. One that is only the default or a bound of another setting refers to that setting.
+/// Describes a broker setting. If it is only the default or a bound of another setting, the description
+/// refers to that setting.
 pub(super) fn describe_broker_key(name: &str) -> Option<String> {
     find(BROKERS, name)
         .or_else(|| describe_topic_default(name))

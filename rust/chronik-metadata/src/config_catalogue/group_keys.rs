@@ -1,9 +1,10 @@
-//! Every configuration a group can have, the broker key that stands in for each, and the broker keys that bound it.
+//! The table of group configuration keys, and the broker keys that provide their defaults, minimums and
+//! maximums.
 
 use super::allowed_values;
 use super::key::{ConfigKey, boolean, int, string};
 
-/// The group keys of Kafka 4.x, by name.
+/// The group keys of Kafka 4.x, sorted by name.
 pub(super) static GROUP_KEYS: &[ConfigKey] = &[
     int("consumer.assignment.interval.ms", "1000").at_least(0),
     int("consumer.heartbeat.interval.ms", "5000").at_least(1).implemented(),
@@ -24,16 +25,16 @@ pub(super) static GROUP_KEYS: &[ConfigKey] = &[
     int("streams.session.timeout.ms", "45000").at_least(1).implemented(),
 ];
 
-/// How brokers stand by a group key.
+/// The names of the broker keys that provide the default and the bounds of a group key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct GroupBounds {
-    /// The group key.
+    /// The name of the group key.
     pub(crate) key: &'static str,
-    /// The broker key that stands in for it.
+    /// The broker key that provides the default.
     pub(crate) broker: &'static str,
-    /// The broker key with its smallest value, if there is one.
+    /// The broker key that provides the minimum, if there is one.
     pub(crate) min: Option<&'static str>,
-    /// The broker key with its largest value, if there is one.
+    /// The broker key that provides the maximum, if there is one.
     pub(crate) max: Option<&'static str>,
 }
 
@@ -46,7 +47,7 @@ const fn with_bounds(
     GroupBounds { key, broker, min: Some(min), max: Some(max) }
 }
 
-/// The group keys that brokers have a key for, by name.
+/// The group keys that have a corresponding broker key, sorted by name.
 static BOUNDS: &[GroupBounds] = &[
     with_bounds(
         "consumer.assignment.interval.ms",
@@ -134,14 +135,15 @@ static BOUNDS: &[GroupBounds] = &[
     ),
 ];
 
-/// A session must be longer than the time between two heartbeats: session and heartbeat keys.
+/// Pairs of session timeout key and heartbeat interval key. Each session timeout must be greater than its
+/// heartbeat interval.
 pub(crate) static SESSION_AND_HEARTBEAT_KEYS: &[(&str, &str)] = &[
     ("consumer.session.timeout.ms", "consumer.heartbeat.interval.ms"),
     ("share.session.timeout.ms", "share.heartbeat.interval.ms"),
     ("streams.session.timeout.ms", "streams.heartbeat.interval.ms"),
 ];
 
-/// How brokers stand by a group key; `None` if they have no key for it.
+/// Returns the broker keys that provide the default and the bounds of a group key, or `None` if it has none.
 pub(crate) fn bounds(group_key: &str) -> Option<&'static GroupBounds> {
     BOUNDS.get(BOUNDS.binary_search_by(|bounds| bounds.key.cmp(group_key)).ok()?)
 }

@@ -1,11 +1,12 @@
-//! One configuration key: what it is called, what it takes, what it does here.
+//! The definition of one configuration key: its name, type, default, validation rule, update mode and effect
+//! in chronik.
 //!
-//! The builder functions are `const`, so the tables in the neighbouring files are plain data, one
+//! The builder functions are `const`, so the key tables in the neighbouring files are static data with one
 //! line per key.
 
 use crate::command::ConfigRules;
 
-/// The type of a value, with Kafka's numbers (DescribeConfigs v3+).
+/// The type of a configuration value. The discriminants are Kafka's codes (DescribeConfigs v3+).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i8)]
 pub enum ConfigKind {
@@ -21,75 +22,72 @@ pub enum ConfigKind {
     Long = 5,
     /// A floating-point number.
     Double = 6,
-    /// Texts separated by commas.
+    /// A comma-separated list of strings.
     List = 7,
-    /// The name of a Java class; accepted and kept as text.
+    /// The name of a Java class. It is stored as text and never loaded.
     Class = 8,
-    /// A secret, never shown.
+    /// A secret, which is never displayed.
     Password = 9,
 }
 
-/// When a broker key may change.
+/// The update mode of a broker key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConfigScope {
-    /// Only at start.
+    /// The key can be set only at startup.
     ReadOnly,
-    /// At run time, for one broker or for all of them.
+    /// The key can be changed at run time for one broker. chronik also accepts a cluster-wide value for it.
     PerBroker,
-    /// At run time, for one broker or for all of them; meant for all.
+    /// The key can be changed at run time, cluster-wide or for one broker.
     ClusterWide,
 }
 
-/// What a key does in chronik.
+/// Whether a key affects chronik's behaviour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConfigEffect {
-    /// Something reads it.
+    /// chronik reads the key and acts on it.
     Implemented,
-    /// Known to Kafka, kept and shown, and read by nothing here.
+    /// The key is accepted for compatibility with Kafka. It is stored and described, but never acted on.
     None,
 }
 
-/// What a value must satisfy beyond its type.
+/// A constraint that a value must satisfy in addition to its type.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum ValueRule {
-    /// Nothing.
+    /// No constraint.
     Any,
-    /// A number of at least this.
+    /// An integer with this minimum.
     AtLeast(i64),
-    /// A number of at least this, or -1.
+    /// An integer with this minimum, or -1.
     MinusOneOrAtLeast(i64),
-    /// A number within these bounds, both included.
+    /// An integer in this inclusive range.
     Between(i64, i64),
     /// A floating-point number from 0 to 1.
     Fraction,
-    /// Where a share group may begin: see [`super::AutoOffsetReset`].
+    /// An offset reset strategy of a share group; see [`super::AutoOffsetReset`].
     OffsetReset,
-    /// One of these words.
+    /// One of these strings.
     OneOf(&'static [&'static str]),
-    /// A list of these words only.
+    /// A list whose elements are all among these strings.
     ListOf(&'static [&'static str]),
-    /// `false`, because the promises of this system exclude the alternative.
+    /// Only `false`, because `true` would break chronik's consistency guarantees.
     OnlyFalse,
 }
 
-/// One key of the catalogue.
+/// The definition of one configuration key.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct ConfigKey {
-    /// Kafka's name.
     pub name: &'static str,
-    /// The type of its value.
     pub kind: ConfigKind,
-    /// The value in force when nobody sets one; `None` for Kafka's null.
+    /// The default value, or `None` if the default is null.
     pub default: Option<&'static str>,
-    /// What a value must satisfy.
     pub rule: ValueRule,
-    /// When it may change; topic and group keys always may.
+    /// The update mode of a broker key. It is not used for topic and group keys, which can always be changed.
     pub scope: ConfigScope,
-    /// Whether its value is kept from clients.
+    /// Whether the value is hidden from clients.
     pub sensitive: bool,
-    /// What it does here.
     pub effect: ConfigEffect,
-    /// The first rules by which it may change while a broker runs, if it may.
+    /// The first version of the rules under which the key can be changed at run time. It is not used for
+    /// read-only keys.
     pub(crate) dynamic_since: ConfigRules,
     /// Whether the controller knows the key. See [`super::controller_broker_keys`].
     pub(super) is_known_to_controller: bool,
@@ -111,12 +109,13 @@ impl ConfigKey {
         }
     }
 
-    /// Whether Kafka keeps the key from listings: it is shown only where it is set.
+    /// Whether the key is internal. As in Kafka, an internal key is listed only where it is set.
     pub fn is_internal(&self) -> bool {
         self.name.starts_with("internal.") || self.name.starts_with("unstable.")
     }
 
-    /// A sentence or two for people: what the value must be, when it may change, what it does here.
+    /// Returns the documentation string of the key: its valid values, and a note if it has no effect in
+    /// chronik.
     pub fn documentation(&self) -> String {
         let effect = match self.effect {
             ConfigEffect::Implemented => "",
@@ -125,7 +124,7 @@ impl ConfigKey {
         format!("{}.{effect}", self.describe_valid_values())
     }
 
-    /// What a value must be.
+    /// Describes the valid values, for example `Int, at least 1`.
     pub(super) fn describe_valid_values(&self) -> String {
         let rule = match self.rule {
             ValueRule::Any => String::new(),
@@ -236,7 +235,7 @@ pub(super) const fn class(name: &'static str, default: &'static str) -> ConfigKe
     ConfigKey::new(name, ConfigKind::Class, Some(default))
 }
 
-/// A key whose default is Kafka's null.
+/// Defines a key whose default is null.
 pub(super) const fn unset(name: &'static str, kind: ConfigKind) -> ConfigKey {
     ConfigKey::new(name, kind, None)
 }

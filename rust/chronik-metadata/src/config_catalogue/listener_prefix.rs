@@ -14,7 +14,7 @@ pub struct SettingName<'a> {
 }
 
 impl<'a> SettingName<'a> {
-    /// Splits a name. It need not be a known one.
+    /// Splits a setting name into its prefixes and key. The key does not have to be a known one.
     pub fn parse(name: &'a str) -> SettingName<'a> {
         let Some((listener, rest)) =
             name.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.'))

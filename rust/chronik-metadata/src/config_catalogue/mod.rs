@@ -1,7 +1,7 @@
-//! Every configuration name of Kafka 4.x, and chronik's own: type, default, rule, effect.
+//! The catalogue of all configuration keys: those of Kafka 4.x and chronik's own.
 //!
-//! One table answers everything: which names exist, what DescribeConfigs shows, what a value must
-//! satisfy, which broker key stands in for a topic key or a group key, and which keys nothing here reads.
+//! It is the single source for which keys exist, what DescribeConfigs returns, which values are valid, which
+//! broker key provides the default of a topic or group key, and which keys have no effect in chronik.
 
 mod allowed_values;
 mod broker_keys;
@@ -36,7 +36,7 @@ pub use security::{displayable_name, is_security_critical};
 pub(crate) use topic_keys::{UnitConversion, synonyms};
 pub(crate) use unknown::{unknown_broker_key, unknown_group_key, unknown_topic_key};
 
-/// All broker keys, by name.
+/// Returns all broker keys, sorted by name.
 pub fn broker_keys() -> &'static [ConfigKey] {
     static SORTED: OnceLock<Vec<ConfigKey>> = OnceLock::new();
     SORTED.get_or_init(|| {
@@ -46,49 +46,50 @@ pub fn broker_keys() -> &'static [ConfigKey] {
     })
 }
 
-/// The broker keys that applying a metadata command may depend on: those of release 0.1. A command that names a later
-/// key, even to delete it, must fail on every node, because both releases can be in one cluster.
+/// Returns the broker keys that the controller may use when it applies a command, which are those of release
+/// 0.1. Nodes of both releases can be in one cluster, so a command that names a later key, even to delete it,
+/// must fail on every node.
 fn controller_broker_keys() -> &'static [ConfigKey] {
     static KNOWN: OnceLock<Vec<ConfigKey>> = OnceLock::new();
     KNOWN.get_or_init(|| broker_keys().iter().filter(|key| key.is_known_to_controller).copied().collect())
 }
 
-/// The broker key of that name, if the controller knows it.
+/// Looks up a broker key among those that the controller knows.
 pub(crate) fn controller_broker_key(name: &str) -> Option<&'static ConfigKey> {
     find(controller_broker_keys(), name)
 }
 
-/// All topic keys, by name.
+/// Returns all topic keys, sorted by name.
 pub fn topic_keys() -> &'static [ConfigKey] {
     topic_keys::TOPIC_KEYS
 }
 
-/// All group keys, by name.
+/// Returns all group keys, sorted by name.
 pub fn group_keys() -> &'static [ConfigKey] {
     group_keys::GROUP_KEYS
 }
 
-/// The broker key of that name.
+/// Looks up a broker key by name.
 pub fn broker_key(name: &str) -> Option<&'static ConfigKey> {
     find(broker_keys(), name)
 }
 
-/// The topic key of that name.
+/// Looks up a topic key by name.
 pub fn topic_key(name: &str) -> Option<&'static ConfigKey> {
     find(topic_keys(), name)
 }
 
-/// The group key of that name.
+/// Looks up a group key by name.
 pub fn group_key(name: &str) -> Option<&'static ConfigKey> {
     find(group_keys(), name)
 }
 
-/// Those of a topic's settings that change nothing here.
+/// Returns those of `names` that are topic keys without an effect in chronik.
 pub fn topic_keys_without_effect<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     names.filter(|name| topic_key(name).is_some_and(|key| key.effect == ConfigEffect::None)).collect()
 }
 
-/// The broker keys that stand in for a topic key, the strongest first.
+/// Returns the broker keys that provide the default of a topic key, in order of precedence.
 pub fn broker_synonyms(topic_key: &str) -> impl Iterator<Item = &'static str> {
     synonyms(topic_key).iter().map(|synonym| synonym.name)
 }
@@ -112,7 +113,8 @@ mod tests {
         }
     }
 
-    /// The text of every source that is not the catalogue, a test or a tool.
+    /// Returns the concatenated source code of the workspace, without comment lines, tests, development
+    /// crates and the catalogue itself.
     fn read_production_source() -> String {
         let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let (mut folders, mut text) = (vec![crates], String::new());
@@ -133,7 +135,8 @@ mod tests {
         text
     }
 
-    /// The tests beside the tables see to it that a broker key agrees with the topic key or group key it stands in for.
+    /// Broker keys that are the default or a bound of a topic or group key are skipped. The tests next to
+    /// those tables check that such a key has the same effect as its counterpart.
     #[test]
     fn key_is_marked_implemented_if_and_only_if_code_reads_it() {
         let all_code = read_production_source();

@@ -1,10 +1,12 @@
-//! The known name nearest to a mistyped one.
+//! Finds the known name that is closest to a misspelt one, for "did you mean" suggestions.
 
-/// Most edits between a typing mistake and what was meant. Keeps the search cheap: a request may name thousands of
-/// configurations that do not exist, and every replica of the metadata group answers each.
+/// The maximum edit distance between a misspelt name and its suggestion. The limit keeps the search cheap: a
+/// request can contain thousands of unknown keys, and every replica of the metadata group computes the error
+/// for each.
 const EDIT_DISTANCE_MAX: usize = 4;
 
-/// The name with the fewest single-character edits to `name`, unless even that one is too different to be a typo.
+/// Returns the name with the smallest edit distance to `name`, or `None` if no name is close enough for
+/// `name` to be a typo of it.
 pub fn nearest_among<'a>(name: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let max_distance = (name.len() / 3).clamp(1, EDIT_DISTANCE_MAX);
     names
@@ -14,13 +16,13 @@ pub fn nearest_among<'a>(name: &str, names: impl IntoIterator<Item = &'a str>) -
         .map(|(_, suggestion)| suggestion)
 }
 
-/// What to add to an error about an unknown name.
+/// Returns the "did you mean" suffix for an error message, or an empty string if there is no suggestion.
 pub fn did_you_mean(suggestion: Option<&str>) -> String {
     suggestion.map(|suggestion| format!("; did you mean {suggestion:?}?")).unwrap_or_default()
 }
 
-/// Letters to insert, remove, replace, or swap with a neighbour to turn one word into the other; `None` above `max_distance`,
-/// as soon as that is certain.
+/// Returns the number of insertions, deletions, substitutions and adjacent transpositions that turn `from`
+/// into `to`. Returns `None` as soon as the distance is known to exceed `max_distance`.
 fn edit_distance(from: &[u8], to: &[u8], max_distance: usize) -> Option<usize> {
     if from.len().abs_diff(to.len()) > max_distance {
         return None;
@@ -37,7 +39,8 @@ fn edit_distance(from: &[u8], to: &[u8], max_distance: usize) -> Option<usize> {
             }
             current.push(fewest);
         }
-        // A swap reaches back over one row, so only two rows above the bound are beyond hope.
+        // A transposition reaches back two rows, so the search can stop only when two consecutive rows exceed
+        // the limit.
         if current.iter().chain(&last).all(|edits| *edits > max_distance) {
             return None;
         }

@@ -1,21 +1,19 @@
-//! The values of `share.auto.offset.reset`: where a share group begins to read.
+//! Parses the values of `share.auto.offset.reset`.
 
-/// Where a share group begins to read a partition it has never read.
+/// Where a share group starts in a partition that it has not read before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AutoOffsetReset {
-    /// At the first record there is.
+    /// At the start of the log.
     Earliest,
-    /// After the last record there is.
+    /// At the end of the log.
     Latest,
-    /// At the first record that is no older than this.
-    ByDuration {
-        /// The age, in milliseconds.
-        duration_ms: i64,
-    },
+    /// At the first record that is no older than `duration_ms`.
+    ByDuration { duration_ms: i64 },
 }
 
 impl AutoOffsetReset {
-    /// Reads `earliest`, `latest` or `by_duration:` with a duration of ISO 8601 (`PnDTnHnMn.nS`) that is not negative.
+    /// Parses `earliest`, `latest`, or `by_duration:` followed by a non-negative ISO 8601 duration
+    /// (`PnDTnHnMn.nS`).
     pub fn from_name(text: &str) -> Option<AutoOffsetReset> {
         match text {
             "earliest" => Some(AutoOffsetReset::Earliest),
@@ -28,7 +26,8 @@ impl AutoOffsetReset {
     }
 }
 
-/// A duration of ISO 8601 in milliseconds, as far as days; `None` if the text is none, or too long to count.
+/// Parses an ISO 8601 duration into milliseconds. Days are the largest supported unit. Returns `None` if the
+/// text is malformed or the value overflows.
 fn parse_duration_ms(text: &str) -> Option<i64> {
     let text = text.to_ascii_uppercase();
     let (negated, text) = match text.strip_prefix('-') {
@@ -46,7 +45,7 @@ fn parse_duration_ms(text: &str) -> Option<i64> {
     let mut rest = days;
     for (unit, unit_ms) in [('D', 86_400_000), ('H', 3_600_000), ('M', 60_000), ('S', 1_000)] {
         if unit == 'H' {
-            // Days stand before the T, and nothing else does.
+            // Only the days may precede the `T`.
             if !rest.is_empty() {
                 return None;
             }
@@ -68,12 +67,12 @@ fn parse_duration_ms(text: &str) -> Option<i64> {
     if negated { total_ms.checked_neg() } else { Some(total_ms) }
 }
 
-/// An integer with or without a sign.
+/// Parses an integer with an optional sign.
 fn parse_integer(text: &str) -> Option<i64> {
     text.parse().ok()
 }
 
-/// Seconds with up to nine decimals, in milliseconds.
+/// Parses seconds with up to nine decimal places into milliseconds, truncating the rest.
 fn parse_seconds_as_ms(text: &str) -> Option<i64> {
     let (seconds, decimals) = match text.split_once(['.', ',']) {
         Some((seconds, decimals)) => (seconds, decimals),

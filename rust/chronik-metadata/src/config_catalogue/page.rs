@@ -1,4 +1,5 @@
-//! The page of all settings in the manual, made from the catalogue.
+//! Generates the settings page of the manual, `docs/settings.md`, from the catalogue and tests that it is up
+//! to date.
 
 use std::fmt::Write;
 use std::path::Path;

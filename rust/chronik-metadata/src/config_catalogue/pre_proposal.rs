@@ -1,7 +1,7 @@
-//! What Kafka refuses of settings beyond what each value must be.
+//! Additional configuration checks that Kafka performs, beyond the type and rule of each key.
 //!
-//! These rules come first, before a change is proposed. The controller's own must judge a command of long ago as
-//! they did then.
+//! A broker runs these checks before it proposes a change. They cannot be part of the controller's
+//! validation, which must give the same result for an old command every time the log is replayed.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use crate::image::MetaImage;
 use crate::reply::ItemError;
 
 const GZIP_LEVEL_MAX: i64 = 9;
-/// The least value that a running broker takes, where a file of settings may hold less.
+/// The minimum values for dynamic updates of keys whose static configuration allows lower values.
 const DYNAMIC_MINIMUMS: [(&str, i64); 5] = [
     ("log.cleaner.threads", 1),
     ("max.connection.creation.rate", 1),
@@ -27,10 +27,11 @@ const DYNAMIC_MINIMUMS: [(&str, i64); 5] = [
     ("num.replica.fetchers", 1),
 ];
 
-/// Checks settings that a client gives a topic; what it leaves out has its default.
+/// Validates the topic configuration that a client provides. Omitted keys are taken to have their default
+/// values.
 ///
 /// # Errors
-/// INVALID_CONFIG.
+/// INVALID_CONFIG if Kafka would reject the configuration.
 pub fn check_new_topic_settings(settings: &BTreeMap<&str, &str>) -> Result<(), ItemError> {
     let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
     let number = |name: &str| {
@@ -64,11 +65,12 @@ pub fn check_new_topic_settings(settings: &BTreeMap<&str, &str>) -> Result<(), I
 }
 
 impl MetaImage {
-    /// Checks a change of a topic's settings against what Kafka refuses. Settings that came before there was a rule
-    /// stand in nobody's way.
+    /// Checks that Kafka would accept a change to a topic's configuration. The additional checks are skipped
+    /// if the current configuration already fails them, so that values set before a check existed do not
+    /// block later changes.
     ///
     /// # Errors
-    /// INVALID_CONFIG; what the controller would say to a change that makes no sense.
+    /// INVALID_CONFIG if a check fails, or the error that the controller would return for an invalid change.
     pub fn check_topic_change(&self, change: &ConfigChange) -> Result<(), ItemError> {
         let ConfigResource::Topic(name) = &change.resource else { return Ok(()) };
         let Some(topic) = self.topic(name) else { return Ok(()) };
@@ -81,10 +83,10 @@ impl MetaImage {
         if check(&topic.configs).is_ok() { check(&after) } else { Ok(()) }
     }
 
-    /// Checks a change of a broker's settings against what Kafka refuses of a running one.
+    /// Checks that Kafka would accept a dynamic change to a broker's configuration.
     ///
     /// # Errors
-    /// INVALID_CONFIG; what the controller would say to a change that makes no sense.
+    /// INVALID_CONFIG if a check fails, or the error that the controller would return for an invalid change.
     pub fn check_broker_change(&self, change: &ConfigChange) -> Result<(), ItemError> {
         let ConfigResource::Broker(node) = &change.resource else { return Ok(()) };
         let before = self.broker_overrides(*node);
@@ -93,12 +95,13 @@ impl MetaImage {
         new.try_for_each(|(name, value)| check_dynamic_broker_value(name, value.trim()))
     }
 
-    /// Whether a group's configuration after a change keeps within the bounds of `node`, which the controller does not
-    /// know. A change of anything else passes.
+    /// Checks that a group's configuration after a change is within the bounds that `node` is configured
+    /// with. The controller cannot check this, because it does not know a node's static configuration.
+    /// Changes to other resources are accepted.
     ///
     /// # Errors
-    /// INVALID_CONFIG for a value out of bounds, or a session no longer than the time between two heartbeats; what the
-    /// controller would say to a change that makes no sense.
+    /// INVALID_CONFIG if a value is out of bounds or a session timeout is not greater than its heartbeat
+    /// interval, or the error that the controller would return for an invalid change.
     pub fn check_group_change(
         &self,
         change: &ConfigChange,

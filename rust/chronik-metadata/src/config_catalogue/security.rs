@@ -1,7 +1,7 @@
-//! What the catalogue knows about security settings: which of them protect something, which values would leave that
-//! protection off, and which values must not be shown.
+//! Classifies and validates security settings: which settings enable a protection, which values would leave a
+//! protection disabled, and which values must not be displayed.
 //!
-//! These rules apply at startup only. The controller does not use them.
+//! These rules apply only at startup. The controller does not use them.
 
 use super::key::{ConfigEffect, ConfigKey};
 use super::{SettingName, broker_key, broker_keys};
@@ -19,7 +19,8 @@ const SECURITY_PREFIXES: [&str; 9] = [
     "super.users",
 ];
 
-/// Apache Kafka's authorizers, past and present. They decide as the built-in one does.
+/// The current and former authorizer classes of Apache Kafka. They make the same decisions as the built-in
+/// authorizer.
 const AUTHORIZERS: [&str; 4] = [
     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "kafka.security.authorizer.AclAuthorizer",
@@ -27,7 +28,7 @@ const AUTHORIZERS: [&str; 4] = [
     "StandardAuthorizer",
 ];
 
-/// Settings that name a Java class which decides who a client is.
+/// Settings that name a Java class that takes part in authenticating clients.
 const AUTHENTICATING_CLASSES: [&str; 4] = [
     "principal.builder.class",
     "sasl.oauthbearer.jwt.validator.class",
@@ -35,7 +36,8 @@ const AUTHENTICATING_CLASSES: [&str; 4] = [
     "ssl.engine.factory.class",
 ];
 
-/// Settings that switch a check on by being set. An empty value usually comes from an unset variable.
+/// Settings that enable a check when they are set. An empty value is rejected, because it usually comes from
+/// an unset environment variable.
 const NEVER_EMPTY: [&str; 7] = [
     "chronik.raft.secret",
     "chronik.raft.ssl.crl.location",
@@ -54,14 +56,15 @@ pub fn is_security_critical(name: &str, value: &str) -> bool {
         return value.contains("SSL") || value.contains("SASL");
     }
     let is_security = SECURITY_PREFIXES.iter().any(|prefix| key.name.starts_with(prefix));
-    // The type of a store is only checked, and a default value changes nothing.
+    // A store's type is only validated and enables nothing, and a setting with its default value changes
+    // nothing.
     is_security
         && key.effect == ConfigEffect::Implemented
         && !key.name.ends_with("store.type")
         && key.default != Some(value.trim())
 }
 
-/// Rejects a value with which the node would be less protected than the configuration says.
+/// Rejects a value that would leave the node less protected than its configuration implies.
 pub(super) fn check_security_value(key: &ConfigKey, value: &str) -> Result<(), String> {
     let problem = match key.name {
         name if value.is_empty() && NEVER_EMPTY.contains(&name) => {
@@ -87,8 +90,8 @@ pub(super) fn check_security_value(key: &ConfigKey, value: &str) -> Result<(), S
     Err(problem.to_owned())
 }
 
-/// Whether a value has a reference to a Kafka config provider (KIP-297), such as `${env:NAME}`, or whether the value
-/// or a quoted string in it is an unexpanded variable, such as `${NAME}`.
+/// Whether a value contains a reference to a Kafka config provider (KIP-297), such as `${env:NAME}`, or
+/// whether the value or a quoted string in it is an unexpanded variable, such as `${NAME}`.
 fn has_placeholder(value: &str) -> bool {
     let is_provider_char = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
     let is_provider_reference = |rest: &str| {
@@ -121,7 +124,8 @@ pub(super) fn remedy_for_secret(key: &ConfigKey) -> &'static str {
     }
 }
 
-/// The part of a setting's name that a message may repeat. After a wrong separator, the rest is the value.
+/// Returns the leading part of a setting's name that is safe to include in a message. If the user wrote a
+/// separator other than `=`, the rest is the value and may be a secret.
 pub fn displayable_name(name: &str) -> &str {
     let is_name_char = |letter: char| letter.is_alphanumeric() || "._-".contains(letter);
     name.split(|letter| !is_name_char(letter)).next().unwrap_or_default()

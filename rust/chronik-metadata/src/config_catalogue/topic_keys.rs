@@ -1,9 +1,9 @@
-//! Every configuration a topic can have, and the broker keys that stand in for each.
+//! The table of topic configuration keys, and the broker keys (synonyms) that provide their defaults.
 
 use super::allowed_values;
 use super::key::{ConfigKey, ConfigKind, boolean, double, int, list, long, string, unset};
 
-/// The topic keys of Kafka 4.x and chronik's own, by name.
+/// The topic keys of Kafka 4.x and chronik's own, sorted by name.
 pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
     string("chronik.read.consistency", "linearizable").one_of(allowed_values::READ_CONSISTENCY).implemented(),
     list("cleanup.policy", "delete").list_of(allowed_values::CLEANUP_POLICY).implemented(),
@@ -45,18 +45,18 @@ pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
     boolean("unclean.leader.election.enable", "false").only_false(),
 ];
 
-/// How a broker key's value becomes a topic key's.
+/// How the value of a broker key is converted to the unit of its topic key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum UnitConversion {
-    /// As it is.
+    /// No conversion.
     Same,
-    /// Minutes to milliseconds; negative means "unlimited" in both.
+    /// Minutes to milliseconds. A negative value means unlimited in both units.
     Minutes,
     /// Hours to milliseconds.
     Hours,
 }
 
-/// A broker key that stands in for a topic key.
+/// A broker key that provides the default of a topic key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Synonym {
     pub(crate) name: &'static str,
@@ -75,7 +75,7 @@ const fn hours(name: &'static str) -> Synonym {
     Synonym { name, conversion: UnitConversion::Hours }
 }
 
-/// Per topic key the broker keys that stand in for it, the strongest first. By topic key.
+/// The broker synonyms of each topic key, in order of precedence. The table is sorted by topic key.
 static SYNONYMS: &[(&str, &[Synonym])] = &[
     ("chronik.read.consistency", &[same("chronik.read.consistency")]),
     ("cleanup.policy", &[same("log.cleanup.policy")]),
@@ -111,7 +111,7 @@ static SYNONYMS: &[(&str, &[Synonym])] = &[
     ("unclean.leader.election.enable", &[same("unclean.leader.election.enable")]),
 ];
 
-/// The broker keys that stand in for a topic key, the strongest first.
+/// Returns the broker synonyms of a topic key, in order of precedence.
 pub(crate) fn synonyms(topic_key: &str) -> &'static [Synonym] {
     match SYNONYMS.binary_search_by(|(name, _)| (*name).cmp(topic_key)) {
         Ok(found) => SYNONYMS.get(found).map_or(&[], |(_, synonyms)| *synonyms),

@@ -1,7 +1,8 @@
-//! The errors for a configuration name that a topic, a group or a broker does not have.
+//! Builds the errors for unknown topic, group and broker configuration keys.
 //!
-//! Topics, groups and brokers often have different names for the same setting, so a name that belongs to another kind
-//! of resource gets its counterpart as the suggestion. Any other name gets the nearest name of the right kind.
+//! Topics, groups and brokers often have different names for the same setting. If a key belongs to another
+//! type of resource, the error suggests its counterpart. Otherwise it suggests the closest key of the right
+//! resource type.
 
 use chronik_wire::error_code::ErrorCode;
 
@@ -11,17 +12,17 @@ use super::{
 };
 use crate::reply::ItemError;
 
-/// The longest part of an unknown name that a message repeats, in characters.
+/// The maximum number of characters of an unknown name that a message includes.
 const DISPLAYED_CHARS_MAX: usize = 100;
 
-/// The error for a name that is not a topic setting.
+/// Returns the error for a name that is not a topic setting.
 pub(crate) fn unknown_topic_key(name: &str) -> ItemError {
     let counterpart = topic_keys().iter().find(|key| broker_synonyms(key.name).any(|other| other == name));
     let hint = build_hint(name, "topic", topic_keys(), counterpart.map(|key| key.name));
     invalid_config_error(format!("Unknown topic config name: {}{hint}", escape_and_truncate(name)))
 }
 
-/// The error for a name that is not a group setting.
+/// Returns the error for a name that is not a group setting.
 pub(crate) fn unknown_group_key(name: &str) -> ItemError {
     let counterpart =
         group_keys().iter().find(|key| group_bounds(key.name).is_some_and(|bounds| bounds.broker == name));
@@ -29,14 +30,15 @@ pub(crate) fn unknown_group_key(name: &str) -> ItemError {
     invalid_config_error(format!("Unknown group config name: {}{hint}", escape_and_truncate(name)))
 }
 
-/// The error for a name that is not a broker setting. Kafka accepts any name here, so it has no such message.
+/// Returns the error for a name that is not a broker setting. Kafka accepts any name here, so there is no
+/// Kafka wording to match.
 pub(crate) fn unknown_broker_key(name: &str) -> ItemError {
     let counterpart = broker_synonyms(name).next().or_else(|| Some(group_bounds(name)?.broker));
     let hint = build_hint(name, "broker", controller_broker_keys(), counterpart);
     invalid_config_error(format!("unknown configuration \"{}\"{hint}", escape_and_truncate(name)))
 }
 
-/// The remedy for a name that is not among `keys`, the settings of a `resource`.
+/// Returns the hint to append to the error for a name that is not among `keys`, the settings of `resource`.
 fn build_hint(name: &str, resource: &str, keys: &[ConfigKey], counterpart: Option<&str>) -> String {
     let owners =
         [("topic", topic_key(name)), ("group", group_key(name)), ("broker", controller_broker_key(name))];

@@ -15,7 +15,7 @@ fn nodes(ids: &[i32]) -> Vec<NodeId> {
     ids.iter().copied().map(NodeId).collect()
 }
 
-/// A cluster with one partition, `t-0`.
+/// The controller state of a cluster with one partition, `t-0`.
 struct TestCluster(ControllerState);
 
 impl TestCluster {
@@ -33,7 +33,7 @@ impl TestCluster {
         cluster
     }
 
-    /// Applies an action, and checks that a snapshot keeps the result.
+    /// Applies an action, and checks that the resulting topics survive a snapshot round trip.
     fn apply(&mut self, action: Action) -> ReplyBody {
         let reply = apply::apply_action(&mut self.0, &action);
         let restored = snapshot::decode(&snapshot::encode(&self.0.image, 0, Vec::new()).into()).unwrap();

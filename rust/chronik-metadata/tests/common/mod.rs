@@ -1,4 +1,4 @@
-//! What the controller's tests share: a controller with brokers, and short ways to write commands.
+//! Shared helpers for the controller tests: a controller with registered brokers, and builders for commands.
 #![allow(dead_code)]
 
 use chronik_metadata::{
@@ -8,19 +8,19 @@ use chronik_metadata::{
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, Offset, TopicId};
 
-/// A controller and the next offset of its log.
+/// A controller and the offset of its next command.
 pub(crate) struct TestController {
     pub(crate) controller: Controller,
     pub(crate) next_offset: i64,
 }
 
 impl TestController {
-    /// With brokers 1 to `brokers`, each in a rack of its own.
+    /// Creates a controller at the latest level with brokers 1 to `brokers`, each in its own rack.
     pub(crate) fn new(brokers: i32) -> TestController {
         TestController::at_level(Level::LATEST, brokers)
     }
 
-    /// The same at the given cluster level.
+    /// Like `new`, but at the given cluster level.
     pub(crate) fn at_level(level: Level, brokers: i32) -> TestController {
         let mut fixture = TestController { controller: Controller::new(), next_offset: 0 };
         if level > Level::V1 {
@@ -39,7 +39,7 @@ impl TestController {
         reply
     }
 
-    /// Creates one topic and gives its outcome's error, if any.
+    /// Creates one topic and returns the error, if any.
     pub(crate) fn create_topic(&mut self, topic: NewTopic) -> Option<ItemError> {
         match self.apply(create_topics_action(vec![topic])).body {
             ReplyBody::TopicsCreated(mut outcomes) => outcomes.pop().expect("one outcome").1.err(),
